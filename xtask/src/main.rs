@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
 mod api_snapshot;
+mod applications;
 mod bench;
 mod clients;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Java class paths, fetched from Maven Central on first use.
+//! Java class paths, fetched from Maven Central on first use, and the options of `java` and `javac`.
 
 use crate::project::{Missing, installed};
 use crate::step::StepContext;
@@ -11,6 +11,10 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// JVM options that reduce the cost of a short-lived process.
 pub(crate) const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// Options that make `javac` fail on any warning about the source. The excluded ones concern
+/// the jars.
+pub(crate) const LINT_OPTIONS: [&str; 2] = ["-Xlint:all,-classfile,-path,-processing", "-Werror"];
 
 /// The class path of the dependencies of `pom`, which are kept in the directory `jars`. Fails
 /// with [`Missing`] without a JDK or Maven.

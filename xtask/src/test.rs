@@ -7,7 +7,7 @@ use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{clients, layers, lint, purity, released_api, sim, soak, tidy};
+use crate::{applications, clients, layers, lint, purity, released_api, sim, soak, tidy};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::path::PathBuf;
@@ -50,6 +50,10 @@ const STEPS: &[Step] = &[
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
     Step { name: "kill -9 in a cluster", level: Standard, run: soak::check },
     Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },
+    Step { name: "application: message copier", level: Full, run: applications::message_copier },
+    Step { name: "application: Kafka Streams", level: Full, run: applications::streams },
+    Step { name: "application: Flink", level: Full, run: applications::flink },
+    Step { name: "application: Spark", level: Full, run: applications::spark },
     Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
     Step { name: "documentation", level: Standard, run: documentation },

@@ -14,10 +14,6 @@ const DUMP: &str = "kafka.tools.DumpLogSegments";
 /// KiB.
 const FILES_PER_RUN: usize = 500;
 
-/// Options that make `javac` fail on any warning about the source. The excluded ones concern
-/// Kafka's jars.
-pub(super) const LINT_OPTIONS: [&str; 2] = ["-Xlint:all,-classfile,-path,-processing", "-Werror"];
-
 /// Fragments of the output of `DumpLogSegments` that indicate a damaged file.
 const ERROR_MARKERS: [&str; 6] =
     ["ismatch", "out of order", "Non-consecutive", "isvalid: false", "Exception", "Error"];

@@ -5,7 +5,7 @@ use super::{
     CLIENT_TIMEOUT, KAFKAJS, clients_python, clusters_directory, count_passed, java, with_cluster,
 };
 use crate::step::{Outcome, StepContext};
-use crate::{go, npm, python};
+use crate::{go, maven, npm, python};
 use anyhow::Result;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -133,7 +133,7 @@ impl Client {
         match self {
             Self::Java => {
                 let source = sources.join("TransactionAdapter.java");
-                let command = java::compile(context, &source, &java::LINT_OPTIONS)?;
+                let command = java::compile(context, &source, &maven::LINT_OPTIONS)?;
                 Ok(command.into_iter().map(OsString::from).collect())
             }
             Self::ConfluentKafka | Self::KafkaPython | Self::AioKafka => {

@@ -1,0 +1,88 @@
+//! The applications under test: how each is started, and what it writes.
+
+use super::java::Java;
+use super::{INPUT_TOPIC, KEYS, OUTPUT_TOPIC};
+use std::path::Path;
+use std::process::Command;
+
+/// The JDK packages that Spark reaches into. `spark-submit` opens them in the same way.
+const SPARK_OPENED_PACKAGES: [&str; 7] = [
+    "java.lang",
+    "java.lang.invoke",
+    "java.net",
+    "java.nio",
+    "java.util",
+    "sun.nio.ch",
+    "sun.util.calendar",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Application {
+    /// Kafka's `TransactionalMessageCopier`, as a member of a consumer group.
+    MessageCopier,
+    /// A Kafka Streams application with `exactly_once_v2` and a state store.
+    Streams,
+    /// A Flink job with the exactly-once sink.
+    Flink,
+    /// A Spark Structured Streaming job, which uses no transactions.
+    Spark,
+}
+
+impl Application {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::MessageCopier => "copier",
+            Self::Streams => "streams",
+            Self::Flink => "flink",
+            Self::Spark => "spark",
+        }
+    }
+
+    /// The directory in `clients/applications` with the POM and the sources.
+    pub(super) fn libraries(self) -> &'static str {
+        match self {
+            Self::MessageCopier | Self::Streams => "kafka",
+            Self::Flink => "flink",
+            Self::Spark => "spark",
+        }
+    }
+
+    /// Whether the application exits once it has processed the input that existed at its start.
+    pub(super) fn exits_when_caught_up(self) -> bool {
+        self == Self::MessageCopier
+    }
+
+    /// The output value for the input record with this number.
+    pub(super) fn output_value(self, number: u64) -> String {
+        match self {
+            Self::Streams => format!("{number}:{}", number / KEYS + 1),
+            Self::MessageCopier | Self::Flink | Self::Spark => number.to_string(),
+        }
+    }
+
+    /// The command that runs the application, with its files in `directory`.
+    pub(super) fn command(self, java: &Java, bootstrap: &str, directory: &Path) -> Command {
+        let mut command = java.command(directory);
+        let main_class = match self {
+            Self::MessageCopier => {
+                command.arg("org.apache.kafka.tools.TransactionalMessageCopier");
+                command.args(["--broker-list", bootstrap]);
+                command.args(["--input-topic", INPUT_TOPIC, "--output-topic", OUTPUT_TOPIC]);
+                // The partition is required, although group mode ignores it.
+                command.args(["--group-mode", "--input-partition", "0"]);
+                command.args(["--consumer-group", "copier", "--use-group-metadata"]);
+                command.args(["--transactional-id", "copier", "--transaction-size", "20"]);
+                return command;
+            }
+            Self::Streams => "StreamsCounter",
+            Self::Flink => "FlinkCopier",
+            Self::Spark => {
+                let open = |package| format!("--add-opens=java.base/{package}=ALL-UNNAMED");
+                command.args(SPARK_OPENED_PACKAGES.map(open)).env("SPARK_LOCAL_IP", "127.0.0.1");
+                "SparkCopier"
+            }
+        };
+        command.args([main_class, bootstrap, INPUT_TOPIC, OUTPUT_TOPIC]).arg(directory);
+        command
+    }
+}

@@ -1,0 +1,254 @@
+//! A running application with its cluster and its probe: the faults, and the waits between them.
+
+use super::application::Application;
+use super::java::{Java, Jvm, open_log};
+use super::probe::{OpenTransaction, Probe, Progress};
+use super::{INPUT_TOPIC, OUTPUT_TOPIC, PARTITIONS, output};
+use crate::cluster::{self, Cluster, NODES, Nodes};
+use crate::node::FAST_GROUP_SETTINGS;
+use crate::step_log::StepLog;
+use anyhow::{Context, Result, bail, ensure};
+use std::fs;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// Small internal topics start and fail over quickly.
+const SETTINGS: [&str; 3] = [
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "min.insync.replicas=2",
+];
+
+/// How many new input records must reach the output after each fault.
+const RECORDS_PER_PHASE: u64 = 100;
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+const SIGKILL: i32 = 9;
+
+#[derive(Debug)]
+pub(super) struct Pipeline<'a> {
+    application: Application,
+    java: Java,
+    // The clients are dropped before the cluster.
+    jvm: Jvm,
+    probe: Probe,
+    cluster: Cluster,
+    nodes: Nodes,
+    directory: &'a Path,
+    log: &'a mut StepLog,
+    started_at: Instant,
+    /// One entry for each kill.
+    killed_nodes: Vec<u16>,
+    application_kills: u32,
+}
+
+impl<'a> Pipeline<'a> {
+    /// Empties `directory`, and starts the cluster, the input and the application in it.
+    pub(super) fn start(
+        application: Application,
+        java: Java,
+        probe_java: &Java,
+        ottla: &Path,
+        directory: &'a Path,
+        log: &'a mut StepLog,
+    ) -> Result<Self> {
+        let started_at = Instant::now();
+        if directory.exists() {
+            fs::remove_dir_all(directory).context("removing the previous run")?;
+        }
+        let port = cluster::free_ports()?;
+        let settings = [&FAST_GROUP_SETTINGS[..], &SETTINGS].concat();
+        let cluster = Cluster::start(port, ottla, directory.join("cluster"), &settings)?;
+        let nodes = Nodes::new(ottla, port, cluster.pid(), OUTPUT_TOPIC);
+        nodes.create_topic(INPUT_TOPIC, PARTITIONS)?;
+        nodes.create_topic(OUTPUT_TOPIC, PARTITIONS)?;
+        let probe = Probe::start(probe_java, nodes.bootstrap(), directory)?;
+        let jvm = spawn(application.command(&java, nodes.bootstrap(), directory), directory)?;
+        Ok(Self {
+            application,
+            java,
+            jvm,
+            probe,
+            cluster,
+            nodes,
+            directory,
+            log,
+            started_at,
+            killed_nodes: Vec::new(),
+            application_kills: 0,
+        })
+    }
+
+    pub(super) fn application(&self) -> Application {
+        self.application
+    }
+
+    /// The directory of the run's data and logs.
+    pub(super) fn directory(&self) -> &Path {
+        self.directory
+    }
+
+    pub(super) fn nodes_never_killed(&self) -> Vec<u16> {
+        (1..=NODES).filter(|node| !self.killed_nodes.contains(node)).collect()
+    }
+
+    /// Kills a node with SIGKILL. `ottla dev` restarts it.
+    pub(super) fn kill_node(&mut self, node: u16) -> Result<()> {
+        ensure!(self.nodes.kill(node)?, "node {node} was not running");
+        self.killed_nodes.push(node);
+        self.note(&format!("killed node {node}"))
+    }
+
+    /// Kills the application with SIGKILL and starts it again, from `checkpoint` if there is one.
+    pub(super) fn kill_and_restart_application(&mut self, checkpoint: Option<&Path>) -> Result<()> {
+        self.jvm.0.kill().context("killing the application")?;
+        let status = self.jvm.0.wait().context("waiting for the killed application")?;
+        ensure!(status.signal() == Some(SIGKILL), "the application had exited with {status}");
+        self.application_kills += 1;
+        self.note("killed the application")?;
+        self.restart_application(checkpoint)
+    }
+
+    /// Stops the application with SIGSTOP while it has a transaction open, so that the transaction
+    /// is still open at the next fault.
+    pub(super) fn suspend_in_transaction(&mut self) -> Result<OpenTransaction> {
+        let transaction = self.wait_for("an open transaction", |pipeline| {
+            pipeline.jvm.signal("STOP")?;
+            let transaction = pipeline.probe.open_transactions()?.pop();
+            if transaction.is_none() {
+                pipeline.resume()?;
+            }
+            Ok(transaction)
+        })?;
+        self.note_open(&transaction)?;
+        Ok(transaction)
+    }
+
+    pub(super) fn resume(&self) -> Result<()> {
+        self.jvm.signal("CONT")
+    }
+
+    /// Waits until at least `count` transactions are open, and returns one of them.
+    pub(super) fn await_open_transactions(&mut self, count: usize) -> Result<OpenTransaction> {
+        let mut open = self.wait_for(&format!("{count} open transactions"), |pipeline| {
+            Ok(Some(pipeline.probe.open_transactions()?).filter(|open| open.len() >= count))
+        })?;
+        open.iter().try_for_each(|transaction| self.note_open(transaction))?;
+        open.pop().context("no transaction is open")
+    }
+
+    pub(super) fn await_unprocessed_input(&mut self) -> Result<()> {
+        self.wait_for_progress("unprocessed input", |now| now.produced > now.committed)
+    }
+
+    /// Waits until input that is written after this call has reached the output.
+    pub(super) fn await_progress(&mut self) -> Result<()> {
+        let goal = self.probe.progress()?.produced + RECORDS_PER_PHASE;
+        self.wait_for_progress(&format!("{goal} output records"), |now| now.committed >= goal)?;
+        self.note("the application makes progress")
+    }
+
+    /// Waits until the application makes progress, and the killed node is back in the ISR.
+    pub(super) fn await_recovery(&mut self) -> Result<()> {
+        self.await_progress()?;
+        self.wait_for("full ISRs", |pipeline| Ok(pipeline.nodes.are_healthy().then_some(())))
+    }
+
+    /// The number of aborted records in the output, once the open transactions have ended.
+    pub(super) fn aborted_records(&mut self) -> Result<u64> {
+        Ok(self.probe.read()?.aborted)
+    }
+
+    /// Ends the input, checks the output and stops all processes. Returns a summary.
+    pub(super) fn finish(mut self) -> Result<String> {
+        let count = self.probe.stop_input()?;
+        self.wait_for_progress(&format!("all {count} records"), |now| now.committed >= count)?;
+        let output = self.probe.read()?;
+        output::check(self.application, count, &output.committed)
+            .context("the output differs from the input")?;
+        output::check(self.application, count, &self.probe.observed()?)
+            .context("the output that was read during the faults differs from the input")?;
+        self.note("the output equals the input")?;
+
+        // `ottla dev` would also restart a node that crashed.
+        let cluster_log = fs::read_to_string(self.cluster.log()).context("reading cluster.log")?;
+        let exits = cluster_log.lines().filter(|line| is_node_exit(line)).count();
+        let kills = self.killed_nodes.len();
+        ensure!(exits == kills, "nodes exited {exits} times, and were killed {kills} times");
+
+        drop((self.jvm, self.probe));
+        self.cluster.stop()?;
+        Ok(format!(
+            "{count} records, {} aborted; kills: {kills} of nodes, {} of the application",
+            output.aborted, self.application_kills
+        ))
+    }
+
+    /// Polls until `condition` returns a value. Fails if the application does.
+    pub(super) fn wait_for<T>(
+        &mut self,
+        what: &str,
+        mut condition: impl FnMut(&mut Self) -> Result<Option<T>>,
+    ) -> Result<T> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while Instant::now() < deadline {
+            self.keep_application_running()?;
+            if let Some(value) = condition(self)? {
+                return Ok(value);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let Progress { produced, committed } = self.probe.progress()?;
+        bail!(
+            "waited {WAIT_TIMEOUT:?} for {what}: the input has {produced} records, the output {committed}"
+        )
+    }
+
+    fn wait_for_progress(&mut self, what: &str, holds: impl Fn(Progress) -> bool) -> Result<()> {
+        self.wait_for(what, |pipeline| Ok(holds(pipeline.probe.progress()?).then_some(())))
+    }
+
+    fn keep_application_running(&mut self) -> Result<()> {
+        match self.jvm.0.try_wait().context("polling the application")? {
+            None => Ok(()),
+            Some(status) if status.success() && self.application.exits_when_caught_up() => {
+                self.restart_application(None)
+            }
+            Some(status) => bail!("the application exited with {status}: see application.log"),
+        }
+    }
+
+    fn restart_application(&mut self, checkpoint: Option<&Path>) -> Result<()> {
+        let mut command =
+            self.application.command(&self.java, self.nodes.bootstrap(), self.directory);
+        command.args(checkpoint);
+        self.jvm = spawn(command, self.directory)?;
+        Ok(())
+    }
+
+    fn note_open(&mut self, transaction: &OpenTransaction) -> Result<()> {
+        let OpenTransaction { id, coordinator } = transaction;
+        self.note(&format!("transaction {id} is open at node {coordinator}"))
+    }
+
+    fn note(&mut self, event: &str) -> Result<()> {
+        let Progress { produced, committed } = self.probe.progress()?;
+        let time = self.started_at.elapsed().as_secs_f64();
+        self.log.note(&format!("{time:5.1} s  input {produced:5}  output {committed:5}  {event}"))
+    }
+}
+
+fn spawn(mut command: Command, directory: &Path) -> Result<Jvm> {
+    let log = open_log(&directory.join("application.log"))?;
+    command.stdin(Stdio::null()).stdout(log.try_clone().context("sharing the log")?).stderr(log);
+    command.spawn().map(Jvm).context("starting the application")
+}
+
+/// Whether this is the line that `ottla dev` prints when a node has exited.
+fn is_node_exit(line: &str) -> bool {
+    line.contains(" exited: ") && line.ends_with("; restarting it")
+}
