@@ -167,6 +167,18 @@ impl ClassicGroup {
         Ok(())
     }
 
+    /// Checks that a transactional offset commit comes from a member of the current generation. As
+    /// in Kafka, the group may be in any state.
+    pub(crate) fn check_txn_offset_commit(
+        &self,
+        generation_id: GenerationId,
+        member_id: &MemberId,
+        instance: Option<&GroupInstanceId>,
+    ) -> Result<(), ErrorCode> {
+        self.check_member(member_id, instance)?;
+        self.check_generation(generation_id)
+    }
+
     /// The topics that the members subscribe to. `None` unless all subscriptions can be parsed as
     /// the consumer protocol.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<TopicName>> {

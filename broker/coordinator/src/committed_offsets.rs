@@ -5,6 +5,8 @@ use protocol::{
     group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
+use crate::PendingOffsets;
+
 /// The groups' offsets as of the log end, including records above the high watermark.
 pub trait CommittedOffsets {
     /// All offsets of a group, in any order.
@@ -26,6 +28,9 @@ pub trait CommittedOffsets {
 
     /// Whether a group has a committed offset for a partition.
     fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool;
+
+    /// The offsets of open transactions, which the other methods leave out.
+    fn pending(&self) -> &PendingOffsets;
 }
 
 /// One page of a group's offsets.
@@ -37,7 +42,18 @@ pub struct OffsetsPage {
     pub next_after: Option<TopicPartition>,
 }
 
-/// The record that deletes an offset.
+/// The partitions for which a group has a pending offset, but no committed one.
+pub(crate) fn only_pending<'a>(
+    offsets: &'a impl CommittedOffsets,
+    group_id: &'a GroupId,
+) -> impl Iterator<Item = &'a TopicPartition> {
+    offsets
+        .pending()
+        .partitions(group_id)
+        .filter(|partition| !offsets.contains(group_id, partition))
+}
+
+/// The record that deletes an offset, and any that are pending for the partition.
 pub(crate) fn tombstone(group_id: &GroupId, partition: TopicPartition) -> GroupRecord {
     let TopicPartition { topic, partition } = partition;
     GroupRecord::OffsetCommit(OffsetCommitKey { group: group_id.clone(), topic, partition }, None)

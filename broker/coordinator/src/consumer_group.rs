@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
     ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName,
-    api::offset_commit::OffsetCommitRequest, bug,
+    api::{offset_commit::OffsetCommitRequest, txn_offset_commit::TxnOffsetCommitRequest},
+    bug,
 };
 
 use crate::{classic_group::ClassicGroup, offset_expiry::OffsetExpiry};
@@ -137,15 +138,7 @@ impl ConsumerGroup {
         if (member_epoch < MemberEpoch(0) && self.is_empty()) || bug!(OffsetCommitSkipsFencing) {
             return Ok(());
         }
-        let Some(member) = self.members.get(member_id) else {
-            // A replaced classic member must get FENCED_INSTANCE_ID. Otherwise it rejoins and
-            // evicts its replacement, and the two evict each other forever.
-            let replacement = instance.and_then(|instance| self.static_member(instance));
-            return Err(match replacement {
-                Some(_) => ErrorCode::FencedInstanceId,
-                None => ErrorCode::UnknownMemberId,
-            });
-        };
+        let member = self.committing_member(member_id, instance)?;
         // Before version 9 a client can't handle STALE_MEMBER_EPOCH, only generation errors.
         if api_version < 9 && member.classic().is_none() {
             return Err(ErrorCode::UnsupportedVersion);
@@ -154,6 +147,34 @@ impl ConsumerGroup {
             topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
         });
         member.check_commit_epoch(member_epoch, partitions)
+    }
+
+    /// Checks that a transactional offset commit comes from a member with a valid epoch.
+    pub(crate) fn check_txn_offset_commit(
+        &self,
+        request: &TxnOffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        let member =
+            self.committing_member(&request.member_id, request.group_instance_id.as_ref())?;
+        let partitions = request.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index))
+        });
+        member.check_commit_epoch(MemberEpoch(request.generation_id_or_member_epoch), partitions)
+    }
+
+    fn committing_member(
+        &self,
+        member_id: &MemberId,
+        instance: Option<&GroupInstanceId>,
+    ) -> Result<&Member, ErrorCode> {
+        self.members.get(member_id).ok_or_else(|| {
+            // A replaced classic member must get FENCED_INSTANCE_ID. Otherwise it rejoins and
+            // evicts its replacement, and the two evict each other forever.
+            match instance.and_then(|instance| self.static_member(instance)) {
+                Some(_) => ErrorCode::FencedInstanceId,
+                None => ErrorCode::UnknownMemberId,
+            }
+        })
     }
 
     /// Checks that an offset fetch comes from a member with its current epoch, or names no member.

@@ -7,6 +7,7 @@ use protocol::{
         delete_groups::DeleteGroupsResponse, join_group::JoinGroupResponse,
         leave_group::LeaveGroupResponse, offset_commit::OffsetCommitResponse,
         offset_delete::OffsetDeleteResponse, sync_group::SyncGroupResponse,
+        txn_offset_commit::TxnOffsetCommitResponse,
     },
     group_record::GroupRecord,
 };
@@ -37,6 +38,8 @@ pub enum Response {
     OffsetCommit(OffsetCommitResponse),
     OffsetDelete(OffsetDeleteResponse),
     DeleteGroups(DeleteGroupsResponse),
+    TxnOffsetCommit(TxnOffsetCommitResponse),
+    WriteTxnMarker(ErrorCode),
 }
 
 impl Response {
@@ -57,6 +60,11 @@ impl Response {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
             }
+            Self::TxnOffsetCommit(response) => {
+                let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+                partitions.for_each(|partition| partition.error_code = error);
+            }
+            Self::WriteTxnMarker(error_code) => *error_code = error,
             Self::OffsetDelete(response) => {
                 response.error_code = error;
                 response.topics.clear();

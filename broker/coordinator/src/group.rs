@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use protocol::{
     ErrorCode, GenerationId, TopicName,
-    api::{list_groups::ListedGroup, offset_commit::OffsetCommitRequest},
+    api::{
+        list_groups::ListedGroup, offset_commit::OffsetCommitRequest,
+        txn_offset_commit::TxnOffsetCommitRequest,
+    },
     group_record::GroupRecord,
 };
 
@@ -85,6 +88,26 @@ impl Group {
                 Ok(())
             }
             Self::Consumer(group) => group.check_offset_commit(api_version, request),
+        }
+    }
+
+    /// Validates a transactional offset commit. It need not name a member, even if the group has
+    /// some: before version 3 it cannot (KIP-447).
+    pub(crate) fn check_txn_offset_commit(
+        &self,
+        request: &TxnOffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        let (epoch, member_id) = (request.generation_id_or_member_epoch, &request.member_id);
+        let instance = request.group_instance_id.as_ref();
+        let names_member = !member_id.as_str().is_empty() || instance.is_some();
+        if epoch < 0 && (self.is_empty() || !names_member) {
+            return Ok(());
+        }
+        match self {
+            Self::Classic(group) => {
+                group.check_txn_offset_commit(GenerationId(epoch), member_id, instance)
+            }
+            Self::Consumer(group) => group.check_txn_offset_commit(request),
         }
     }
 

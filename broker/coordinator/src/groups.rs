@@ -6,10 +6,10 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, GroupId, group_record::GroupRecord};
+use protocol::{ErrorCode, GroupId, Timestamp, group_record::GroupRecord};
 
 use crate::{
-    AddressedResponse, Effects, GroupConfig, Now, Topics, Write,
+    AddressedResponse, Effects, GroupConfig, Now, PendingOffsets, Topics, Write,
     classic_group::{ClassicGroup, PendingChange},
     committed_offsets::CommittedOffsets,
     consumer_group::{ConsumerGroup, consumer_group_of},
@@ -28,6 +28,7 @@ mod offset_commit;
 mod offset_delete;
 #[cfg(test)]
 mod tests;
+mod txn_offset_commit;
 mod wakeups;
 
 use expiry::ExpiryRound;
@@ -66,6 +67,15 @@ impl Groups {
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
             _ => self.replay_appended(record, Now::default()),
+        }
+    }
+
+    /// Creates the groups that have nothing but pending offsets, during loading.
+    pub fn replay_pending(&mut self, pending: &PendingOffsets) {
+        for group_id in pending.groups() {
+            // The creation time is unused: such a group's offsets expire by their own timestamps.
+            let create = || Group::Classic(ClassicGroup::new(group_id.clone(), Timestamp(-1)));
+            self.groups.entry(group_id.clone()).or_insert_with(create);
         }
     }
 

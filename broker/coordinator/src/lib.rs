@@ -10,6 +10,7 @@ mod groups;
 mod now;
 mod offset_expiry;
 mod pattern;
+mod pending_offsets;
 #[cfg(test)]
 mod scenario;
 mod topics;
@@ -22,4 +23,5 @@ pub use consumer_group::{Assignor, MigrationPolicy};
 pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use groups::Groups;
 pub use now::Now;
+pub use pending_offsets::{PendingOffsets, ResolvedOffset};
 pub use topics::{Topic, Topics};

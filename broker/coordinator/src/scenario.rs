@@ -8,8 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use protocol::{
-    ErrorCode, GroupId, MemberId, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition,
-    Uuid,
+    ErrorCode, GroupId, MemberId, Offset, PartitionIndex, ProducerId, Timestamp, TopicName,
+    TopicPartition, Uuid,
     api::{
         heartbeat::HeartbeatRequest,
         join_group::{JoinGroupRequest, JoinGroupResponse},
@@ -18,13 +18,14 @@ use protocol::{
             OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         },
         sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse},
+        txn_offset_commit::TxnOffsetCommitRequest,
     },
     group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
 use crate::{
-    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, OffsetsPage, RequestId,
-    Response, Write,
+    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, OffsetsPage,
+    PendingOffsets, RequestId, Response, Write,
 };
 
 mod classic_consumer;
@@ -41,19 +42,35 @@ pub(crate) const GROUP: &str = "readers";
 
 /// An in-memory store of committed offsets.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Offsets(pub(crate) BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>);
+pub(crate) struct Offsets {
+    pub(crate) committed: BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>,
+    pending: PendingOffsets,
+    /// The position of the latest record.
+    position: i64,
+}
 
 impl Offsets {
-    fn apply(&mut self, record: &GroupRecord) {
+    fn apply(&mut self, record: &GroupRecord, producer_id: Option<ProducerId>) {
         let GroupRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) = record
         else {
             return;
         };
-        let key = (group.clone(), TopicPartition { topic: topic.clone(), partition: *partition });
-        match value {
-            Some(value) => self.0.insert(key, value.clone()),
-            None => self.0.remove(&key),
-        };
+        self.position += 1;
+        let position = Offset(self.position);
+        let partition = TopicPartition { topic: topic.clone(), partition: *partition };
+        match (value.clone(), producer_id) {
+            (Some(value), Some(producer_id)) => {
+                self.pending.add(producer_id, group, &partition, value, position);
+            }
+            (Some(value), None) => {
+                self.pending.overwrite(group, &partition, position);
+                self.committed.insert((group.clone(), partition), value);
+            }
+            (None, _) => {
+                self.pending.delete(group, &partition);
+                self.committed.remove(&(group.clone(), partition));
+            }
+        }
     }
 }
 
@@ -62,7 +79,7 @@ impl CommittedOffsets for Offsets {
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
-        let entries = self.0.iter().filter(move |((group, _), _)| group == group_id);
+        let entries = self.committed.iter().filter(move |((group, _), _)| group == group_id);
         entries.map(|((_, partition), value)| (partition.clone(), value.clone()))
     }
 
@@ -79,7 +96,11 @@ impl CommittedOffsets for Offsets {
     }
 
     fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool {
-        self.0.contains_key(&(group_id.clone(), partition.clone()))
+        self.committed.contains_key(&(group_id.clone(), partition.clone()))
+    }
+
+    fn pending(&self) -> &PendingOffsets {
+        &self.pending
     }
 }
 
@@ -142,6 +163,11 @@ impl Scenario {
 
     /// Performs the coordinator's effects.
     pub(crate) fn apply(&mut self, effects: Effects) {
+        self.apply_in_transaction(effects, None);
+    }
+
+    /// Performs effects whose records belong to the producer's transaction, if one is given.
+    fn apply_in_transaction(&mut self, effects: Effects, producer_id: Option<ProducerId>) {
         for addressed in effects.responses {
             assert!(
                 self.waiting.remove(&addressed.request_id),
@@ -162,7 +188,7 @@ impl Scenario {
             return self.apply(effects);
         }
         self.groups.appended(&write);
-        write.records.iter().for_each(|record| self.offsets.apply(record));
+        write.records.iter().for_each(|record| self.offsets.apply(record, producer_id));
         self.log.extend(write.records.iter().cloned());
         self.uncommitted.push_back(write);
         if !self.is_lagging {
@@ -233,7 +259,7 @@ impl Scenario {
     pub(crate) fn fail_over_with_loss(&mut self) {
         self.log.truncate(self.high_watermark);
         self.offsets = Offsets::default();
-        self.log.iter().for_each(|record| self.offsets.apply(record));
+        self.log.iter().for_each(|record| self.offsets.apply(record, None));
         self.fail_over();
     }
 
@@ -432,6 +458,26 @@ impl Scenario {
         request_id
     }
 
+    pub(crate) fn send_txn_commit(
+        &mut self,
+        api_version: i16,
+        request: TxnOffsetCommitRequest,
+    ) -> RequestId {
+        let (request_id, producer_id) = (self.next_request_id(), request.producer_id);
+        let effects = self.groups.txn_offset_commit(request_id, api_version, request, self.now);
+        self.apply_in_transaction(effects, Some(producer_id));
+        request_id
+    }
+
+    /// Applies a marker to the offsets. The log does not keep it.
+    pub(crate) fn end_transaction(&mut self, producer_id: ProducerId, committed: bool) {
+        for resolved in self.offsets.pending.end_transaction(producer_id, committed) {
+            if let Some(value) = resolved.value {
+                self.offsets.committed.insert((resolved.group_id, resolved.partition), value);
+            }
+        }
+    }
+
     /// The error code of a commit's first partition, if the response has been sent.
     pub(crate) fn commit_result(&mut self, request_id: RequestId) -> Option<ErrorCode> {
         match self.take_response(request_id)? {
@@ -449,6 +495,6 @@ impl Scenario {
     pub(crate) fn committed(&self, topic: &str) -> Option<Offset> {
         let partition =
             TopicPartition { topic: TopicName::from(topic), partition: PartitionIndex(0) };
-        self.offsets.0.get(&(GroupId::from(GROUP), partition)).map(|value| value.offset)
+        self.offsets.committed.get(&(GroupId::from(GROUP), partition)).map(|value| value.offset)
     }
 }

@@ -1,5 +1,8 @@
 //! OffsetFetch: a group's committed offsets. Only offsets below the high watermark of
 //! `__consumer_offsets` are returned.
+//!
+//! With `require_stable`, a partition with an offset in an open transaction gets
+//! UNSTABLE_OFFSET_COMMIT, and the client retries (KIP-447).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,6 +45,7 @@ pub(super) async fn handle(
         broker: &broker,
         context: &context,
         image: &broker.cluster.metadata.owned_image(),
+        require_stable: request.require_stable,
     };
     if context.api_version >= GROUPS_FROM {
         // Duplicates are skipped: a result can be a thousand times larger than its group id.
@@ -60,6 +64,15 @@ struct OffsetReader<'a> {
     broker: &'a Broker,
     context: &'a RequestContext,
     image: &'a ClusterImage,
+    require_stable: bool,
+}
+
+/// The source of one group's offsets.
+struct GroupOffsets {
+    view: OffsetsView,
+    /// Determined before the view is read. In the other order, a marker between the two steps would
+    /// let the offset that it replaced pass as stable.
+    unstable: BTreeSet<TopicPartition>,
 }
 
 impl OffsetReader<'_> {
@@ -70,9 +83,9 @@ impl OffsetReader<'_> {
             let (id, name) = (topic.topic_id, topic.name.clone());
             topic.partition_indexes.retain(|index| seen.insert((id, name.clone(), *index)));
         }
-        let found = self.view(&requested).and_then(|view| match &requested.topics {
-            Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &view)),
-            None => self.all_offsets(&requested.group_id, &view),
+        let found = self.group_offsets(&requested).and_then(|offsets| match &requested.topics {
+            Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &offsets)),
+            None => self.all_offsets(&requested.group_id, &offsets),
         });
         let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
         let (topics, error_code) = match found {
@@ -92,7 +105,7 @@ impl OffsetReader<'_> {
         &self,
         group: &GroupId,
         topics: &[OffsetFetchRequestTopic],
-        view: &OffsetsView,
+        GroupOffsets { view, unstable }: &GroupOffsets,
     ) -> Vec<OffsetFetchResponseTopic> {
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
         let mut responses = Vec::with_capacity(topics.len());
@@ -111,6 +124,9 @@ impl OffsetReader<'_> {
             responses.push(respond(topic, |partition| {
                 let committed = name.clone().and_then(|topic| {
                     let at = TopicPartition { topic, partition };
+                    if unstable.contains(&at) {
+                        return Err(ErrorCode::UnstableOffsetCommit);
+                    }
                     let found =
                         view.offset(group, &at).map_err(|fault| on_store_error(view, fault))?;
                     Ok(found.filter(|committed| self.matches_current_topic(&at, committed)))
@@ -129,16 +145,21 @@ impl OffsetReader<'_> {
     fn all_offsets(
         &self,
         group: &GroupId,
-        view: &OffsetsView,
+        GroupOffsets { view, unstable }: &GroupOffsets,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
         for found in view.offsets(group) {
             let (at, committed) = found.map_err(|fault| on_store_error(view, fault))?;
-            if !self.matches_current_topic(&at, &committed) {
+            if unstable.contains(&at) || !self.matches_current_topic(&at, &committed) {
                 continue;
             }
             let TopicPartition { topic, partition } = at;
             topics.entry(topic).or_default().push(present(partition, committed));
+        }
+        // Kafka omits a partition whose first offset is pending, as if it had no offset.
+        for TopicPartition { topic, partition } in unstable {
+            let response = missing(*partition, ErrorCode::UnstableOffsetCommit);
+            topics.entry(topic.clone()).or_default().push(response);
         }
         let id_of = |name: &TopicName| self.image.topics().get(name.as_str()).map(|topic| topic.id);
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
@@ -164,14 +185,21 @@ impl OffsetReader<'_> {
             || topic.is_none_or(|topic| topic.id == committed.topic_id)
     }
 
-    /// The view of committed offsets, after checking authorization, the coordinator, and the
+    /// The group's offsets, after checking authorization, the coordinator, and the
     /// member's id and epoch.
-    fn view(&self, requested: &OffsetFetchRequestGroup) -> Result<OffsetsView, ErrorCode> {
+    fn group_offsets(
+        &self,
+        requested: &OffsetFetchRequestGroup,
+    ) -> Result<GroupOffsets, ErrorCode> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
-            Ok(shard.view().clone())
+            let unstable = match self.require_stable {
+                true => shard.unstable_partitions(group_id),
+                false => BTreeSet::new(),
+            };
+            Ok(GroupOffsets { view: shard.view().clone(), unstable })
         })?
     }
 

@@ -4,7 +4,9 @@
 mod committed_offsets;
 mod known_topics;
 mod offsets_view;
+mod pending_view;
 mod shard;
+mod transactions;
 mod uncommitted;
 
 use std::sync::Arc;
@@ -26,6 +28,9 @@ use shard::GroupShardConfig;
 
 /// The topic that holds committed offsets and group metadata.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The directory of the views' store, within each log directory.
+const STORE_DIRECTORY: &str = "groups";
 
 #[derive(Debug)]
 pub(crate) struct GroupCoordinator {

@@ -30,7 +30,7 @@ use crate::replica_manager::partition::Partition;
 pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;
-pub(crate) use state_machine::{Effects, RawRecord, StateMachine};
+pub(crate) use state_machine::{BatchKind, Effects, RawRecord, StateMachine};
 pub(crate) use view::{Keyspace, View};
 use view_stores::ViewStores;
 pub(crate) use view_update::ViewUpdate;
@@ -83,7 +83,12 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
         key: &str,
     ) -> Result<Arc<Shard<M>>, ErrorCode> {
         let partition = Self::partition_for(image, key).ok_or(ErrorCode::NotCoordinator)?;
-        self.shards.load().get(&partition.partition).cloned().ok_or(ErrorCode::NotCoordinator)
+        self.shard(partition.partition).ok_or(ErrorCode::NotCoordinator)
+    }
+
+    /// The shard of a partition, if this broker hosts it.
+    pub(super) fn shard(&self, partition: PartitionIndex) -> Option<Arc<Shard<M>>> {
+        self.shards.load().get(&partition).cloned()
     }
 
     pub(super) fn shards(&self) -> Vec<Arc<Shard<M>>> {

@@ -1,4 +1,4 @@
-//! DeleteGroups: deletes empty groups and all their offsets.
+//! DeleteGroups: deletes empty groups and all their offsets, including pending ones.
 
 use protocol::{
     ErrorCode, GroupId,
@@ -7,7 +7,8 @@ use protocol::{
 
 use super::Groups;
 use crate::{
-    CommittedOffsets, Effects, Now, RequestId, Response, committed_offsets::tombstone,
+    CommittedOffsets, Effects, Now, RequestId, Response,
+    committed_offsets::{only_pending, tombstone},
     effects::EffectsBuilder,
 };
 
@@ -31,6 +32,9 @@ impl Groups {
                 Some(group) => {
                     for (partition, _) in offsets.group_offsets(&group_id) {
                         effects.append(tombstone(&group_id, partition));
+                    }
+                    for partition in only_pending(offsets, &group_id) {
+                        effects.append(tombstone(&group_id, partition.clone()));
                     }
                     group_tombstones.extend(group.tombstones());
                     ErrorCode::None

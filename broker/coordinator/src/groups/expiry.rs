@@ -1,4 +1,6 @@
 //! Periodic deletion of expired offsets, and of empty groups that have no offsets left.
+//!
+//! A partition with a pending offset does not expire, and neither does its group (KAFKA-19163).
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
@@ -9,7 +11,7 @@ use protocol::{
 use super::Groups;
 use crate::{
     Now, Topics,
-    committed_offsets::{CommittedOffsets, tombstone},
+    committed_offsets::{CommittedOffsets, only_pending, tombstone},
     effects::EffectsBuilder,
 };
 
@@ -105,11 +107,19 @@ impl Groups {
         // Earlier pages may have gained offsets since, so a multi-page group is deleted in a later
         // round.
         let mut may_have_offsets_left = cursor.is_some();
+        let (round, topics, pending) = (&self.expiry_round, &*self.topics, offsets.pending());
+        // A tombstone also deletes pending offsets, which may be those of a recreated topic.
+        let is_pending_obsolete = |partition: &TopicPartition| {
+            let mut candidates = pending.candidates(group_id, partition);
+            candidates.all(|value| round.is_of_deleted_topic(&partition.topic, value, topics))
+        };
         for (partition, committed) in page.offsets {
             let topic = &partition.topic;
-            if expiry.is_expired(topic, &committed, retention, effects.now.timestamp)
-                || self.expiry_round.is_of_deleted_topic(topic, &committed, &*self.topics)
-            {
+            let is_expired = expiry.is_expired(topic, &committed, retention, effects.now.timestamp)
+                && !pending.contains(group_id, &partition);
+            let is_obsolete = round.is_of_deleted_topic(topic, &committed, topics)
+                && is_pending_obsolete(&partition);
+            if is_expired || is_obsolete {
                 effects.append(tombstone(group_id, partition));
             } else {
                 may_have_offsets_left = true;
@@ -119,6 +129,12 @@ impl Groups {
             let group_id = group_id.clone();
             self.expiry_round.cursor = Some(GroupCursor { group_id, after });
             return;
+        }
+        for partition in only_pending(offsets, group_id) {
+            match is_pending_obsolete(partition) {
+                true => effects.append(tombstone(group_id, partition.clone())),
+                false => may_have_offsets_left = true,
+            }
         }
         if is_periodic && !may_have_offsets_left && group.is_empty() {
             group.tombstones().into_iter().for_each(|record| effects.append(record));

@@ -29,10 +29,7 @@ impl Groups {
             return effects.build();
         }
         let is_too_large = |partition: &OffsetCommitRequestPartition| {
-            let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
-            // Kafka measures the length in UTF-16 code units, as Java does.
-            metadata.len() > self.config.offset_metadata_max
-                && metadata.encode_utf16().count() > self.config.offset_metadata_max
+            self.is_metadata_too_large(partition.committed_metadata.as_deref())
         };
         let expire_timestamp = match request.retention_time_ms {
             -1 => Timestamp(-1),
@@ -64,6 +61,12 @@ impl Groups {
         }
         effects.respond_when_committed(request_id, Response::OffsetCommit(response));
         effects.build()
+    }
+
+    pub(super) fn is_metadata_too_large(&self, metadata: Option<&str>) -> bool {
+        let (metadata, max) = (metadata.unwrap_or_default(), self.config.offset_metadata_max);
+        // Kafka measures the length in UTF-16 code units, as Java does.
+        metadata.len() > max && metadata.encode_utf16().count() > max
     }
 
     fn check_offset_commit(

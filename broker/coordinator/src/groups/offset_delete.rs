@@ -49,7 +49,9 @@ impl Groups {
                 partitions.push(OffsetDeleteResponsePartition { partition_index, error_code });
                 let partition =
                     TopicPartition { topic: topic.name.clone(), partition: partition_index };
-                if error_code == ErrorCode::None && offsets.contains(&request.group_id, &partition)
+                if error_code == ErrorCode::None
+                    && (offsets.contains(&request.group_id, &partition)
+                        || offsets.pending().contains(&request.group_id, &partition))
                 {
                     effects.append(tombstone(&request.group_id, partition));
                 }

@@ -5,3 +5,4 @@ mod committing;
 mod expiry;
 mod random_heartbeats;
 mod random_requests;
+mod transactions;

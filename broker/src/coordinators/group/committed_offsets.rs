@@ -3,7 +3,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap};
 
-use coordinator::{CommittedOffsets, OffsetsPage};
+use coordinator::{CommittedOffsets, OffsetsPage, PendingOffsets};
 use protocol::{GroupId, TopicPartition, group_record::OffsetCommitValue};
 
 use super::{offsets_view::OffsetsView, uncommitted::UncommittedOffsets};
@@ -72,5 +72,9 @@ impl CommittedOffsets for AppendedOffsets<'_> {
             Some(latest) => latest.is_some(),
             None => self.ok_or_record(self.view.offset(group, partition)).flatten().is_some(),
         }
+    }
+
+    fn pending(&self) -> &PendingOffsets {
+        self.uncommitted.pending()
     }
 }

@@ -14,9 +14,10 @@ use store::Error;
 use crate::coordinators::runtime::View;
 
 /// How many entries are read from the store at a time.
-const SCAN_MAX: usize = 1000;
+pub(super) const SCAN_MAX: usize = 1000;
 
-/// The group records below a partition's high watermark. It can be read without the shard's lock.
+/// The group records below a partition's high watermark, except those of open or aborted
+/// transactions. It can be read without the shard's lock.
 #[derive(Clone, Debug)]
 pub(crate) struct OffsetsView(pub(super) Arc<View>);
 
@@ -113,9 +114,9 @@ fn offsets_prefix(group: &GroupId) -> Vec<u8> {
 }
 
 /// The first key after all keys with this prefix.
-fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
+pub(super) fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
     while prefix.pop_if(|last| *last == u8::MAX).is_some() {}
-    *prefix.last_mut().expect("a key starts with its record type, which is below 0xff") += 1;
+    *prefix.last_mut().expect("a key starts with its type, which is below 0xff") += 1;
     prefix
 }
 

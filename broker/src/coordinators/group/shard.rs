@@ -1,25 +1,36 @@
 //! The groups of one `__consumer_offsets` partition, as a state machine of the coordinator runtime.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use arc_swap::ArcSwap;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, Write};
-use protocol::{ErrorCode, LeaderEpoch, Offset, group_record::GroupRecord};
+use protocol::{
+    ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition, group_record::GroupRecord,
+};
 
 use super::{
-    AppendedOffsets, KnownTopics, OFFSETS_TOPIC, OffsetsView, uncommitted::UncommittedOffsets,
+    AppendedOffsets, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY, pending_view,
+    uncommitted::UncommittedOffsets,
 };
 use crate::coordinators::runtime::{
-    Effects, Keyspace, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
+    BatchKind, Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
 };
 
 #[derive(Clone, Debug)]
 pub(crate) struct GroupShardConfig {
     pub(super) groups: GroupConfig,
     pub(super) topics: Arc<ArcSwap<KnownTopics>>,
+}
+
+/// A write of the groups, and the kind of batch that it is appended as.
+#[derive(Debug)]
+pub(crate) struct GroupWrite {
+    write: Write,
+    kind: BatchKind,
 }
 
 /// The groups are in memory. Their offsets stay in the view, under an overlay of uncommitted ones.
@@ -42,6 +53,12 @@ impl GroupShard {
         &self.view
     }
 
+    /// The partitions whose offsets OffsetFetch with `require_stable` must not return. For all
+    /// others, a later read of the view reflects every transactional commit that is in the log now.
+    pub(crate) fn unstable_partitions(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+        self.uncommitted.unstable_partitions(group)
+    }
+
     /// Calls the groups with all appended offsets. Fails if one of their reads from the view failed.
     pub(crate) fn decide(
         &mut self,
@@ -55,20 +72,15 @@ impl GroupShard {
 
 impl StateMachine for GroupShard {
     const TOPIC: &str = OFFSETS_TOPIC;
-    const STORE_DIRECTORY: &str = "groups";
+    const STORE_DIRECTORY: &str = STORE_DIRECTORY;
 
     type Config = GroupShardConfig;
     type Record = GroupRecord;
-    type Write = Write;
+    type Write = GroupWrite;
     type Response = Response;
 
     fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> Result<(), store::Error> {
-        for entry in entries {
-            if let LogEntry::Record { key, value, .. } = entry {
-                view.set(Keyspace::Records, &key, value);
-            }
-        }
-        Ok(())
+        pending_view::materialize(entries, view)
     }
 
     fn load(
@@ -78,14 +90,16 @@ impl StateMachine for GroupShard {
         _: Weak<Shard<Self>>,
         now: Now,
     ) -> Result<Self, store::Error> {
+        let pending = pending_view::load(&view)?;
         let view = OffsetsView(view);
         let mut groups = view.groups(config.groups)?;
+        groups.replay_pending(&pending);
         groups.topics_changed(config.topics.load_full());
         groups.on_loaded(now);
         Ok(Self {
             groups,
             view,
-            uncommitted: UncommittedOffsets::default(),
+            uncommitted: UncommittedOffsets::new(pending),
             topics: Arc::clone(&config.topics),
         })
     }
@@ -94,24 +108,36 @@ impl StateMachine for GroupShard {
         record.to_bytes()
     }
 
-    fn records(write: &Write) -> &[GroupRecord] {
-        &write.records
+    fn records(write: &GroupWrite) -> &[GroupRecord] {
+        &write.write.records
     }
 
-    fn is_divisible(write: &Write) -> bool {
-        write.is_divisible
+    fn is_divisible(write: &GroupWrite) -> bool {
+        write.write.is_divisible
+    }
+
+    fn batch_kind(write: &GroupWrite) -> BatchKind {
+        write.kind
     }
 
     fn refresh(&mut self) {
         self.groups.topics_changed(self.topics.load_full());
     }
 
-    fn batch_appended(&mut self, _: &Write, records: &[GroupRecord], end: Offset) {
-        self.uncommitted.appended(records, end);
+    fn batch_appended(&mut self, write: &GroupWrite, records: &[GroupRecord], end: Offset) {
+        match write.kind {
+            BatchKind::Plain => self.uncommitted.appended(records, None, end),
+            BatchKind::Transactional { producer_id, .. } => {
+                self.uncommitted.appended(records, Some(producer_id), end);
+            }
+            BatchKind::Marker(marker) => {
+                self.uncommitted.marker_appended(marker.producer_id, marker.committed, end);
+            }
+        }
     }
 
-    fn appended(&mut self, write: &Write) {
-        self.groups.appended(write);
+    fn appended(&mut self, write: &GroupWrite) {
+        self.groups.appended(&write.write);
     }
 
     fn view_advanced(&mut self, end: Offset, _: Now) -> Effects<Self> {
@@ -119,16 +145,16 @@ impl StateMachine for GroupShard {
         Effects::default()
     }
 
-    fn refused(&mut self, write: Write, error: ErrorCode, now: Now) -> Effects<Self> {
-        self.groups.append_failed(write, error, now).into()
+    fn refused(&mut self, write: GroupWrite, error: ErrorCode, now: Now) -> Effects<Self> {
+        self.groups.append_failed(write.write, error, now).into()
     }
 
-    fn committed(&mut self, write: Write, now: Now) -> Effects<Self> {
-        self.groups.committed(write, now).into()
+    fn committed(&mut self, write: GroupWrite, now: Now) -> Effects<Self> {
+        self.groups.committed(write.write, now).into()
     }
 
-    fn timed_out(&mut self, write: Write, now: Now) -> Effects<Self> {
-        self.groups.timed_out(write, now).into()
+    fn timed_out(&mut self, write: GroupWrite, now: Now) -> Effects<Self> {
+        self.groups.timed_out(write.write, now).into()
     }
 
     fn deadline(&self) -> Duration {
@@ -148,14 +174,22 @@ impl StateMachine for GroupShard {
         self.groups.reset_sessions(now);
     }
 
-    fn resign(self, pending: impl Iterator<Item = Write>) -> Vec<(RequestId, Response)> {
-        responses(self.groups.resign(pending))
+    fn resign(self, pending: impl Iterator<Item = GroupWrite>) -> Vec<(RequestId, Response)> {
+        responses(self.groups.resign(pending.map(|pending| pending.write)))
+    }
+}
+
+impl Effects<GroupShard> {
+    /// The groups' effects, with their write appended as a batch of this kind.
+    pub(super) fn with_kind(effects: coordinator::Effects, kind: BatchKind) -> Self {
+        let write = effects.write.map(|write| GroupWrite { write, kind });
+        Self { responses: responses(effects.responses), write }
     }
 }
 
 impl From<coordinator::Effects> for Effects<GroupShard> {
     fn from(effects: coordinator::Effects) -> Self {
-        Self { responses: responses(effects.responses), write: effects.write }
+        Self::with_kind(effects, BatchKind::Plain)
     }
 }
 

@@ -1,41 +1,84 @@
-//! Offsets that were appended to the log and aren't in its view yet.
+//! Offsets that were appended to the log and aren't among its view's records yet: those that are
+//! still being replicated, and those of open transactions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use coordinator::{PendingOffsets, ResolvedOffset};
 use protocol::{
-    GroupId, Offset, TopicPartition,
+    GroupId, Offset, ProducerId, TopicPartition, bug,
     group_record::{GroupRecord, OffsetCommitValue},
 };
 
-/// The latest write for each partition of a group: its end offset in the log, and its value (`None`
-/// for a tombstone).
-type LatestWrites = BTreeMap<TopicPartition, (Offset, Option<OffsetCommitValue>)>;
+/// The latest change for each partition of each group, with the end offset of its batch in the log.
+type Changes<T> = BTreeMap<GroupId, BTreeMap<TopicPartition, (Offset, T)>>;
 
-/// The overlay on the offsets view: offset commits that are still being replicated.
+/// The overlay on the offsets view, which brings it to the end of the log.
 #[derive(Debug, Default)]
 pub(super) struct UncommittedOffsets {
-    by_group: BTreeMap<GroupId, LatestWrites>,
+    /// The offsets that took effect above the view. `None` is a tombstone.
+    writes: Changes<Option<OffsetCommitValue>>,
+    /// The offsets that are pending at the end of the log.
+    pending: PendingOffsets,
+    /// The partitions whose pending offset was resolved by a marker or tombstone above the view.
+    resolved: Changes<()>,
 }
 
 impl UncommittedOffsets {
-    /// Adds the offset commits of a batch that ends at log offset `end`.
-    pub(super) fn appended(&mut self, records: &[GroupRecord], end: Offset) {
+    /// The overlay on a view that holds the whole log, with these pending offsets.
+    pub(super) fn new(pending: PendingOffsets) -> Self {
+        Self { pending, ..Self::default() }
+    }
+
+    /// Adds the offset commits of a batch that ends at log offset `end`. `producer_id` is set if
+    /// the batch is transactional.
+    pub(super) fn appended(
+        &mut self,
+        records: &[GroupRecord],
+        producer_id: Option<ProducerId>,
+        end: Offset,
+    ) {
+        // Only the order of batches matters, so their last offset stands for all of their records.
+        let position = end.plus(-1);
         for record in records {
-            if let GroupRecord::OffsetCommit(key, value) = record {
-                let partition =
-                    TopicPartition { topic: key.topic.clone(), partition: key.partition };
-                let group_writes = self.by_group.entry(key.group.clone()).or_default();
-                group_writes.insert(partition, (end, value.clone()));
+            let GroupRecord::OffsetCommit(key, value) = record else { continue };
+            let group = &key.group;
+            let partition = TopicPartition { topic: key.topic.clone(), partition: key.partition };
+            match (value, producer_id) {
+                (Some(value), Some(producer_id)) => {
+                    self.pending.add(producer_id, group, &partition, value.clone(), position);
+                    continue;
+                }
+                (Some(_), None) => self.pending.overwrite(group, &partition, position),
+                (None, _) => {
+                    if self.pending.delete(group, &partition) {
+                        insert(&mut self.resolved, group, partition.clone(), end, ());
+                    }
+                }
             }
+            insert(&mut self.writes, group, partition, end, value.clone());
+        }
+    }
+
+    /// Resolves a producer's pending offsets, after a marker that ends at log offset `end`.
+    pub(super) fn marker_appended(
+        &mut self,
+        producer_id: ProducerId,
+        committed: bool,
+        end: Offset,
+    ) {
+        for resolved in self.pending.end_transaction(producer_id, committed) {
+            let ResolvedOffset { group_id, partition, value } = resolved;
+            if value.is_some() {
+                insert(&mut self.writes, &group_id, partition.clone(), end, value);
+            }
+            insert(&mut self.resolved, &group_id, partition, end, ());
         }
     }
 
     /// Drops the entries that the view holds, now that it is applied up to `end`.
     pub(super) fn applied(&mut self, end: Offset) {
-        self.by_group.retain(|_, latest| {
-            latest.retain(|_, (appended, _)| *appended > end);
-            !latest.is_empty()
-        });
+        retain_above(&mut self.writes, end);
+        retain_above(&mut self.resolved, end);
     }
 
     /// The overlay's entry for one partition, if any. `Some(None)` is a tombstone.
@@ -44,7 +87,7 @@ impl UncommittedOffsets {
         group: &GroupId,
         partition: &TopicPartition,
     ) -> Option<Option<&OffsetCommitValue>> {
-        let (_, value) = self.by_group.get(group)?.get(partition)?;
+        let (_, value) = self.writes.get(group)?.get(partition)?;
         Some(value.as_ref())
     }
 
@@ -53,7 +96,37 @@ impl UncommittedOffsets {
         &self,
         group: &GroupId,
     ) -> impl Iterator<Item = (&TopicPartition, Option<&OffsetCommitValue>)> {
-        let latest = self.by_group.get(group).into_iter().flatten();
+        let latest = self.writes.get(group).into_iter().flatten();
         latest.map(|(partition, (_, value))| (partition, value.as_ref()))
     }
+
+    pub(super) fn pending(&self) -> &PendingOffsets {
+        &self.pending
+    }
+
+    /// The partitions for which a transaction may yet change the group's offset in the view.
+    pub(super) fn unstable_partitions(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+        if bug!(OffsetFetchIgnoresPendingOffsets) {
+            return BTreeSet::new();
+        }
+        let resolved = self.resolved.get(group).into_iter().flat_map(BTreeMap::keys);
+        self.pending.partitions(group).chain(resolved).cloned().collect()
+    }
+}
+
+fn insert<T>(
+    changes: &mut Changes<T>,
+    group: &GroupId,
+    partition: TopicPartition,
+    end: Offset,
+    change: T,
+) {
+    changes.entry(group.clone()).or_default().insert(partition, (end, change));
+}
+
+fn retain_above<T>(changes: &mut Changes<T>, end: Offset) {
+    changes.retain(|_, latest| {
+        latest.retain(|_, (appended, _)| *appended > end);
+        !latest.is_empty()
+    });
 }

@@ -10,12 +10,12 @@ use std::{
 use bytes::BytesMut;
 use coordinator::{Now, RequestId};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, bug,
+    ErrorCode, LeaderEpoch, Offset, Sequence, bug,
     records::{BatchBuilder, BatchOptions},
 };
 use tokio::sync::oneshot;
 
-use super::{Effects, StateMachine};
+use super::{BatchKind, Effects, StateMachine};
 use crate::replica_manager::partition::Partition;
 
 /// How many background timers fire in a row before requests get the lock again.
@@ -153,7 +153,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
     /// Appends a write. If the log refuses it, returns the state machine's effects for the refusal.
     fn append(&mut self, write: M::Write, now: Now) -> Option<Effects<M>> {
         let records = M::records(&write);
-        if !records.is_empty() {
+        if !records.is_empty() || matches!(M::batch_kind(&write), BatchKind::Marker(_)) {
             let bytes_max = self.partition.batch_bytes_max();
             let appended = match M::is_divisible(&write) {
                 true => split::<M>(records, bytes_max / 2)
@@ -181,9 +181,34 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         bytes_max: usize,
         now: Now,
     ) -> Result<(), ErrorCode> {
-        let batch = encode_batch::<M>(records, now, bytes_max)?;
-        self.log_end_offset =
-            self.partition.append_in_epoch(self.leader_epoch, batch, now.timestamp)?;
+        let (partition, epoch, timestamp) = (&self.partition, self.leader_epoch, now.timestamp);
+        self.log_end_offset = match M::batch_kind(write) {
+            BatchKind::Plain => {
+                let batch = encode_batch::<M>(records, &BatchOptions::default(), now, bytes_max)?;
+                partition.append_in_epoch(epoch, batch, timestamp)?
+            }
+            BatchKind::Transactional { producer_id, producer_epoch, protocol, verification } => {
+                let options = BatchOptions {
+                    producer_id,
+                    producer_epoch,
+                    // As in Kafka, a coordinator's batches have no sequence check.
+                    base_sequence: Sequence(0),
+                    transactional: true,
+                    ..BatchOptions::default()
+                };
+                let batch = encode_batch::<M>(records, &options, now, bytes_max)?;
+                partition.append_transactional_in_epoch(
+                    epoch,
+                    batch,
+                    protocol,
+                    verification,
+                    timestamp,
+                )?
+            }
+            BatchKind::Marker(marker) => {
+                partition.append_marker_in_epoch(epoch, marker, timestamp)?
+            }
+        };
         self.machine.batch_appended(write, records, self.log_end_offset);
         Ok(())
     }
@@ -231,6 +256,7 @@ fn split<M: StateMachine>(
 /// repeat a long key in many records.
 fn encode_batch<M: StateMachine>(
     records: &[M::Record],
+    options: &BatchOptions,
     now: Now,
     bytes_max: usize,
 ) -> Result<BytesMut, ErrorCode> {
@@ -242,5 +268,5 @@ fn encode_batch<M: StateMachine>(
         let (key, value) = M::encode(record);
         batch.append(now.timestamp, Some(&key), value.as_deref(), &[]);
     }
-    Ok(BytesMut::from(batch.finish(&BatchOptions::default())))
+    Ok(BytesMut::from(batch.finish(options)))
 }

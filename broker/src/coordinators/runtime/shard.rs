@@ -106,7 +106,7 @@ impl<M: StateMachine> Shard<M> {
         })
     }
 
-    pub(super) fn partition(&self) -> &Arc<Partition> {
+    pub(in crate::coordinators) fn partition(&self) -> &Arc<Partition> {
         &self.partition
     }
 

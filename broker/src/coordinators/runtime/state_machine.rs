@@ -8,12 +8,28 @@ use std::{
 
 use bytes::Bytes;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, LeaderEpoch, Offset};
+use protocol::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TransactionProtocol};
 
 use super::{LogEntry, Shard, View, ViewUpdate};
+use crate::replica_manager::partition::{TransactionMarker, VerificationGuard};
 
 /// A record's key and value. A tombstone has no value.
 pub(crate) type RawRecord = (Bytes, Option<Bytes>);
+
+/// The kind of batch that a write is appended as.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum BatchKind {
+    Plain,
+    /// The records are part of a producer's transaction.
+    Transactional {
+        producer_id: ProducerId,
+        producer_epoch: ProducerEpoch,
+        protocol: TransactionProtocol,
+        verification: Option<VerificationGuard>,
+    },
+    /// The end of a producer's transaction. The write has no records.
+    Marker(TransactionMarker),
+}
 
 /// The actions that a state machine requests from the runtime.
 pub(crate) struct Effects<M: StateMachine> {
@@ -61,11 +77,15 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
 
     fn encode(record: &Self::Record) -> RawRecord;
 
-    /// A write without records is committed as soon as all earlier writes are.
+    /// A write without records or a marker is committed as soon as all earlier writes are.
     fn records(write: &Self::Write) -> &[Self::Record];
 
     /// Whether the records may be appended in several batches, instead of atomically in one.
     fn is_divisible(write: &Self::Write) -> bool;
+
+    fn batch_kind(_write: &Self::Write) -> BatchKind {
+        BatchKind::Plain
+    }
 
     /// Called before each request and each round of timers, to pick up new cluster metadata.
     fn refresh(&mut self);

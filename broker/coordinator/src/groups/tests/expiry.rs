@@ -156,9 +156,9 @@ fn long_group_id_does_not_block_expiration() {
         };
         group.send_commit_request(9, request);
     }
-    assert_eq!(group.offsets.0.len(), 41);
+    assert_eq!(group.offsets.committed.len(), 41);
     group.advance_time(8 * DAY);
-    assert!(group.offsets.0.is_empty(), "{} are left", group.offsets.0.len());
+    assert!(group.offsets.committed.is_empty(), "{} are left", group.offsets.committed.len());
 }
 
 /// The group's only member has just joined, and then pauses for longer than its session.

@@ -1,0 +1,96 @@
+//! The group coordinator's part in transactions: TxnOffsetCommit, and the markers that resolve it.
+
+use std::sync::Arc;
+
+use coordinator::Response;
+use metadata::ClusterImage;
+use protocol::{
+    ErrorCode, GroupId, PartitionIndex, TransactionProtocol,
+    api::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse},
+};
+
+use super::GroupCoordinator;
+use crate::{
+    coordinators::runtime::{BatchKind, Effects},
+    replica_manager::partition::{Partition, TransactionMarker, VerificationGuard},
+};
+
+/// The first TxnOffsetCommit version whose clients retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
+const LOAD_IN_PROGRESS_FROM: i16 = 2;
+
+impl GroupCoordinator {
+    /// The hosted `__consumer_offsets` partition of a group.
+    ///
+    /// # Errors
+    /// As [`Self::shard_for`].
+    pub(crate) fn partition_of(
+        &self,
+        image: &ClusterImage,
+        group: &GroupId,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        Ok(Arc::clone(self.shard_for(image, group)?.partition()))
+    }
+
+    /// Adds offsets to a producer's transaction, and waits until they are replicated. The caller
+    /// has authorized the topics, set their names and ids, and verified the transaction.
+    ///
+    /// # Errors
+    /// NOT_COORDINATOR, or the error of `version` for a coordinator that is loading. All other
+    /// errors are in the response.
+    pub(crate) async fn commit_transactional_offsets(
+        &self,
+        image: &ClusterImage,
+        request: TxnOffsetCommitRequest,
+        version: i16,
+        verification: Option<VerificationGuard>,
+    ) -> Result<TxnOffsetCommitResponse, ErrorCode> {
+        let TxnOffsetCommitRequest { producer_id, producer_epoch, .. } = request;
+        let protocol = match version >= TransactionProtocol::TXN_OFFSET_COMMIT_V2_FROM {
+            true => TransactionProtocol::V2,
+            false => TransactionProtocol::V1,
+        };
+        let kind = BatchKind::Transactional { producer_id, producer_epoch, protocol, verification };
+        let shard = self.shard_for(image, &request.group_id)?;
+        let response = shard.submit(|shard, request_id, now| {
+            let effects = shard.groups().txn_offset_commit(request_id, version, request, now);
+            Ok(Effects::with_kind(effects, kind))
+        });
+        match response.await {
+            Ok(Response::TxnOffsetCommit(response)) => Ok(response),
+            Ok(other) => unreachable!("unexpected response to TxnOffsetCommit: {other:?}"),
+            Err(ErrorCode::CoordinatorLoadInProgress) if version < LOAD_IN_PROGRESS_FROM => {
+                Err(ErrorCode::CoordinatorNotAvailable)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Appends a marker, and waits until it is committed and in the view. OffsetFetch then returns
+    /// the transaction's offsets (KAFKA-17507).
+    ///
+    /// # Errors
+    /// The partition's errors for a marker. NOT_LEADER_OR_FOLLOWER stands for those of a
+    /// coordinator, which the sender of a marker does not expect.
+    pub(crate) async fn write_marker(
+        &self,
+        partition: PartitionIndex,
+        marker: TransactionMarker,
+    ) -> Result<(), ErrorCode> {
+        let shard = self.runtime.shard(partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let response = shard.submit(|shard, request_id, now| {
+            let effects = shard.groups().write_txn_marker(request_id, now);
+            Ok(Effects::with_kind(effects, BatchKind::Marker(marker)))
+        });
+        let error = match response.await {
+            Ok(Response::WriteTxnMarker(error)) | Err(error) => error,
+            Ok(other) => unreachable!("unexpected response to a marker: {other:?}"),
+        };
+        match error {
+            ErrorCode::None => Ok(()),
+            ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::CoordinatorLoadInProgress
+            | ErrorCode::NotCoordinator => Err(ErrorCode::NotLeaderOrFollower),
+            other => Err(other),
+        }
+    }
+}
