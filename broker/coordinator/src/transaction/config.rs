@@ -36,3 +36,10 @@ impl Default for TransactionConfig {
         }
     }
 }
+
+/// The first of the periodic checks after `time`. They are aligned to the origin of the clock, so
+/// that loading the state machine again does not postpone them.
+pub(super) fn next_check(time: Duration, interval: Duration) -> Duration {
+    let past_ms = time.as_millis() % interval.as_millis().max(1);
+    time - Duration::from_millis(u64::try_from(past_ms).unwrap_or(0)) + interval
+}

@@ -1,0 +1,301 @@
+//! A transactional id in memory: its committed state, and the work in progress on it.
+//!
+//! An id has at most one transition in flight. Requests that arrive meanwhile wait, and are then
+//! decided in order, each against the state that the previous one leaves. They share one write.
+
+use std::time::Duration;
+
+use protocol::{ErrorCode, TransactionalId, bug};
+
+use super::{
+    ConnectionId, Effects, Markers, Request, Response, TransactionMetadata, TransactionRecord,
+    TransactionState, Write,
+    config::next_check,
+    decide::{self, Context, Decision, Settings},
+    effects::WriteKind,
+};
+use crate::{Now, RequestId};
+
+/// How many requests may wait for one id.
+pub(super) const WAITING_MAX: usize = 128;
+
+/// The pause before the coordinator repeats a write of its own that the log refused.
+pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(super) struct Entry {
+    /// `None` if the id has no record.
+    committed: Option<TransactionMetadata>,
+    /// Whether the log has a record of the id that may yet be committed.
+    is_writing: bool,
+    /// In order of arrival, and so of their deadlines.
+    waiting: Vec<Waiting>,
+    markers: MarkerProgress,
+    /// See [`Context::connection`]. A new coordinator does not know it.
+    connection: Option<ConnectionId>,
+    /// When the ongoing transaction is aborted.
+    times_out_at: Duration,
+    /// No timer starts a write before this time.
+    retry_at: Duration,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    request_id: RequestId,
+    request: Request,
+    until: Duration,
+}
+
+/// The progress of a prepared transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum MarkerProgress {
+    #[default]
+    NotSent,
+    Sending,
+    Written,
+}
+
+/// The next write, while it is being decided.
+#[derive(Default)]
+struct Draft {
+    /// The end of the prepared transaction. The next transaction can begin in the same write.
+    completed: Option<TransactionMetadata>,
+    changed: Option<TransactionMetadata>,
+    is_timeout: bool,
+    responses: Vec<(RequestId, Response)>,
+}
+
+impl Entry {
+    /// An entry for an id's stored state.
+    pub(super) fn load(stored: Option<TransactionMetadata>, settings: &Settings, now: Now) -> Self {
+        let mut entry = Self::default();
+        entry.replay(stored, settings, now);
+        if bug!(LoadSkipsPreparedTransactions) && entry.is_prepared() {
+            entry.markers = MarkerProgress::Sending;
+        }
+        entry
+    }
+
+    /// An entry for an idle id whose tombstone is being written.
+    pub(super) fn expiring(stored: TransactionMetadata) -> Self {
+        Self { committed: Some(stored), is_writing: true, ..Self::default() }
+    }
+
+    pub(super) fn committed(&self) -> Option<&TransactionMetadata> {
+        self.committed.as_ref()
+    }
+
+    pub(super) fn state(&self) -> Option<TransactionState> {
+        self.committed.as_ref().map(|committed| committed.state)
+    }
+
+    fn is_prepared(&self) -> bool {
+        self.state().is_some_and(TransactionState::is_prepared)
+    }
+
+    /// Whether the stored record says all there is to know about the id.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_writing
+            && self.waiting.is_empty()
+            && !self.state().is_some_and(TransactionState::is_open)
+    }
+
+    /// When [`Self::advance`] has work, unless something else happens first.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        let own_work = match (self.state(), self.markers) {
+            _ if self.is_writing => None,
+            (Some(TransactionState::Ongoing), _) => Some(self.times_out_at.max(self.retry_at)),
+            (_, MarkerProgress::Sending) if self.is_prepared() => None,
+            _ => Some(self.retry_at),
+        };
+        own_work.into_iter().chain(self.waiting.first().map(|first| first.until)).min()
+    }
+
+    pub(super) fn handle(
+        &mut self,
+        id: &TransactionalId,
+        request_id: RequestId,
+        request: Request,
+        settings: &Settings,
+        now: Now,
+    ) -> Effects {
+        if self.committed().is_some_and(|committed| decide::is_included(committed, &request)) {
+            return Effects::respond(request_id, Response::INCLUDED);
+        }
+        let mut until = now.elapsed;
+        if self.waiting.len() < WAITING_MAX && decide::may_wait(&request, self.connection) {
+            until += settings.config.transition_wait_max;
+        }
+        self.waiting.push(Waiting { request_id, request, until });
+        self.advance(id, settings, now)
+    }
+
+    /// Does all the work that is possible now.
+    pub(super) fn advance(
+        &mut self,
+        id: &TransactionalId,
+        settings: &Settings,
+        now: Now,
+    ) -> Effects {
+        let mut effects = Effects::default();
+        if !self.is_writing {
+            effects.markers = self.start_markers(id);
+            let mut draft = self.decide_own_work(settings, now);
+            effects.responses = self.decide_waiting(id, &mut draft, settings, now);
+            self.start_write(id, draft, &mut effects, settings, now);
+        }
+        let late = self.waiting.extract_if(.., |waiting| waiting.until <= now.elapsed);
+        let busy = Response::Error(ErrorCode::ConcurrentTransactions);
+        effects.responses.extend(late.map(|waiting| (waiting.request_id, busy.clone())));
+        effects
+    }
+
+    fn start_markers(&mut self, id: &TransactionalId) -> Option<Markers> {
+        let prepared = self.committed.as_ref().filter(|committed| committed.state.is_prepared())?;
+        if self.markers != MarkerProgress::NotSent {
+            return None;
+        }
+        if prepared.partitions.is_empty() {
+            self.markers = MarkerProgress::Written;
+            return None;
+        }
+        self.markers = MarkerProgress::Sending;
+        Some(Markers::new(id, prepared))
+    }
+
+    /// Completes the prepared transaction, or aborts the ongoing one after its timeout.
+    fn decide_own_work(&self, settings: &Settings, now: Now) -> Draft {
+        let mut draft = Draft::default();
+        let Some(committed) = &self.committed else { return draft };
+        if committed.state.is_prepared() && self.markers == MarkerProgress::Written {
+            draft.completed = Some(committed.completed(now.timestamp));
+        } else if committed.state == TransactionState::Ongoing && self.times_out_at <= now.elapsed {
+            draft.changed = Some(committed.fenced(settings.protocol, now.timestamp));
+            draft.is_timeout = true;
+        }
+        draft
+    }
+
+    /// Adds the waiting requests to the draft. Returns the responses that need no write.
+    fn decide_waiting(
+        &mut self,
+        id: &TransactionalId,
+        draft: &mut Draft,
+        settings: &Settings,
+        now: Now,
+    ) -> Vec<(RequestId, Response)> {
+        let mut immediate = Vec::new();
+        for waiting in std::mem::take(&mut self.waiting) {
+            let current = [&draft.changed, &draft.completed, &self.committed];
+            let current = current.into_iter().find_map(Option::as_ref);
+            let was_open = current.is_some_and(|current| current.state.is_open());
+            let context = Context { settings, id, connection: self.connection, now: now.timestamp };
+            let response = match decide::decide(current, &waiting.request, context) {
+                Decision::Retry(response) => {
+                    immediate.push((waiting.request_id, response));
+                    continue;
+                }
+                Decision::Wait => {
+                    self.waiting.push(waiting);
+                    continue;
+                }
+                Decision::Fence(aborted) => {
+                    draft.changed = Some(aborted);
+                    self.waiting.push(waiting);
+                    continue;
+                }
+                Decision::Confirm(response) => response,
+                Decision::Change(next, response) => {
+                    draft.changed = Some(next);
+                    response
+                }
+            };
+            if let Request::AddPartitions { connection, .. } = waiting.request
+                && response == Response::INCLUDED
+            {
+                self.connection = connection.max(self.connection.filter(|_| was_open));
+            }
+            draft.responses.push((waiting.request_id, response));
+        }
+        immediate
+    }
+
+    fn start_write(
+        &mut self,
+        id: &TransactionalId,
+        Draft { completed, changed, is_timeout, mut responses }: Draft,
+        effects: &mut Effects,
+        settings: &Settings,
+        now: Now,
+    ) {
+        match &changed {
+            Some(next) if next.state.is_prepared() && bug!(MarkersBeforePrepareCommitted) => {
+                self.markers = MarkerProgress::Sending;
+                effects.markers = Some(Markers::new(id, next));
+            }
+            Some(next)
+                if next.state == TransactionState::Ongoing
+                    && bug!(AddPartitionsAckBeforeCommit) =>
+            {
+                self.replay(changed.clone(), settings, now);
+                effects.responses.append(&mut responses);
+            }
+            _ => {}
+        }
+        let record = |metadata| TransactionRecord { id: id.clone(), metadata };
+        let records: Vec<_> = completed.into_iter().chain(changed).map(Some).map(record).collect();
+        if !records.is_empty() {
+            self.is_writing = true;
+            let kind = if is_timeout { WriteKind::Timeout } else { WriteKind::Transition };
+            effects.write = Some(Write::new(kind, records, responses));
+        } else if !responses.is_empty() {
+            let records = vec![record(self.committed.clone())];
+            effects.write = Some(Write::new(WriteKind::Confirmation, records, responses));
+        }
+    }
+
+    /// Applies a committed record. This is the only way in which the id's state changes.
+    pub(super) fn replay(
+        &mut self,
+        metadata: Option<TransactionMetadata>,
+        settings: &Settings,
+        now: Now,
+    ) {
+        let was_ongoing = self.state() == Some(TransactionState::Ongoing);
+        self.committed = metadata;
+        self.is_writing = false;
+        self.retry_at = Duration::ZERO;
+        if !self.is_prepared() {
+            self.markers = MarkerProgress::NotSent;
+        }
+        if let Some(begun) = &self.committed
+            && begun.state == TransactionState::Ongoing
+            && !was_ongoing
+        {
+            // The start may come from another broker's clock. From here on the monotonic clock
+            // counts, so a clock that is behind adds at most one more timeout.
+            let age_ms = now.timestamp.0.saturating_sub(begun.started_at.0).max(0);
+            let left_ms = u64::try_from(i64::from(begun.timeout_ms).saturating_sub(age_ms));
+            let timeout_at = now.elapsed + Duration::from_millis(left_ms.unwrap_or(0));
+            self.times_out_at = next_check(timeout_at, settings.config.timeout_check_interval);
+        }
+    }
+
+    /// The log refused the write in flight. Returns the waiting requests, which would fare no
+    /// better.
+    pub(super) fn write_refused(&mut self, now: Now) -> Vec<RequestId> {
+        self.is_writing = false;
+        self.retry_at = now.elapsed + RETRY_BACKOFF;
+        self.take_waiting()
+    }
+
+    pub(super) fn markers_written(&mut self) {
+        if self.markers == MarkerProgress::Sending {
+            self.markers = MarkerProgress::Written;
+        }
+    }
+
+    pub(super) fn take_waiting(&mut self) -> Vec<RequestId> {
+        self.waiting.drain(..).map(|waiting| waiting.request_id).collect()
+    }
+}
