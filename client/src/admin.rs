@@ -1,4 +1,5 @@
-//! The admin client: creates, alters and describes topics, configurations, groups and the cluster.
+//! The admin client: creates, alters and describes topics, configurations, groups, transactions
+//! and the cluster.
 //!
 //! Most requests go to any broker, which forwards them to the controller if necessary. Retriable
 //! errors are retried for the cluster's `retry_for`, so a retry may find that the first attempt has
@@ -8,12 +9,15 @@ mod configs;
 mod elections;
 mod features;
 mod groups;
+mod hanging;
 mod offsets;
+mod producers;
 mod quorum;
 mod records;
 mod topics;
+mod transactions;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use protocol::{
     BrokerId, ErrorCode, Request,
@@ -28,10 +32,16 @@ pub use self::{
     elections::{Election, ElectionResults},
     features::NewLevel,
     groups::{GroupDescription, GroupResults, MemberDescription},
+    hanging::{TRANSACTION_STATE_TOPIC, TransactionSearch},
+    producers::{OpenTransaction, PartitionProducers},
     quorum::Quorum,
     topics::{NewPartitions, NewTopic, TopicResults},
+    transactions::{TransactionDescription, TransactionFilter, TransactionListing},
 };
-use crate::{cluster::Cluster, error::Error};
+use crate::{
+    cluster::{Cluster, Pool},
+    error::Error,
+};
 
 /// How long the broker may wait for an operation to complete.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -126,6 +136,10 @@ impl Admin {
                 }
             }
         }
+    }
+
+    fn pool(&self) -> Arc<Pool> {
+        Arc::new(Pool::new(self.cluster.clone()))
     }
 
     async fn call<R: Request>(&self, request: &R) -> Result<R::Response, Error> {

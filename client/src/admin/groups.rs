@@ -252,10 +252,6 @@ impl Admin {
         };
         self.cluster.retry(send).await?
     }
-
-    fn pool(&self) -> Arc<Pool> {
-        Arc::new(Pool::new(self.cluster.clone()))
-    }
 }
 
 /// Describes a group of the consumer protocol (KIP-848).

@@ -208,6 +208,13 @@ impl TransactionalProducer {
         result
     }
 
+    /// The error that has failed the current transaction or the producer, if any. It explains a
+    /// delivery that ends in [`Error::TransactionAborted`].
+    #[must_use]
+    pub fn failure(&self) -> Option<TransactionError> {
+        self.manager().failure()
+    }
+
     /// The protocol of the current transaction, or else of the next.
     #[must_use]
     pub fn protocol(&self) -> TransactionProtocol {

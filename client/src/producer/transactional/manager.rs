@@ -245,7 +245,7 @@ impl TransactionManager {
         })
     }
 
-    fn failure(&self) -> Option<TransactionError> {
+    pub(super) fn failure(&self) -> Option<TransactionError> {
         let in_doubt = self.transaction.may_be_committed;
         match (&self.fatal, &self.state) {
             (Some(source), _) => Some(TransactionError::Fatal { source: source.clone(), in_doubt }),
