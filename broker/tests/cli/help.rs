@@ -25,6 +25,10 @@ fn every_command_shows_examples() {
         "group describe",
         "group reset-offsets",
         "group delete",
+        "txn list",
+        "txn describe",
+        "txn find-hanging",
+        "txn abort",
         "config describe",
         "config set",
         "config unset",
@@ -33,6 +37,7 @@ fn every_command_shows_examples() {
         "cluster events",
         "cluster quorum",
         "cluster unregister",
+        "cluster upgrade",
         "completions",
     ] {
         session.run(&format!("{command} -h"));

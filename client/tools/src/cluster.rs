@@ -6,6 +6,7 @@ mod liveness;
 mod quorum;
 mod status;
 mod unregister;
+mod upgrade;
 
 use clap::{Args, Subcommand};
 use client::{Admin, Cluster as Connected};
@@ -45,7 +46,7 @@ pub struct Cluster {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show the cluster's health: brokers, quorum and degraded partitions.
+    /// Show the cluster's health: brokers, quorum, degraded partitions and hanging transactions.
     Status(status::Status),
     /// Show recent events: broker fencing and unfencing, and leader changes, with their causes.
     Events(events::Events),
@@ -53,6 +54,8 @@ enum Action {
     Quorum(quorum::Quorum),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
+    /// Enable the features of a new release, once every node runs it.
+    Upgrade(upgrade::Upgrade),
 }
 
 #[derive(Serialize)]
@@ -97,6 +100,9 @@ impl Cluster {
             Some(Action::Unregister(unregister)) => {
                 unregister.connect.clone().within(unregister.run(context)).await
             }
+            Some(Action::Upgrade(upgrade)) => {
+                upgrade.connect.clone().within(upgrade.run(context)).await
+            }
             Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,
         }
@@ -115,11 +121,14 @@ impl Cluster {
 }
 
 async fn api_versions(cluster: &Connected) -> Result<ApiVersionsResponse, client::Error> {
-    let request = ApiVersionsRequest {
+    cluster.any().await?.call(&api_versions_request()).await
+}
+
+fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
         client_software_name: "ottla".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-    };
-    cluster.any().await?.call(&request).await
+    }
 }
 
 fn features(api_versions: ApiVersionsResponse) -> Vec<FeatureView> {

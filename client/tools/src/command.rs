@@ -4,7 +4,7 @@ use std::{future, mem};
 
 use clap::Subcommand;
 
-use crate::{Context, Error, cluster, config, consume, group, perf, produce, topic};
+use crate::{Context, Error, cluster, config, consume, group, perf, produce, topic, txn};
 
 /// A parsed client command.
 #[derive(Debug, Subcommand)]
@@ -20,6 +20,8 @@ pub enum Command {
     Perf(perf::Perf),
     /// List, describe and delete consumer groups, and reset their offsets.
     Group(group::Group),
+    /// List and describe transactions, and find and abort hanging ones.
+    Txn(txn::Txn),
     /// Describe, set and unset configurations of topics and brokers.
     Config(config::Config),
     /// Show the cluster's id, brokers, features, health and quorum.
@@ -35,6 +37,7 @@ impl Command {
         match self {
             Self::Topic(topic) => cancel_on_stop(context, |context| topic.run(context)).await,
             Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,
+            Self::Txn(txn) => cancel_on_stop(context, |context| txn.run(context)).await,
             Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
             Self::Cluster(cluster) => {
                 let is_endless = cluster.is_endless();

@@ -31,6 +31,10 @@ use crate::{
 /// The timeout of one poll. The value is arbitrary.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The timeout of one poll in a range with an end. A poll that only passes markers or aborted records
+/// returns nothing, so reaching the end is noticed this much later.
+const RANGE_POLL_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// The maximum number of records per poll. The output is flushed after each poll.
 const POLL_RECORDS_MAX: usize = 2000;
 
@@ -147,10 +151,10 @@ impl Consume {
         let (cluster, lookup, mut consumer, mut ends) = self.connect.within(setup).await?;
 
         let print = async {
+            let wait_max = if self.range.is_endless() { POLL_TIMEOUT } else { RANGE_POLL_TIMEOUT };
             let mut last_record_at = Instant::now();
             while remaining > 0 && !ends.are_reached(&mut consumer, &lookup).await? {
-                let records =
-                    consumer.poll(idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT)).await?;
+                let records = consumer.poll(idle_max.unwrap_or(wait_max).min(wait_max)).await?;
                 if !records.is_empty() {
                     last_record_at = Instant::now();
                 } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {

@@ -17,7 +17,7 @@ pub enum Error {
     Cluster(String),
     /// The cluster is unreachable, or responded with an error.
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(client::Error),
     /// Reading the input failed.
     #[error("can't read the input: {0}")]
     Input(io::Error),
@@ -35,6 +35,15 @@ pub enum Error {
         /// The suggested fix, in one line.
         tip: String,
     },
+}
+
+impl From<client::Error> for Error {
+    fn from(error: client::Error) -> Self {
+        match error {
+            client::Error::InvalidOption { .. } => Self::Usage(error.to_string()),
+            _ => Self::Client(error),
+        }
+    }
 }
 
 impl Error {

@@ -22,6 +22,7 @@ mod setting;
 mod time;
 mod timeout;
 mod topic;
+mod txn;
 
 pub use command::Command;
 pub use context::Context;

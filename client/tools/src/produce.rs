@@ -4,11 +4,12 @@ mod input;
 mod pace;
 mod record_builder;
 mod report;
+mod sink;
 
 use std::{future, mem, path::PathBuf};
 
 use clap::Args;
-use client::{Admin, Cluster, Producer, producer::DeliveryFuture};
+use client::{Admin, Cluster, producer::DeliveryFuture};
 use futures_util::future::{BoxFuture, try_join};
 use protocol::{PartitionIndex, TopicName};
 use tokio::{
@@ -22,6 +23,7 @@ use self::{
     pace::{Pace, Rate},
     record_builder::{RecordBuilder, RecordOptions, parse_separator},
     report::Report,
+    sink::{Sink, TransactionFlags},
 };
 use crate::{
     Context, Error, advice::explain_unknown_topic, connect::Connect, consume::no_such_partition,
@@ -67,6 +69,8 @@ pub struct Produce {
     recipe: RecordOptions,
     #[command(flatten)]
     sending: ProducerFlags,
+    #[command(flatten)]
+    transactions: TransactionFlags,
 }
 
 const EXAMPLES: &str = r"Examples:
@@ -74,11 +78,13 @@ const EXAMPLES: &str = r"Examples:
   ottla produce positions trucks.csv -K ,            the key is the text before the comma
   ottla produce positions trucks.csv -z lz4 --rate 100/s
   ottla produce photos --whole-file -H type=jpeg a.jpg b.jpg
+  ottla produce orders day.csv --transactional-id import    all of the file or none
   echo truck-7: | ottla produce positions -K : -Z    delete a key of a compacted topic";
 
 impl Produce {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let options = self.sending.options(self.connect.timeout.explicit())?;
+        self.transactions.check(&options)?;
         let (topic, files) = self.topic_and_files();
         let input = Input::new(&files, self.framing(), options.request_bytes_max);
         let size = input.size_in_bytes()?;
@@ -90,26 +96,37 @@ impl Produce {
         let progress = progress.map(|size| Progress::of_bytes(Some(size), "sending"));
 
         let (sent, unacknowledged) = mpsc::channel(UNACKNOWLEDGED_MAX);
-        let mut producer = None;
+        let mut sink = None;
         let sending = async {
             let start = async {
                 let cluster = self.connect.cluster(true).await?;
                 self.check_topic(&cluster, &topic).await?;
-                Ok(cluster)
+                self.transactions.open(cluster, options).await
             };
-            let cluster = self.connect.within(start).await?;
-            let producer = producer.insert(Producer::new(cluster, options));
+            let sink = sink.insert(self.connect.within(start).await?);
             let pace = Pace::new(self.rate, Instant::now());
-            send_all(producer, input.read(), &builder, pace, sent, progress).await
+            send_all(sink, input.read(), &builder, pace, sent, progress).await
         };
         // Records that were read before an error are still sent and awaited.
         let sending = async { Ok(unless_stopped(stop, sending).await) };
         let awaiting = await_deliveries(unacknowledged, &mut report);
-        let (is_complete, ()) = Box::pin(try_join(sending, awaiting)).await?;
-        if is_complete.is_ok() || !report.is_empty() {
-            report.finish(&topic)?;
+        let delivered = Box::pin(try_join(sending, awaiting)).await.map(|(sent, ())| sent);
+        let Some(Sink::Transactional(transactions)) = sink else {
+            let sent = delivered?;
+            if matches!(sent, Ok(()) | Err(Error::Interrupted)) || !report.is_empty() {
+                report.finish(&topic)?;
+            }
+            return sent;
+        };
+        match transactions.finish(delivered.flatten()).await {
+            Ok(()) => report.finish(&topic),
+            Err((error, note)) => {
+                // The summary would count aborted records.
+                drop(report);
+                context.note(note);
+                Err(error)
+            }
         }
-        if is_complete? { Ok(()) } else { Err(Error::Interrupted) }
     }
 
     fn topic_and_files(&self) -> (TopicName, Vec<PathBuf>) {
@@ -150,20 +167,20 @@ impl Produce {
     }
 }
 
-/// Runs a future until the stop signal. Returns whether it completed.
+/// Runs a future until the stop signal.
 async fn unless_stopped(
     mut stop: BoxFuture<'static, ()>,
     work: impl Future<Output = Result<(), Error>>,
-) -> Result<bool, Error> {
+) -> Result<(), Error> {
     select! {
         biased;
-        () = &mut stop => Ok(false),
-        result = work => result.map(|()| true),
+        () = &mut stop => Err(Error::Interrupted),
+        result = work => result,
     }
 }
 
 async fn send_all(
-    producer: &Producer,
+    sink: &mut Sink,
     mut input: Receiver<Result<Block, Error>>,
     builder: &RecordBuilder,
     mut pace: Pace,
@@ -172,7 +189,10 @@ async fn send_all(
 ) -> Result<(), Error> {
     loop {
         let idle_since = Instant::now();
-        let Some(block) = input.recv().await else { return Ok(()) };
+        let Some(block) = input.recv().await else {
+            sink.end_of_input().await;
+            return Ok(());
+        };
         pace.was_idle(idle_since, Instant::now());
         let Block { records, bytes } = block?;
         for record in records {
@@ -180,7 +200,7 @@ async fn send_all(
             // Reserve the slot first, so that every queued record is awaited. The channel is closed
             // only if an earlier delivery failed, and the caller reports that error.
             let Ok(permit) = sent.reserve().await else { return Ok(()) };
-            permit.send(producer.queue(builder.record(record)).await?);
+            permit.send(sink.queue(builder.record(record)).await?);
         }
         if let Some(progress) = &progress {
             progress.advance(bytes);

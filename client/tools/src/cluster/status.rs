@@ -4,12 +4,13 @@
 
 mod health;
 mod probe;
+mod transactions;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster};
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
@@ -23,6 +24,7 @@ use super::{
         Context, Error,
         connect::Connect,
         output::{Output, Table, ignore_broken_pipe, optional_cell},
+        txn::find_hanging::Hanging,
     },
     FeatureView, api_versions,
     current::{Current, describe_cluster, no_active_controller},
@@ -48,7 +50,7 @@ pub(super) struct Status {
     /// List at most this many degraded partitions, the worst first.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     limit: usize,
-    /// Exit with code 1 if anything is degraded: a node, a log directory or a partition.
+    /// Exit with code 1 if anything is degraded: a node, a log directory, a partition or a transaction.
     ///
     /// Without an active controller, the exit code is 1 in any case.
     #[arg(long)]
@@ -73,6 +75,8 @@ struct StatusView {
     brokers: Vec<BrokerStatus>,
     /// The most degraded partitions, up to `--limit`.
     worst: Vec<DegradedPartition>,
+    /// `None` if the search failed, or the brokers do not support it.
+    hanging_transactions: Option<Vec<Hanging>>,
     /// No broker reaches an active controller, so brokers and partitions are as last known.
     stale: bool,
     /// A description of each problem. Empty for a healthy cluster.
@@ -112,7 +116,7 @@ struct BrokerStatus {
 
 impl Status {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let (view, degraded_count) = self.collect().await?;
+        let (view, degraded_count) = self.collect(&mut context).await?;
         let text = |view: &StatusView| view.text(degraded_count);
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &view, text))?;
         if view.stale {
@@ -127,7 +131,7 @@ impl Status {
 
     /// The status, and the number of degraded partitions. Each wait for a node that may be down gets only a part of
     /// the time that is left, so that a degraded cluster is still shown within `--timeout`.
-    async fn collect(&self) -> Result<(StatusView, usize), Error> {
+    async fn collect(&self, context: &mut Context) -> Result<(StatusView, usize), Error> {
         let deadline = Instant::now() + self.connect.timeout.limit();
         let left = || deadline.saturating_duration_since(Instant::now());
         let bootstrap = self.connect.cluster(false).await?;
@@ -159,7 +163,13 @@ impl Status {
                 false => min_isr_by_topic.await,
             }
         };
-        let (probes, min_isr_by_topic) = join(join_all(probes), min_isr_by_topic).await;
+        let hanging = Box::pin(transactions::find_hanging(&cluster, &topics, limit));
+        let (probes, min_isr_by_topic, hanging) =
+            join3(join_all(probes), min_isr_by_topic, hanging).await;
+        let hanging_transactions = hanging.unwrap_or_else(|cause| {
+            context.warn(format!("the search for hanging transactions failed: {cause}"));
+            None
+        });
         let probes = BTreeMap::from_iter(probes);
         let health = Health::of(&topics, &min_isr_by_topic?);
         let mut view = StatusView {
@@ -173,6 +183,7 @@ impl Status {
             offline_partitions: health.offline,
             brokers: brokers(&described.brokers, &probes, &health),
             worst: health.worst(self.limit),
+            hanging_transactions,
             stale,
             problems: Vec::new(),
         };
@@ -286,6 +297,10 @@ impl StatusView {
             if count > 0 {
                 problems.push(format!("{} {state}", counted(count, "partition")));
             }
+        }
+        if let Some(count @ 1..) = self.hanging_transactions.as_ref().map(Vec::len) {
+            let hanging = counted(count, "hanging transaction");
+            problems.push(format!("{hanging}: see `ottla txn find-hanging`"));
         }
         problems
     }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
 use client::{
-    Consumer, ConsumerRecord, OffsetReset, OffsetSpec,
+    Consumer, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
     env::{Clock as _, SystemClock},
 };
 use protocol::{Offset, Timestamp, TopicPartition};
@@ -35,7 +35,7 @@ pub(super) struct Range {
     #[arg(long, value_name = "TIME")]
     to_time: Option<Time>,
     /// Stop at the end offsets that the partitions had at the start, without waiting for new
-    /// records.
+    /// records. With --read-committed, that is before the first open transaction.
     #[arg(long, short = 'e')]
     exit: bool,
 }
@@ -86,7 +86,10 @@ impl Range {
         let spec = match (self.from_time, self.offset) {
             (Some(time), _) => OffsetSpec::Time(time.at(SystemClock.now())),
             (None, Some(OffsetOption::At(offset))) => {
-                // An offset beyond a partition's end is clamped to that end.
+                // An offset beyond a partition's end is clamped to that end. The last stable
+                // offset is not the end: records before the requested offset would follow it.
+                let admin = lookup.admin.clone();
+                let lookup = OffsetLookup { admin, isolation: Isolation::ReadUncommitted };
                 let ends = lookup.available_end_offsets(partitions).await?;
                 let begin =
                     |at: &TopicPartition| ends.get(at).map_or(offset, |end| offset.min(*end));
