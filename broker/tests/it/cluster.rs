@@ -10,7 +10,8 @@ use protocol::{
             CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
         },
         describe_quorum::{
-            DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
+            DescribeQuorumPartition, DescribeQuorumPartitionResult, DescribeQuorumRequest,
+            DescribeQuorumTopic, METADATA_TOPIC,
         },
         metadata::{MetadataRequest, MetadataRequestTopic},
         produce::PartitionProduceResponse,
@@ -256,6 +257,11 @@ pub(crate) async fn read(node: &TestNode, topic: &Topic, index: i32) -> Vec<Stri
 
 /// Returns the active controller's node id, from a DescribeQuorum request to `node`.
 pub(crate) async fn active_controller(node: &TestNode) -> i32 {
+    describe_quorum(node).await.leader_id.0
+}
+
+/// Returns the active controller's view of the quorum.
+pub(crate) async fn describe_quorum(node: &TestNode) -> DescribeQuorumPartitionResult {
     let topic = DescribeQuorumTopic {
         topic_name: METADATA_TOPIC.into(),
         partitions: vec![DescribeQuorumPartition::default()],
@@ -263,8 +269,8 @@ pub(crate) async fn active_controller(node: &TestNode) -> i32 {
     let request = DescribeQuorumRequest { topics: vec![topic] };
     wait_for("a controller is active", async || {
         let response = node.connect().await.call(2, &request).await;
-        let leader = response.topics.first()?.partitions.first()?.leader_id.0;
-        (leader > 0).then_some(leader)
+        let quorum = response.topics.into_iter().next()?.partitions.into_iter().next()?;
+        (quorum.leader_id.0 > 0).then_some(quorum)
     })
     .await
 }

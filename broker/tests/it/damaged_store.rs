@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    cluster::{create_on, leader_and_isr, start_three, wait_for, wait_for_brokers},
+    cluster::{
+        create_on, describe_quorum, leader_and_isr, start_three, wait_for, wait_for_brokers,
+    },
     node::{TestNode, files},
 };
 
@@ -42,7 +44,13 @@ async fn voter_with_a_damaged_store_catches_up_and_votes_again() {
     let mut nodes = start_three(&[]).await;
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
     let topic = create_on(&nodes[0], "damaged", &[&[1, 2, 3]], &[]).await;
-    wait_for("node 3 has the topic", async || leader_and_isr(&nodes[2], &topic, 0).await).await;
+    // Node 3's broker may learn of the topic before its controller has synced the entry.
+    wait_for("every voter has synced the topic", async || {
+        let quorum = describe_quorum(&nodes[2]).await;
+        let mut ends = quorum.current_voters.iter().map(|voter| voter.log_end_offset);
+        ends.all(|end| end >= quorum.high_watermark).then_some(())
+    })
+    .await;
     let host = nodes.pop().unwrap().kill().await;
     flip_bit_in_topic(&host.metadata_dir(), "damaged");
     nodes.push(host.start().await);

@@ -24,7 +24,8 @@ async fn follower_serves_fetch_and_list_offsets_of_the_debugging_replica() {
 
     let fetch = FetchRequest { replica_id: BrokerId(-2), ..fetch_request(&topic, &[(0, 0)]) };
     let first = wait_for("the follower serves the record", async || {
-        values(only_partition(follower.call(11, &fetch).await).records.as_ref()).into_iter().next()
+        let records = only_partition(follower.call(11, &fetch).await).records?;
+        values(Some(&records)).into_iter().next()
     })
     .await;
     assert_eq!(first, (Offset(0), "a".to_owned()));

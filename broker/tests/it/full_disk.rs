@@ -201,7 +201,8 @@ async fn full_log_directory_shrinks_only_the_isr_of_its_own_partitions() {
 
     for (index, isr) in [(full, &[1, 3][..]), (1 - full, &[1, 2, 3])] {
         produce_until_acknowledged(&nodes[0], &topic, index, "during").await;
-        assert_eq!(leader_and_isr(&nodes[0], &topic, index).await.unwrap().1, isr);
+        // The leader acts on the controller's response, which may precede its next image.
+        wait_for_isr(&nodes[0], &topic, index, isr).await;
     }
     second.restore_capacity();
     wait_for_isr(&nodes[0], &topic, full, &[1, 2, 3]).await;

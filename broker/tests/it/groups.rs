@@ -6,6 +6,7 @@ use std::{ops::Range, path::Path, time::Duration};
 use protocol::{
     ErrorCode, GroupId, MemberId, Offset, PartitionIndex, Request,
     api::{
+        describe_groups::DescribeGroupsRequest,
         find_coordinator::{FindCoordinatorRequest, KEY_GROUP},
         heartbeat::HeartbeatRequest,
         join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse},
@@ -22,6 +23,7 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic},
+    cluster::wait_for,
     node::TestNode,
     records::batch,
 };
@@ -346,8 +348,11 @@ async fn pending_join_gets_not_coordinator_on_shutdown() {
     assert_ne!(member_id, MemberId::default());
     request.member_id = member_id;
     let id = client.send(9, &request).await;
-    // Let the request reach the coordinator before the shutdown starts.
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    let describe = DescribeGroupsRequest { groups: vec!["g".into()], ..Default::default() };
+    wait_for("the request has reached the coordinator", async || {
+        node.connect().await.call(5, &describe).await.groups[0].members.pop()
+    })
+    .await;
     let (response, _site) = tokio::join!(client.receive::<JoinGroupRequest>(9, id), node.stop());
     assert_eq!(response.error_code, ErrorCode::NotCoordinator);
 }

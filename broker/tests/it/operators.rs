@@ -149,7 +149,7 @@ async fn coordinator_exports_consumer_group_lag() {
     let deadline = Instant::now() + TIME_MAX;
     let metrics = loop {
         let metrics = Metrics::scrape(&ports).await;
-        if metrics.0.contains_key(&lag(2)) {
+        if (0..3).all(|index| metrics.0.contains_key(&lag(index))) {
             break metrics;
         }
         assert!(Instant::now() < deadline, "no lag in {metrics:#?}");
