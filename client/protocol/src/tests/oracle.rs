@@ -17,7 +17,10 @@ use super::{
 };
 use crate::{
     ApiKey, Chunks, ErrorCode, Message, PartitionIndex, Reader, TopicName, Uuid,
-    api::{list_offsets::*, offset_commit::*, offset_fetch::*},
+    api::{
+        list_offsets::*, offset_commit::*, offset_fetch::*, txn_offset_commit::*,
+        write_txn_markers::*,
+    },
 };
 
 /// The number of random values per message and version, in addition to the minimal and full ones.
@@ -75,9 +78,16 @@ where
         .unwrap_or_else(|error| panic!("{name}: the oracle cannot decode {ours:?}: {error}"));
     assert_eq!(left.len(), 0, "{name}: the oracle left trailing bytes of {ours:?}");
     let mut names = field_names(&ours);
-    if Ours::KEY == ApiKey::OffsetFetch && version <= 7 {
+    match Ours::KEY {
         // The oracle has a separate struct, without topic ids, for the single-group versions.
-        names.retain(|name| name != "topic_id");
+        ApiKey::OffsetFetch if version <= 7 => names.retain(|name| name != "topic_id"),
+        // The oracle predates these fields, and the new name of one.
+        ApiKey::WriteTxnMarkers => names.retain(|name| name != "transaction_version"),
+        ApiKey::TxnOffsetCommit => {
+            names.retain(|name| name != "topic_id");
+            names.iter_mut().for_each(|name| *name = name.replace("_or_member_epoch", ""));
+        }
+        _ => {}
     }
     // The oracle preserves Ottla's own tagged fields as unknown tags.
     names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
@@ -110,7 +120,8 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
 }
 
 /// Tagged fields that Kafka does not define.
-const OWN_TAGGED_FIELDS: &[&str] = &["full_log_dirs", "is_full", "catch_up", "is_stale"];
+const OWN_TAGGED_FIELDS: &[&str] =
+    &["full_log_dirs", "is_full", "catch_up", "is_stale", "sequence", "leader_epochs"];
 
 /// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),
 /// which Kafka 4.2 does not advertise.
@@ -132,6 +143,12 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Topics by id.
         ("OffsetCommitRequest", 10),
         ("OffsetFetchRequest", 10),
+        // The marker's transaction version (KIP-1228).
+        ("WriteTxnMarkersRequest", 2),
+        ("WriteTxnMarkersResponse", 2),
+        // Topics by id (KIP-1319).
+        ("TxnOffsetCommitRequest", 6),
+        ("TxnOffsetCommitResponse", 6),
     ];
     assert_eq!(agree.unknown, unknown);
 }
@@ -149,17 +166,29 @@ fn list_offsets_11_is_written_as_10() {
     same::<ListOffsetsResponse>();
 }
 
-/// Version 10 equals version 9, except that a topic id replaces the name.
 #[test]
-fn offset_commit_and_offset_fetch_10_name_topics_by_id() {
+fn write_txn_markers_2_appends_the_transaction_version_to_each_marker() {
+    let marker = WritableTxnMarker { transaction_version: 2, ..Default::default() };
+    let request = WriteTxnMarkersRequest { markers: vec![marker] };
+    let (mut one, mut two) = (Vec::new(), Vec::new());
+    request.write(1, &mut one);
+    request.write(2, &mut two);
+    // The empty tagged fields of the marker and of the request follow it.
+    one.insert(one.len() - 2, 2);
+    assert_eq!(one, two);
+}
+
+/// The last version equals the one before, except that a topic id replaces the name.
+#[test]
+fn offset_apis_name_topics_by_id_in_their_last_version() {
     fn same<M: Message>(by_name: &M, by_id: &M) {
-        let (mut nine, mut ten) = (Vec::new(), Vec::new());
-        by_name.write(9, &mut nine);
-        by_id.write(10, &mut ten);
-        let at = nine.windows(7).position(|bytes| bytes == b"\x07orders").unwrap();
-        nine.splice(at..at + 7, [7; 16]);
-        assert_eq!(nine, ten, "{}", M::NAME);
-        assert_eq!(M::read(&mut Reader::new(ten.into()), 10).as_ref(), Ok(by_id));
+        let (version, mut before, mut last) = (*M::VERSIONS.end(), Vec::new(), Vec::new());
+        by_name.write(version - 1, &mut before);
+        by_id.write(version, &mut last);
+        let at = before.windows(7).position(|bytes| bytes == b"\x07orders").unwrap();
+        before.splice(at..at + 7, [7; 16]);
+        assert_eq!(before, last, "{}", M::NAME);
+        assert_eq!(M::read(&mut Reader::new(last.into()), version).as_ref(), Ok(by_id));
     }
     let (name, topic_id) = (TopicName::from("orders"), Uuid([7; 16]));
 
@@ -169,6 +198,12 @@ fn offset_commit_and_offset_fetch_10_name_topics_by_id() {
     same(
         &commit(OffsetCommitRequestTopic { name: name.clone(), ..topic.clone() }),
         &commit(OffsetCommitRequestTopic { topic_id, ..topic }),
+    );
+
+    let commit = |topic| TxnOffsetCommitRequest { topics: vec![topic], ..Default::default() };
+    same(
+        &commit(TxnOffsetCommitRequestTopic { name: name.clone(), ..Default::default() }),
+        &commit(TxnOffsetCommitRequestTopic { topic_id, ..Default::default() }),
     );
 
     let fetch = |topic| OffsetFetchRequest {
