@@ -1,7 +1,9 @@
 //! Coordinators: state machines whose records live in an internal topic. `runtime` drives any such
-//! state machine; `group` and `transaction` are the two coordinators.
+//! state machine; `group` and `transaction` are the two coordinators. `verification` and `markers`
+//! connect the transaction coordinator with the partition leaders.
 
 pub(crate) mod group;
 pub(crate) mod internal_topics;
+pub(crate) mod markers;
 pub(crate) mod runtime;
 pub(crate) mod transaction;

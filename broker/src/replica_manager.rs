@@ -33,7 +33,7 @@ use directory_assignments::DirectoryAssignments;
 use fetch_session::FetchSessionCache;
 use log_dirs::LogManager;
 use partition::BatchValidator;
-use partitions::Partitions;
+pub(crate) use partitions::Partitions;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
 
 /// A partition, identified by its topic's id.

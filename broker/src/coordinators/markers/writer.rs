@@ -1,0 +1,195 @@
+//! Appends transaction markers to the partitions that this broker leads.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use client::env::Clock;
+use futures_util::{StreamExt as _, stream};
+use protocol::{
+    ErrorCode, LeaderEpoch, TopicPartition, TransactionProtocol,
+    api::write_txn_markers::{
+        WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
+        WritableTxnMarkerTopicResult,
+    },
+    bug,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition};
+use crate::{
+    cluster::ClusterView,
+    coordinators::{
+        group::{GroupCoordinator, OFFSETS_TOPIC},
+        internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
+    },
+    replica_manager::{
+        Partitions,
+        partition::{Partition, TransactionMarker},
+    },
+};
+
+/// How many partitions of one marker are written at a time.
+const PARTITIONS_IN_FLIGHT_MAX: usize = 1024;
+
+/// How long a request waits for its markers to be committed. It is short, because the coordinator
+/// learns of the other partitions' results only then.
+const COMMIT_TIME_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct MarkerWriter {
+    cluster: Arc<ClusterView>,
+    partitions: Arc<Partitions>,
+    groups: Arc<GroupCoordinator>,
+    clock: Arc<dyn Clock>,
+    acknowledged: Mutex<AcknowledgedMarkers>,
+}
+
+impl MarkerWriter {
+    pub(crate) fn new(
+        cluster: Arc<ClusterView>,
+        partitions: Arc<Partitions>,
+        groups: Arc<GroupCoordinator>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self { cluster, partitions, groups, clock, acknowledged: Mutex::default() }
+    }
+
+    /// The deadline for the markers of a request that arrives now.
+    pub(crate) fn deadline() -> Instant {
+        Instant::now() + COMMIT_TIME_MAX
+    }
+
+    /// Writes a marker to its partitions, and waits until each has committed it.
+    pub(crate) async fn write(
+        &self,
+        request: &WritableTxnMarker,
+        deadline: Instant,
+    ) -> WritableTxnMarkerResult {
+        let mut targets = Vec::new();
+        for topic in &request.topics {
+            for (at, &partition) in topic.partition_indexes.iter().enumerate() {
+                let name = TopicPartition { topic: topic.name.clone(), partition };
+                targets.push((name, topic.leader_epochs.get(at).copied()));
+            }
+        }
+        let write = |(name, leader_epoch)| async move {
+            let written = timeout_at(deadline, self.write_partition(request, name, leader_epoch));
+            written.await.unwrap_or(Err(ErrorCode::RequestTimedOut)).err().unwrap_or_default()
+        };
+        let errors: Vec<_> =
+            stream::iter(targets).map(write).buffered(PARTITIONS_IN_FLIGHT_MAX).collect().await;
+        let mut errors = errors.into_iter();
+        Self::result(request, || errors.next().expect("each partition has one result"))
+    }
+
+    /// A marker's result, with the error codes of its partitions in the request's order.
+    pub(crate) fn result(
+        request: &WritableTxnMarker,
+        mut next_error: impl FnMut() -> ErrorCode,
+    ) -> WritableTxnMarkerResult {
+        let topics = request.topics.iter().map(|topic| {
+            let partitions = topic.partition_indexes.iter().map(|&partition_index| {
+                WritableTxnMarkerPartitionResult { partition_index, error_code: next_error() }
+            });
+            WritableTxnMarkerTopicResult {
+                name: topic.name.clone(),
+                partitions: partitions.collect(),
+            }
+        });
+        WritableTxnMarkerResult { producer_id: request.producer_id, topics: topics.collect() }
+    }
+
+    async fn write_partition(
+        &self,
+        request: &WritableTxnMarker,
+        name: TopicPartition,
+        leader_epoch: Option<LeaderEpoch>,
+    ) -> Result<(), ErrorCode> {
+        let partition = self.find(request, &name)?;
+        let Some(leader_epoch) = leader_epoch.filter(|_| !bug!(LateMarkerEndsNextTransaction))
+        else {
+            return self.append(&partition, request).await;
+        };
+        if partition.leader_epoch() != leader_epoch {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let (topic, index) = partition.key();
+        let key = (topic, index, request.producer_id);
+        let (coordinator_epoch, sequence) = (request.coordinator_epoch, request.sequence);
+        let number = MarkerNumber { coordinator_epoch, sequence };
+        let admission = self.acknowledged().begin(key, number);
+        match admission {
+            Admission::Duplicate => Ok(()),
+            Admission::Busy => Err(ErrorCode::RequestTimedOut),
+            Admission::Append => {
+                let mut appending = Appending { writer: self, key, acknowledged: None };
+                self.append(&partition, request).await?;
+                appending.acknowledged.replace(number);
+                Ok(())
+            }
+        }
+    }
+
+    fn find(
+        &self,
+        request: &WritableTxnMarker,
+        name: &TopicPartition,
+    ) -> Result<Arc<Partition>, ErrorCode> {
+        let image = self.cluster.metadata.image();
+        // A follower may run a build that does not apply markers.
+        if transaction_version(&image) == 0 {
+            return Err(ErrorCode::UnsupportedForMessageFormat);
+        }
+        if name.topic.as_str() == TRANSACTIONS_TOPIC {
+            return Err(ErrorCode::InvalidTopicException);
+        }
+        if request.producer_id.0 < 0 || request.producer_epoch.0 < 0 {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        self.partitions.by_name(&image, &name.topic, name.partition)
+    }
+
+    async fn append(
+        &self,
+        partition: &Arc<Partition>,
+        request: &WritableTxnMarker,
+    ) -> Result<(), ErrorCode> {
+        let marker = TransactionMarker {
+            producer_id: request.producer_id,
+            producer_epoch: request.producer_epoch,
+            committed: request.transaction_result,
+            coordinator_epoch: request.coordinator_epoch,
+            protocol: TransactionProtocol::from_level(request.transaction_version.into()),
+        };
+        if partition.topic().as_str() == OFFSETS_TOPIC {
+            return self.groups.write_marker(partition.name().partition, marker).await;
+        }
+        let Some(ack) = partition.append_marker(marker, self.clock.now()).await?.wait else {
+            return Ok(());
+        };
+        // A dropped sender means that this broker no longer hosts the partition.
+        match ack.await.unwrap_or(ErrorCode::NotLeaderOrFollower) {
+            ErrorCode::None => Ok(()),
+            error => Err(error),
+        }
+    }
+
+    fn acknowledged(&self) -> MutexGuard<'_, AcknowledgedMarkers> {
+        self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Finishes an admitted marker when it is dropped, also after a timeout or a disconnect.
+struct Appending<'a> {
+    writer: &'a MarkerWriter,
+    key: ProducerPartition,
+    acknowledged: Option<MarkerNumber>,
+}
+
+impl Drop for Appending<'_> {
+    fn drop(&mut self) {
+        self.writer.acknowledged().finish(self.key, self.acknowledged);
+    }
+}
