@@ -1,0 +1,100 @@
+//! Sends the markers of prepared transactions, each on its own task, so that an offline partition
+//! delays only the transactions that wrote to it.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Weak},
+};
+
+use coordinator::{Now, transaction::Markers};
+use futures_util::future::join_all;
+use protocol::{ErrorCode, LeaderEpoch, TopicPartition, TransactionalId};
+use tracing::warn;
+
+use crate::{
+    coordinators::{
+        markers::MarkerSender,
+        runtime::{Effects, Shard, StateMachine},
+    },
+    replica_manager::partition::TransactionMarker,
+    runtime::Shutdown,
+};
+
+/// The marker tasks of one loaded state machine. Dropping it cancels them.
+#[derive(Debug)]
+pub(super) struct MarkerTasks<M: StateMachine> {
+    sender: Arc<MarkerSender>,
+    shard: Weak<Shard<M>>,
+    coordinator_epoch: LeaderEpoch,
+    resigned: Shutdown,
+}
+
+impl<M: StateMachine> MarkerTasks<M> {
+    pub(super) fn new(
+        sender: Arc<MarkerSender>,
+        shard: Weak<Shard<M>>,
+        coordinator_epoch: LeaderEpoch,
+    ) -> Self {
+        Self { sender, shard, coordinator_epoch, resigned: Shutdown::default() }
+    }
+
+    /// Starts a task, which calls `written` when all partitions have the marker.
+    pub(super) fn spawn(
+        &self,
+        Markers { id, producer, committed, protocol, partitions }: Markers,
+        written: fn(&mut M, &TransactionalId, Now) -> Effects<M>,
+    ) {
+        let (sender, shard) = (Arc::clone(&self.sender), Weak::clone(&self.shard));
+        let (epoch, resigned) = (self.coordinator_epoch, self.resigned.clone());
+        let marker = TransactionMarker {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            committed,
+            coordinator_epoch: epoch.0,
+            protocol,
+        };
+        tokio::spawn(async move {
+            let is_written = tokio::select! {
+                biased;
+                () = resigned.requested() => false,
+                is_written = send(&sender, &id, marker, partitions) => is_written,
+            };
+            let Some(shard) = shard.upgrade().filter(|_| is_written) else { return };
+            // After a store error the state machine is loaded again in the same epoch. The new one
+            // has tasks of its own.
+            let _resigned =
+                shard.submit_event(epoch, |machine, now| match resigned.is_requested() {
+                    true => Ok(Effects::default()),
+                    false => Ok(written(machine, &id, now)),
+                });
+        });
+    }
+}
+
+impl<M: StateMachine> Drop for MarkerTasks<M> {
+    fn drop(&mut self) {
+        self.resigned.request();
+    }
+}
+
+/// Returns whether the transaction is complete. If not, a later coordinator exists and completes it.
+async fn send(
+    sender: &MarkerSender,
+    id: &TransactionalId,
+    marker: TransactionMarker,
+    partitions: BTreeSet<TopicPartition>,
+) -> bool {
+    if sender.send(marker, partitions.clone()).await.is_ok() {
+        return true;
+    }
+    // One partition's refusal must not leave the transaction open in the others.
+    let results = partitions.into_iter().map(|partition| async move {
+        let Err(error) = sender.send(marker, BTreeSet::from([partition.clone()])).await else {
+            return true;
+        };
+        warn!(transactional_id = ?id, %partition, %error, "transaction marker refused");
+        // A partition that has seen a later producer epoch has nothing left of this transaction.
+        error == ErrorCode::InvalidProducerEpoch
+    });
+    join_all(results).await.into_iter().all(|is_ended| is_ended)
+}
