@@ -64,7 +64,8 @@ mod tests {
         }
         assert_eq!(select(&["10 GB"]).len(), 1);
         assert!(select(&["END TO END", "10 GB"]).len() > 1);
-        assert_eq!(select(&["cluster", "kill -9"]).len(), 4);
+        assert_eq!(select(&["cluster", "kill -9"]).len(), 5);
+        assert_eq!(select(&["cluster", "transaction"]).len(), 6);
         assert!(select(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
     }
 }

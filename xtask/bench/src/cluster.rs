@@ -5,6 +5,7 @@ use crate::connection::Connection;
 use crate::server::{Server, node_options};
 use crate::topics;
 use anyhow::{Context, Result, ensure};
+use client::Endpoint;
 use protocol::{BrokerId, TopicName};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -79,6 +80,12 @@ impl Cluster {
         (1..).zip(&self.nodes).map(|(id, node)| (BrokerId(id), node.address)).collect()
     }
 
+    /// The bootstrap servers for the client library.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        let addresses = self.nodes.iter().map(|node| node.address);
+        addresses.map(|at| Endpoint { host: at.ip().to_string(), port: at.port() }).collect()
+    }
+
     pub(crate) fn node(&mut self, id: BrokerId) -> Result<&mut Server> {
         let index = usize::try_from(id.0 - 1).context("invalid node id")?;
         self.nodes.get_mut(index).with_context(|| format!("unknown node {id}"))
@@ -113,6 +120,11 @@ impl Cluster {
 
     pub(crate) fn cpu_per_node(&self) -> Result<Vec<Duration>> {
         self.nodes.iter().map(Server::cpu).collect()
+    }
+
+    /// The total heap and stack bytes of all nodes.
+    pub(crate) fn anonymous_memory(&self) -> Result<u64> {
+        self.nodes.iter().map(|node| Ok(node.memory()?.anonymous)).sum()
     }
 }
 

@@ -9,6 +9,7 @@ mod cluster;
 mod command_line;
 mod connection;
 mod control;
+mod coordinators;
 mod failover;
 mod fetcher;
 mod frame;
@@ -23,6 +24,7 @@ mod schedule;
 mod server;
 mod stub;
 mod topics;
+mod transactional_ids;
 mod usage;
 
 use anyhow::{Result, bail};

@@ -2,8 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
+use crate::coordinators::{POLL_INTERVAL, TIMEOUT, find, is_in_first_partition};
 use anyhow::{Context, Result, ensure};
-use protocol::api::find_coordinator::{FindCoordinatorRequest, KEY_GROUP};
+use protocol::api::find_coordinator::KEY_GROUP;
 use protocol::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -12,43 +13,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::thread;
-use std::time::{Duration, Instant};
-
-/// The default of `offsets.topic.num.partitions`.
-const OFFSETS_PARTITIONS: u32 = 50;
+use std::time::Instant;
 
 /// The last OffsetCommit version that identifies topics by name.
 const COMMIT_VERSION: i16 = 9;
-const FIND_VERSION: i16 = 4;
-
-/// The limit for a group to get a working coordinator.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Waits until every group has a coordinator, and returns the coordinators.
 pub(crate) fn coordinators(
     cluster: &Cluster,
     groups: &[GroupId],
 ) -> Result<BTreeMap<GroupId, (BrokerId, SocketAddr)>> {
-    let addresses: BTreeMap<_, _> = cluster.addresses().into_iter().collect();
-    let request = FindCoordinatorRequest {
-        key_type: KEY_GROUP,
-        coordinator_keys: groups.iter().map(ToString::to_string).collect(),
-        ..Default::default()
-    };
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let response = cluster.connect()?.call(&request, FIND_VERSION)?;
-        let found = response.coordinators.into_iter().map(|found| {
-            let address = addresses.get(&found.node_id).filter(|_| found.error_code.is_none());
-            Some((GroupId::from(found.key), (found.node_id, *address?)))
-        });
-        if let Some(found) = found.collect() {
-            return Ok(found);
-        }
-        ensure!(Instant::now() < deadline, "some groups have no coordinator");
-        thread::sleep(POLL_INTERVAL);
-    }
+    find(cluster, KEY_GROUP, groups)
 }
 
 /// Builds a request that commits `offset` for each of `partitions`.
@@ -114,14 +89,10 @@ pub(crate) fn groups(count: usize) -> Vec<GroupId> {
     (0..count).map(|number| GroupId::from(format!("group-{number}"))).collect()
 }
 
-/// Generates group ids that all map to partition 0 of `__consumer_offsets`, by Java's string hash
-/// as in Kafka.
+/// Generates group ids that all map to partition 0 of `__consumer_offsets`.
 pub(crate) fn groups_in_one_partition(count: usize) -> Vec<GroupId> {
-    let hash = |name: &str| {
-        name.bytes().fold(0_i32, |hash, b| hash.wrapping_mul(31).wrapping_add(b.into()))
-    };
     let names = (0..).map(|number| format!("group-{number}"));
-    let matching = names.filter(|name| hash(name).unsigned_abs() % OFFSETS_PARTITIONS == 0);
+    let matching = names.filter(|name| is_in_first_partition(name.bytes()));
     matching.take(count).map(|name| GroupId::from(name.as_str())).collect()
 }
 

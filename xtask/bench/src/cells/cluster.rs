@@ -8,11 +8,14 @@ mod many_partitions;
 mod produce;
 mod rebalance;
 mod simulation;
+mod transaction_failover;
+mod transactions;
 
 use crate::bench::{Bench, Side, TOPIC};
 use crate::cell::Cell;
 use crate::cluster::{Cluster, NODES};
 use crate::topics::{TopicLayout, create_topic, wait_for_full_isr};
+use crate::{coordinators, transactional_ids};
 use anyhow::Result;
 use protocol::TopicName;
 
@@ -23,6 +26,8 @@ pub(super) fn cells() -> Vec<Cell> {
         failover::cells(),
         groups::cells(),
         rebalance::cells(),
+        transactions::cells(),
+        transaction_failover::cells(),
         many_partitions::cells(),
         simulation::cells(),
     ]
@@ -44,6 +49,13 @@ fn start(bench: &Bench, side: Side, partitions: i32) -> Result<Cluster> {
     create_topic(address, &topic, layout(partitions), &[])?;
     wait_for_full_isr(&mut cluster.connect()?, &[topic], layout(partitions))?;
     Ok(cluster)
+}
+
+/// Creates `__transaction_state` unless it exists, and waits for its full ISR.
+fn wait_for_transaction_log(cluster: &Cluster) -> Result<()> {
+    transactional_ids::coordinator(cluster, "any")?;
+    let topic = TopicName::from("__transaction_state");
+    wait_for_full_isr(&mut cluster.connect()?, &[topic], layout(coordinators::PARTITIONS.into()))
 }
 
 fn layout(partitions: i32) -> TopicLayout {

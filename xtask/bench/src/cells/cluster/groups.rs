@@ -121,19 +121,14 @@ fn failover(bench: &Bench, count: usize, partitions: i32) -> Result<[f64; 1]> {
 type Fill = fn(&Cluster, &[GroupId]) -> Result<()>;
 
 fn memory(bench: &Bench, fill: Fill) -> Result<[f64; 1]> {
-    let mut cluster = start(bench, Side::Ottla, 1)?;
+    let cluster = start(bench, Side::Ottla, 1)?;
     fill(&cluster, &groups(1))?;
     thread::sleep(SETTLE_TIME);
-    let before = anonymous_memory(&mut cluster)?;
+    let before = cluster.anonymous_memory()?;
     fill(&cluster, &groups(MEMORY_GROUPS))?;
     thread::sleep(SETTLE_TIME);
-    let growth = anonymous_memory(&mut cluster)?.saturating_sub(before);
+    let growth = cluster.anonymous_memory()?.saturating_sub(before);
     Ok([growth as f64 / 1024.0 / MEMORY_GROUPS as f64])
-}
-
-fn anonymous_memory(cluster: &mut Cluster) -> Result<u64> {
-    let ids: Vec<_> = cluster.addresses().into_iter().map(|(id, _)| id).collect();
-    ids.into_iter().map(|id| Ok(cluster.node(id)?.memory()?.anonymous)).sum()
 }
 
 /// Commits offsets for `partitions` partitions in each group.

@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use client::assignor::{CooperativeSticky, Range};
 use client::protocol::TopicPartition;
 use client::{
-    Cluster, ClusterOptions, Endpoint, Env, GroupConsumer, GroupOptions, GroupProtocol,
-    ListenerFuture, Rebalance, RebalanceListener,
+    Cluster, ClusterOptions, Env, GroupConsumer, GroupOptions, GroupProtocol, ListenerFuture,
+    Rebalance, RebalanceListener,
 };
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -64,10 +64,7 @@ pub(super) fn cells() -> Vec<Cell> {
 
 fn rebalance(bench: &Bench, configure: fn(&mut GroupOptions), delay: Duration) -> Result<[f64; 4]> {
     let nodes = start(bench, Side::Ottla, PARTITIONS)?;
-    let bootstrap = nodes.addresses().into_iter();
-    let bootstrap = bootstrap
-        .map(|(_, at)| Endpoint { host: at.ip().to_string(), port: at.port() })
-        .collect::<Vec<_>>();
+    let bootstrap = nodes.endpoints();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.context("building the runtime")?.block_on(async {
         let cluster = Cluster::connect(Env::system(), bootstrap, ClusterOptions::default());

@@ -1,0 +1,53 @@
+//! Finds the coordinators of groups and transactional ids.
+
+use crate::cluster::Cluster;
+use anyhow::{Result, ensure};
+use protocol::BrokerId;
+use protocol::api::find_coordinator::FindCoordinatorRequest;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The default of `offsets.topic.num.partitions` and `transaction.state.log.num.partitions`.
+pub(crate) const PARTITIONS: u16 = 50;
+
+/// The limit for a key to get a working coordinator.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+const FIND_VERSION: i16 = 4;
+
+/// Waits until every key has a coordinator, and returns the coordinators.
+pub(crate) fn find<K: Ord + ToString + From<String>>(
+    cluster: &Cluster,
+    key_type: i8,
+    keys: &[K],
+) -> Result<BTreeMap<K, (BrokerId, SocketAddr)>> {
+    let addresses: BTreeMap<_, _> = cluster.addresses().into_iter().collect();
+    let request = FindCoordinatorRequest {
+        key_type,
+        coordinator_keys: keys.iter().map(ToString::to_string).collect(),
+        ..Default::default()
+    };
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let response = cluster.connect()?.call(&request, FIND_VERSION)?;
+        let found = response.coordinators.into_iter().map(|found| {
+            let address = addresses.get(&found.node_id).filter(|_| found.error_code.is_none());
+            Some((K::from(found.key), (found.node_id, *address?)))
+        });
+        if let Some(found) = found.collect() {
+            return Ok(found);
+        }
+        ensure!(Instant::now() < deadline, "some keys have no coordinator");
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Whether an ASCII key maps to partition 0 of its internal topic, by Java's string hash as in
+/// Kafka.
+pub(crate) fn is_in_first_partition(key: impl IntoIterator<Item = u8>) -> bool {
+    let hash = key.into_iter().fold(0_i32, |hash, b| hash.wrapping_mul(31).wrapping_add(b.into()));
+    hash.unsigned_abs().is_multiple_of(PARTITIONS.into())
+}
