@@ -20,7 +20,6 @@ use protocol::{
     bug,
     records::Batches,
 };
-use storage::FirstBatch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
@@ -32,7 +31,7 @@ use crate::{
             CachedOffsets, FetchContext, FetchKey, FetchPartition, FetchTopic, SessionRequest,
         },
         partition::{
-            FetchIsolation, FetchWaiter, Follower, LogReadInfo, Partition, ReadSpec, Stall,
+            FetchIsolation, FetchWaiter, Follower, LogReadInfo, Partition, ReadSpec, Records, Stall,
         },
         served_by::ServedBy,
     },
@@ -264,9 +263,12 @@ impl Fetch<'_> {
     async fn read_until(&self, mut deadline: Instant) -> ReadPass {
         // Only the first read updates the follower's position on the leader.
         let mut follower_to_update = self.follower;
-        let mut has_reread = false;
+        let (mut has_reread, mut has_waited) = (false, false);
         loop {
-            let pass = self.read(follower_to_update.take()).await;
+            let mut pass = self.read(follower_to_update.take()).await;
+            if has_waited && bug!(ParkedFetchOmitsAbortedList) {
+                pass.results.iter_mut().for_each(|(_, read)| read.data.aborted_transactions = None);
+            }
             let enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
             if enough || pass.urgent || self.session_context.partitions.is_empty() {
                 return pass;
@@ -285,6 +287,7 @@ impl Fetch<'_> {
             if changed && !std::mem::replace(&mut has_reread, true) {
                 continue;
             }
+            has_waited = true;
             // Under constant appends, read at most once per `READING_INTERVAL`.
             let wait = if changed { left.min(READING_INTERVAL) } else { left };
             tokio::select! {
@@ -426,23 +429,22 @@ impl Fetch<'_> {
         requested: &FetchPartition,
     ) -> Result<PartitionResult, ErrorCode> {
         let read = partition.read(spec)?;
-        let LogReadInfo { offsets, readable_end, diverging, aborted, may_join_isr, slice } = read;
+        let LogReadInfo { offsets, readable_end, diverging, may_join_isr, records } = read;
         if may_join_isr {
             self.broker.replicas.alter_partition.schedule_isr_check(partition);
         }
-        let mut records = match slice {
-            Some(slice) => partition.read_slice(slice, spec.offset).await?,
-            None => Bytes::new(),
+        let mut records = match records {
+            Some(located) => partition.read_records(located).await?,
+            None => Records::default(),
         };
         // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
         // such as KafkaJS, advance only past a record.
         while self.follower.is_none()
-            && let Some(next) = end_of_empty_batches(&records)
+            && let Some(next) = end_of_empty_batches(&records.batches)
             && next < readable_end
         {
-            let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
-            match partition.read_committed(next, readable_end, spec.bytes_max, first).await? {
-                more if more.is_empty() => break,
+            match partition.read_more(spec, next..readable_end).await? {
+                more if more.batches.is_empty() => break,
                 more => records = more,
             }
         }
@@ -455,9 +457,10 @@ impl Fetch<'_> {
             last_stable_offset: offsets.last_stable_offset,
             log_start_offset: offsets.log_start_offset,
             diverging_epoch,
-            aborted_transactions: aborted,
+            aborted_transactions: (spec.isolation == FetchIsolation::ReadCommitted)
+                .then_some(records.aborted),
             preferred_read_replica: BrokerId(-1),
-            records: Some(records),
+            records: Some(records.batches),
             ..PartitionData::default()
         };
         let partition = Some(Arc::clone(partition));

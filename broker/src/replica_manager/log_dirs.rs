@@ -16,10 +16,10 @@ use futures_util::{StreamExt as _, stream};
 use metadata::{ClusterImage, config::TopicConfig};
 use protocol::{
     BrokerEpoch, DirectoryId, Offset, ProducerStateEntry, TopicId, TopicPartition, bug,
-    records::BatchHeader,
+    records::{BatchHeader, EndTransactionMarker},
 };
 use replica::{ProducerStates, Replica};
-use storage::{Log, LogDir, Removal, Replay};
+use storage::{AbortedTxn, Log, LogDir, Removal, Replay};
 use tokio::{sync::Semaphore, task::JoinHandle};
 use tracing::{error, warn};
 
@@ -522,8 +522,12 @@ impl Replay for ProducerStateReplay {
     }
 
     fn batch(&mut self, header: &BatchHeader) {
-        // Transactions are not supported yet, so no marker completes one.
-        let _ended = self.states.replay(header, None);
+        self.states.replay(header, None);
+    }
+
+    fn marker(&mut self, header: &BatchHeader, marker: EndTransactionMarker) -> Option<AbortedTxn> {
+        let completed = self.states.replay(header, Some(marker))?;
+        partition::index_entry(&self.states, &completed)
     }
 }
 

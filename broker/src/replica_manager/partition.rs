@@ -19,6 +19,7 @@ mod observer;
 mod produced_batch;
 mod queued_appends;
 mod read;
+mod records;
 mod retention;
 mod rolling;
 mod stall;
@@ -59,8 +60,9 @@ pub(crate) use observer::ReplicaObserver;
 use produced_batch::ProducedBatch;
 pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use read::{FetchIsolation, LogReadInfo, OffsetSpec, ReadSpec, TimestampAndOffset};
+pub(crate) use records::{LocatedRecords, Records};
 pub(crate) use stall::Stall;
-pub(crate) use state::{PartitionState, log_config, log_offsets, replica_config};
+pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
 pub(crate) use status::ReplicaStatus;
 
 use crate::{

@@ -3,12 +3,13 @@
 //!
 //! A cleaning round first scans the dirty section of the log and builds an offset map from each key
 //! to its latest offset. It then rewrites the log from the start, in groups of segments, and drops
-//! superseded records. Offsets, order, producer ids and compression codecs are preserved.
+//! superseded and aborted records. Offsets, order, producer ids and compression codecs are preserved.
 //!
 //! The partition lock is held only briefly: [`Log::log_to_clean`](crate::Log::log_to_clean) selects
 //! the segments, and a [`SwapJob`](crate::SwapJob) replaces them with the cleaned segment. Each
 //! [`Cleaner::step`] does a bounded amount of work, so the caller can throttle the cleaner.
 
+mod aborted;
 mod group;
 mod log_to_clean;
 mod offset_map;
@@ -20,6 +21,7 @@ use std::collections::VecDeque;
 use protocol::{ProducerStateEntry, Timestamp};
 
 use crate::{Error, log::remove_cleaned};
+use aborted::AbortedInChunk;
 use group::Group;
 use offset_map::OffsetMap;
 use round::Round;
@@ -102,10 +104,15 @@ impl Cleaner {
     fn build_offset_map(&mut self) -> Result<CleanerStep, Error> {
         let reader = self.unmapped.front_mut().expect("`step` checked that a segment is unmapped");
         let mut bytes = 0;
-        for batch in reader.read()? {
+        let batches = reader.read()?;
+        let aborted = AbortedInChunk::load(&self.log.aborted, &batches)?;
+        for batch in batches {
             bytes += batch.bytes.len();
-            let is_full =
-                self.round.map_batch(&batch).map_err(|error| reader.corrupt(&batch, &error))?;
+            let is_aborted = aborted.transaction_of(&batch.header).is_some();
+            let is_full = self
+                .round
+                .map_batch(&batch, is_aborted)
+                .map_err(|error| reader.corrupt(&batch, &error))?;
             if is_full {
                 self.unmapped.clear();
                 return Ok(CleanerStep::Worked(bytes));
@@ -125,7 +132,7 @@ impl Cleaner {
             self.group = Group::next(&mut self.log, self.round.mapped_end());
         }
         let Some(group) = &mut self.group else { return Ok(CleanerStep::Done) };
-        let bytes = group.rewrite(&self.round)?;
+        let bytes = group.rewrite(&mut self.round, &self.log.aborted)?;
         if !group.is_at_end() {
             return Ok(CleanerStep::Worked(bytes));
         }

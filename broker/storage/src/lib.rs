@@ -37,4 +37,5 @@ pub use log::{
 pub use log_dir::{LogDir, Removal};
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
-pub use replay::Replay;
+pub use replay::{Replay, read_marker};
+pub use txn_index::{AbortedLookup, AbortedTxn};

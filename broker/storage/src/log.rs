@@ -7,6 +7,7 @@
 mod append;
 mod cleaning;
 mod offset_validator;
+mod producer_replay;
 mod read;
 mod recovery;
 mod retention;
@@ -15,6 +16,7 @@ mod segment_age;
 mod swap;
 mod sync;
 mod timestamp;
+mod transactions;
 mod truncation;
 
 use std::{
@@ -389,3 +391,5 @@ fn write_snapshot_file(
 mod job_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod txn_index_tests;

@@ -1,19 +1,57 @@
 //! The callback through which a log replays its producer state.
 
-use protocol::{ProducerStateEntry, records::BatchHeader};
+use bytes::Bytes;
+use protocol::{
+    ProducerStateEntry,
+    records::{Batch, BatchError, BatchHeader, ControlRecord, EndTransactionMarker},
+};
+
+use crate::AbortedTxn;
+
+/// The most that a control batch may decompress to. Brokers do not compress them.
+const CONTROL_BYTES_MAX: usize = 1 << 16;
 
 /// Rebuilds producer state while a log is opened. It receives at most one snapshot, then the
 /// headers of all later batches, in order.
 pub trait Replay {
     /// Loads the entries of a producer snapshot.
     fn snapshot(&mut self, entries: Vec<ProducerStateEntry>);
-    /// Applies a batch after the snapshot. Control batches and batches without a producer id are
-    /// included.
+    /// Applies a batch after the snapshot. Batches without a producer id are included, and so are
+    /// control batches that hold no marker.
     fn batch(&mut self, header: &BatchHeader);
+    /// Applies a transaction marker. Returns the transaction that it aborts, from which recovery
+    /// rebuilds the transaction index. The default is for a log without transactions.
+    fn marker(&mut self, header: &BatchHeader, _: EndTransactionMarker) -> Option<AbortedTxn> {
+        self.batch(header);
+        None
+    }
 }
 
 /// Ignores the producer state.
 impl Replay for () {
     fn snapshot(&mut self, _: Vec<ProducerStateEntry>) {}
     fn batch(&mut self, _: &BatchHeader) {}
+}
+
+/// Whether a batch is a transaction marker, or what compaction has left of one.
+pub(crate) fn is_marker(header: &BatchHeader) -> bool {
+    header.attributes.is_control() && header.attributes.is_transactional()
+}
+
+/// The transaction marker in a batch; `None` for any other batch, and for an emptied marker.
+///
+/// # Errors
+/// The batch is a malformed control batch.
+pub fn read_marker(
+    header: &BatchHeader,
+    batch: &[u8],
+) -> Result<Option<EndTransactionMarker>, BatchError> {
+    if !is_marker(header) {
+        return Ok(None);
+    }
+    let batch = Batch::decode(&Bytes::copy_from_slice(batch), CONTROL_BYTES_MAX)?;
+    Ok(match ControlRecord::from_batch(&batch)? {
+        Some(ControlRecord::EndTransaction(marker)) => Some(marker),
+        _ => None,
+    })
 }

@@ -119,9 +119,17 @@ impl Scan {
         position: u64,
         header: &BatchHeader,
     ) -> Result<Result<(), BatchError>, Error> {
+        Ok(records::validate(self.batch_bytes(position, header)?).map(|_| ()))
+    }
+
+    /// Borrows a batch's bytes, unvalidated. Only for a blocking scan.
+    pub(crate) fn batch_bytes(
+        &mut self,
+        position: u64,
+        header: &BatchHeader,
+    ) -> Result<&[u8], Error> {
         let bytes = self.read(position, header.size_in_bytes())?;
-        let bytes = bytes.expect("a blocking scan always completes");
-        Ok(records::validate(bytes).map(|_| ()))
+        Ok(bytes.expect("a blocking scan always completes"))
     }
 
     /// Returns `len` bytes, fewer only at the limit, by taking over the scan's buffer. `None` if

@@ -18,7 +18,7 @@ use crate::{
     segment_file::{ReadMode, SegmentFile},
     sparse_index::{Floor, IndexEntry as _},
     time_index::{TimeEntry, TimeIndex},
-    txn_index,
+    txn_index::{self, TxnIndex},
 };
 
 pub(crate) const LOG: &str = "log";
@@ -47,6 +47,7 @@ pub(crate) struct Segment {
     pub(crate) log: Arc<SegmentFile>,
     pub(crate) offset_index: OffsetIndex,
     pub(crate) time_index: TimeIndex,
+    pub(crate) txn_index: TxnIndex,
     /// The size of the log file, in bytes.
     pub(crate) size: u64,
     /// The number of durable bytes; `None` if even the file's length may not be durable.
@@ -87,11 +88,13 @@ impl Segment {
     ) -> Self {
         let name = |extension| file_name(base, extension) + suffix;
         let file = |extension| SegmentFile::writable(dir, path.join(name(extension)));
+        let txn_index = SegmentFile::readable(dir, path.join(name(txn_index::EXTENSION)));
         Self {
             base_offset: base,
             log: file(LOG),
             offset_index: OffsetIndex::empty(file(INDEX), base),
             time_index: TimeIndex::empty(file(TIME_INDEX), base),
+            txn_index: TxnIndex::empty(txn_index),
             size: 0,
             synced_size: Some(0),
             indexes_synced: false,
@@ -360,6 +363,9 @@ impl Segment {
             let index = self.time_index.file().reopened(Mode::Read);
             self.time_index.replace_handle(index);
         }
+        if self.txn_index.file().is_idle() {
+            self.txn_index.close_file();
+        }
     }
 
     /// Drops this segment's file handles. Readers keep theirs.
@@ -369,6 +375,7 @@ impl Segment {
         self.offset_index.replace_handle(index);
         let index = self.time_index.file().reopened(Mode::Read);
         self.time_index.replace_handle(index);
+        self.txn_index.close_file();
         self.has_files = false;
     }
 
@@ -565,7 +572,7 @@ impl Segment {
         for file in [&self.log, self.offset_index.file(), self.time_index.file()] {
             file.open()?;
         }
-        Ok(())
+        self.txn_index.open_file()
     }
 
     /// The paths of all files that a segment may have, the `.log` file first.

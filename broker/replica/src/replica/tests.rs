@@ -1,8 +1,10 @@
 //! Tests of one replica under produces, syncs, fetches and leader elections.
 
+mod transactions;
+
 use proptest::{collection::vec, prelude::*};
 use protocol::{
-    ProducerEpoch, ProducerId, Sequence,
+    ProducerEpoch, ProducerId, Sequence, TransactionProtocol,
     records::{BatchBuilder, BatchOptions},
 };
 
@@ -279,7 +281,7 @@ fn duplicate_gets_the_original_offset_and_waits_for_replication() {
 fn read_bounds_follow_the_isolation_level() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(1), Acks::All).unwrap();
-    produce(&mut replica, transactional(0), Acks::All).unwrap();
+    replica.begin(TransactionProtocol::V1, 0, 0);
     produce(&mut replica, plain(2), Acks::All).unwrap();
     let advance =
         replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(3), NOW).unwrap().unwrap();
@@ -298,7 +300,7 @@ fn read_bounds_follow_the_isolation_level() {
 #[test]
 fn transaction_is_stable_once_its_marker_is_replicated() {
     let mut replica = leader(1, &[1, 2]);
-    produce(&mut replica, transactional(0), Acks::All).unwrap();
+    replica.begin(TransactionProtocol::V1, 0, 0);
     let marker = EndTransactionMarker { committed: true, coordinator_epoch: 1 };
     let mut control = transactional(-1);
     control.attributes = control.attributes.with_control(true);

@@ -82,6 +82,14 @@ impl FetchWaiters {
         });
     }
 
+    /// Like [`FetchWaiters::progress`]. If the byte count is unknown, every waiter reads again.
+    pub(crate) fn progress_or_wake(&mut self, bytes: Option<usize>) {
+        match bytes {
+            Some(bytes) => self.progress(bytes),
+            None => self.wake_all(),
+        }
+    }
+
     /// Notifies the waiters that the high watermark moved. They stay registered.
     pub(crate) fn notify_high_watermark(&mut self) {
         self.waiters.retain(|waiter| {

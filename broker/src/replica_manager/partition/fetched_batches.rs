@@ -6,6 +6,7 @@ use protocol::{
     records::{BatchHeader, Batches, validate},
 };
 use replica::FetchPosition;
+use storage::read_marker;
 
 /// Complete, valid batches with ascending offsets, starting at or after the fetch offset.
 #[derive(Debug)]
@@ -28,7 +29,7 @@ pub(super) fn first_base_offset(batches: &[u8]) -> Option<Offset> {
 }
 
 impl FetchedBatches {
-    /// Checks that each batch passes `validate`, including its CRC; that offsets ascend from the
+    /// Checks that each batch passes `validate`, including its CRC, and any marker is well-formed; that offsets ascend from the
     /// fetch offset; and that no batch has a leader epoch above that of the fetch. A partial last
     /// batch is dropped.
     pub(crate) fn check(
@@ -43,6 +44,7 @@ impl FetchedBatches {
             if !bug!(FollowerSkipsCrcCheck) {
                 validate(batch).map_err(|error| invalid(error.to_string()))?;
             }
+            read_marker(&header, batch).map_err(|error| invalid(error.to_string()))?;
             if header.base_offset < end {
                 return Err(invalid(format!(
                     "its base offset {} is below the expected offset",

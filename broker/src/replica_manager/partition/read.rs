@@ -3,14 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, api::fetch::AbortedTransaction, bug,
-};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, bug};
 use replica::ReadUpTo;
-use storage::{FirstBatch, Slice};
+use storage::Slice;
 use tokio::time::{Instant, sleep};
 
-use super::{FetchWaiter, Follower, Partition, PartitionState};
+use super::{FetchWaiter, Follower, LocatedRecords, Partition, PartitionState};
 use crate::{
     replica_manager::{fetch_session::CachedOffsets, served_by::ServedBy},
     runtime::{blocking, observer::Event},
@@ -51,7 +49,7 @@ impl FetchIsolation {
         }
     }
 
-    fn up_to(self) -> ReadUpTo {
+    pub(super) fn up_to(self) -> ReadUpTo {
         match self {
             Self::LogEnd => ReadUpTo::LogEnd,
             Self::ReadUncommitted => ReadUpTo::HighWatermark,
@@ -85,10 +83,9 @@ pub(crate) struct LogReadInfo {
     /// The diverging epoch and its end offset, if the fetcher's log diverges from this one
     /// (KIP-595).
     pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
-    pub(crate) aborted: Option<Vec<AbortedTransaction>>,
     /// Whether the follower may now join the ISR.
     pub(crate) may_join_isr: bool,
-    pub(crate) slice: Option<Slice>,
+    pub(crate) records: Option<LocatedRecords>,
 }
 
 /// The offset that a ListOffsets request looks up.
@@ -127,7 +124,7 @@ pub(crate) struct TimestampAndOffset {
 }
 
 impl Partition {
-    /// Locates records and takes all offsets under one lock. [`Partition::read_slice`] reads the
+    /// Locates records and takes all offsets under one lock. [`Partition::read_records`] reads the
     /// bytes.
     pub(crate) fn read(self: &Arc<Self>, spec: &ReadSpec) -> Result<LogReadInfo, ErrorCode> {
         let mut state = self.state();
@@ -143,14 +140,12 @@ impl Partition {
             last_stable_offset: bounds.last_stable_offset,
             log_start_offset: bounds.log_start_offset,
         };
-        let committed = spec.isolation == FetchIsolation::ReadCommitted;
         let mut read = LogReadInfo {
             offsets,
             readable_end: bounds.up_to,
             diverging: None,
-            aborted: committed.then(Vec::new),
             may_join_isr: false,
-            slice: None,
+            records: None,
         };
         if spec.last_fetched_epoch >= LeaderEpoch(0) && checks_epochs {
             let (epoch, end) = state.epoch_end_offset(spec.last_fetched_epoch);
@@ -176,16 +171,14 @@ impl Partition {
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
         if spec.offset < bounds.up_to && (spec.bytes_max > 0 || spec.min_one_batch) {
-            let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
-            let located = state.log.locate(spec.offset, spec.bytes_max, bounds.up_to, first);
-            read.slice =
-                Some(located.map_err(|error| self.handle_storage_error(&mut state, &error))?);
+            read.records =
+                Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
         }
         Ok(read)
     }
 
     /// Reads a located slice: inline if it is in the page cache, otherwise on the blocking pool.
-    pub(crate) async fn read_slice(
+    pub(super) async fn read_slice(
         self: &Arc<Self>,
         slice: Slice,
         offset: Offset,
@@ -202,7 +195,7 @@ impl Partition {
 
     /// Maps a read error to an error code. Retention may delete a segment between locating and
     /// reading it, which is OFFSET_OUT_OF_RANGE and not a storage failure.
-    fn handle_read_error(&self, error: &storage::Error, offset: Offset) -> ErrorCode {
+    pub(super) fn handle_read_error(&self, error: &storage::Error, offset: Offset) -> ErrorCode {
         let mut state = self.state();
         if error.is_not_found() && offset < state.log.log_start_offset() {
             return ErrorCode::OffsetOutOfRange;
@@ -242,7 +235,11 @@ impl Partition {
         if is_replica && bounds.high_watermark > known_high_watermark {
             waiter.notify_high_watermark();
         }
-        let waiters = if is_replica { &mut state.followers } else { &mut state.consumers };
+        let waiters = match isolation {
+            FetchIsolation::LogEnd => &mut state.followers,
+            FetchIsolation::ReadUncommitted => &mut state.consumers,
+            FetchIsolation::ReadCommitted => &mut state.stable_consumers,
+        };
         waiters.register(waiter);
         false
     }
@@ -269,6 +266,10 @@ impl Partition {
                 }
                 if bounds.up_to > offset {
                     return Ok(true);
+                }
+                // The record is committed, but an open transaction hides it, maybe for minutes.
+                if bounds.high_watermark > offset {
+                    return Ok(false);
                 }
             }
             if received_at.elapsed() >= COMMIT_WAIT_MAX {

@@ -8,12 +8,13 @@ use tracing::info;
 use super::{Partition, PartitionState};
 
 impl Partition {
-    /// Deletes the segments that retention or the log start offset has made obsolete.
+    /// Deletes the segments that retention or the log start offset has made obsolete. None above the
+    /// last stable offset goes: its transaction could still commit, without its first records.
     pub(crate) async fn delete_old_segments(self: &Arc<Self>, now: Timestamp) {
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
-        let end = self.state().replica.high_watermark();
+        let end = self.state().replica.last_stable_offset();
         // Delete a few segments at a time, so that syncs can run in between.
         let step = async move |partition: Arc<Self>| partition.delete_segment_batch(now, end).await;
         while let Some(segments @ 1..) = self.run_to_completion(step).await {
@@ -28,7 +29,7 @@ impl Partition {
     async fn delete_segment_batch(self: &Arc<Self>, now: Timestamp, end: Offset) -> Option<usize> {
         let _maintenance = self.maintenance_lock.lock().await;
         let lookup = storage::Log::age_lookup_for_retention;
-        let limit = move |state: &PartitionState| state.replica.high_watermark().min(end);
+        let limit = move |state: &PartitionState| state.replica.last_stable_offset().min(end);
         let is_all_deletable =
             |state: &mut PartitionState| state.log.is_all_deletable(now, limit(state));
         if self.with_segment_ages(lookup, is_all_deletable).await? {

@@ -6,13 +6,14 @@ use metadata::config::TopicConfig;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::fetch::PartitionData,
+    bug,
     records::{BatchHeader, EndTransactionMarker},
 };
 use replica::{
-    Advance, Assignment, FetchPosition, LogOffsets, ProducerStates, Replica, ReplicaConfig, Role,
-    Transition, Truncation,
+    Advance, Assignment, CompletedTransaction, FetchPosition, LogOffsets, ProducerStates, Replica,
+    ReplicaConfig, Role, Transition, Truncation,
 };
-use storage::{DeletionJob, Log, LogConfig, RollJob, SyncJob};
+use storage::{AbortedTxn, DeletionJob, Log, LogConfig, RollJob, SyncJob, read_marker};
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
@@ -35,11 +36,14 @@ pub(crate) struct PartitionState {
     pub(super) acks: AckQueue,
     /// Consumer fetches, which wait for the high watermark to advance.
     pub(super) consumers: FetchWaiters,
+    /// `read_committed` fetches, which wait for the last stable offset to advance.
+    pub(super) stable_consumers: FetchWaiters,
     /// Follower fetches, which wait for appends and for a higher high watermark.
     pub(super) followers: FetchWaiters,
     uncommitted: UncommittedBatches,
     opened_at: Instant,
     observed_high_watermark: Offset,
+    observed_last_stable_offset: Offset,
     /// On a follower: the high watermark in the leader's latest response.
     pub(super) leader_high_watermark: Option<Offset>,
     /// Notified when a sync ends, or the replica goes offline.
@@ -70,6 +74,7 @@ impl PartitionState {
         observer.emit(&Event::Synced { synced_end });
         Self {
             observed_high_watermark: high_watermark,
+            observed_last_stable_offset: replica.last_stable_offset(),
             leader_high_watermark: None,
             replica,
             log,
@@ -80,6 +85,7 @@ impl PartitionState {
             observer,
             acks: AckQueue::default(),
             consumers: FetchWaiters::default(),
+            stable_consumers: FetchWaiters::default(),
             followers: FetchWaiters::default(),
             uncommitted: UncommittedBatches::default(),
             opened_at: Instant::now(),
@@ -124,6 +130,7 @@ impl PartitionState {
         let producers = self.replica.producers();
         self.log.append(batch, header, now, || producers.entries().collect())?;
         let appended = self.replica.appended(header, marker);
+        self.index_if_aborted(appended.completed);
         self.on_appended(header, true);
         self.unsynced_since.get_or_insert_with(Instant::now);
         self.followers.progress(batch.len());
@@ -147,8 +154,15 @@ impl PartitionState {
     ) -> Result<(), storage::Error> {
         let producers = self.replica.producers();
         self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
+        let mut rest = bytes;
         for header in headers {
-            let appended = self.replica.appended(header, None);
+            let batch =
+                rest.split_off(..header.size_in_bytes()).expect("the log checked the sizes");
+            let marker = read_marker(header, batch).expect("fetched markers are validated");
+            let appended = self.replica.appended(header, marker);
+            self.index_if_aborted(
+                appended.completed.filter(|_| !bug!(FollowerSkipsTransactionIndex)),
+            );
             self.on_appended(header, false);
             self.complete_delayed_requests(appended.advance);
         }
@@ -171,6 +185,13 @@ impl PartitionState {
             self.log_start_moved();
         }
         Ok(())
+    }
+
+    fn index_if_aborted(&mut self, completed: Option<CompletedTransaction>) {
+        let producers = self.replica.producers();
+        if let Some(aborted) = completed.and_then(|completed| index_entry(producers, &completed)) {
+            self.log.index_aborted(aborted);
+        }
     }
 
     fn on_appended(&mut self, header: &BatchHeader, as_leader: bool) {
@@ -199,6 +220,7 @@ impl PartitionState {
             self.observer.emit(&Event::LogStartMoved { log_start_offset });
         }
         self.emit_high_watermark();
+        self.observed_last_stable_offset = self.replica.last_stable_offset();
     }
 
     /// Advances the log start offset to a committed offset. Followers learn it from their next
@@ -238,7 +260,8 @@ impl PartitionState {
         &self.sync_ended
     }
 
-    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, or for a closed segment.
+    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, for a closed segment, or to move
+    /// transaction index entries out of memory.
     pub(super) fn is_sync_due(&self, now: Instant) -> bool {
         let unsynced = self.log.log_end_offset().0 - self.log.recovery_point().0;
         let too_many = self
@@ -246,7 +269,10 @@ impl PartitionState {
             .flush_messages
             .is_some_and(|max| u64::try_from(unsynced).is_ok_and(|unsynced| unsynced >= max));
         // A closed segment is synced promptly, so that recovery never scans more than one segment.
-        too_many || self.log.has_unsynced_closed_segment() || self.is_flush_interval_exceeded(now)
+        too_many
+            || self.log.has_unsynced_closed_segment()
+            || self.log.is_transaction_index_sync_due()
+            || self.is_flush_interval_exceeded(now)
     }
 
     /// Whether the oldest unsynced record is older than `flush.ms` allows.
@@ -317,8 +343,7 @@ impl PartitionState {
         }
         if assigned.transition != Transition::None {
             // Waiting fetches must see the new role, as they may have to go to another leader.
-            self.consumers.wake_all();
-            self.followers.wake_all();
+            self.wake_all_fetches();
             self.leader_high_watermark = None;
         }
         self.complete_delayed_requests(assigned.advance);
@@ -345,9 +370,9 @@ impl PartitionState {
     pub(super) fn begin_deletion(
         &mut self,
         now: Timestamp,
-        high_watermark: Offset,
+        last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, storage::Error> {
-        let job = self.log.begin_deletion(now, high_watermark)?;
+        let job = self.log.begin_deletion(now, last_stable_offset)?;
         self.log_start_moved();
         Ok(job)
     }
@@ -385,9 +410,14 @@ impl PartitionState {
         self.replica.mark_offline();
         self.queued.clear();
         self.acks.fail(error);
-        self.consumers.wake_all();
-        self.followers.wake_all();
+        self.wake_all_fetches();
         self.sync_ended.notify_waiters();
+    }
+
+    fn wake_all_fetches(&mut self) {
+        self.consumers.wake_all();
+        self.stable_consumers.wake_all();
+        self.followers.wake_all();
     }
 
     /// Handles a possible high watermark advance that was not caused by a local append.
@@ -396,7 +426,7 @@ impl PartitionState {
     }
 
     /// Completes the waiting produce requests that can be, and notifies the waiting fetches if the
-    /// high watermark advanced.
+    /// high watermark or the last stable offset advanced.
     fn complete_delayed_requests(&mut self, advance: Option<Advance>) {
         let before = self.observed_high_watermark;
         if advance.is_some() {
@@ -410,13 +440,15 @@ impl PartitionState {
             }
             completion
         });
-        if advance.is_none() {
-            return;
-        }
-        match self.uncommitted.advance(before, self.replica.high_watermark()) {
-            Some(bytes) => self.consumers.progress(bytes),
-            // The byte count is unknown, so every waiter reads again.
-            None => self.consumers.wake_all(),
+        let Some(Advance { high_watermark, last_stable_offset }) = advance else { return };
+        let bytes = self.uncommitted.advance(before, high_watermark);
+        self.consumers.progress_or_wake(bytes);
+        let stable_before =
+            std::mem::replace(&mut self.observed_last_stable_offset, last_stable_offset);
+        if last_stable_offset != stable_before {
+            // The same bytes became stable only if no transaction was or is in the way.
+            let is_same_range = (stable_before, last_stable_offset) == (before, high_watermark);
+            self.stable_consumers.progress_or_wake(bytes.filter(|_| is_same_range));
         }
         self.followers.notify_high_watermark();
     }
@@ -429,6 +461,20 @@ impl PartitionState {
             self.observer.emit(&Event::HighWatermark { high_watermark, as_leader, leader_epoch });
         }
     }
+}
+
+/// The transaction index entry of a transaction that `producers` has just completed; `None` if it
+/// was committed.
+pub(crate) fn index_entry(
+    producers: &ProducerStates,
+    completed: &CompletedTransaction,
+) -> Option<AbortedTxn> {
+    (!completed.committed).then(|| AbortedTxn {
+        producer_id: completed.producer_id,
+        first_offset: completed.first_offset,
+        last_offset: completed.last_offset,
+        last_stable_offset: producers.last_stable_offset(completed),
+    })
 }
 
 /// The log's offsets, in the form that the replica takes.

@@ -5,15 +5,18 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 
 use protocol::{Offset, records::BatchHeader};
 
-use super::{LogToClean, SourceSegment, round::Round, segment_reader::SegmentReader};
+use super::{
+    AbortedInChunk, LogToClean, SourceSegment, round::Round, segment_reader::SegmentReader,
+};
 use crate::{
-    Error, LogDir,
-    disk::read_file,
+    AbortedLookup, Error, LogDir,
+    disk::{Mode, read_file},
     log::TruncationWatch,
     offset_index::fits_relative_offset,
-    segment::{CLEANED, Segment, file_name},
-    segment_file::SegmentFile,
-    txn_index,
+    producer_snapshot,
+    replay::is_marker,
+    segment::{SNAPSHOT, Segment, file_name},
+    txn_index::{self, Summary},
 };
 
 /// The cleaned segment is synced after this many bytes, which keeps each sync short.
@@ -32,9 +35,6 @@ pub(super) struct Group {
     end_offset: Offset,
     cleaned: Segment,
     unsynced_bytes: usize,
-    /// The sources' transaction index entries. Entries of transactions whose records were removed
-    /// are harmless.
-    txn_index: Vec<u8>,
 }
 
 /// A cleaned segment that is complete and durable, but not yet swapped into the log.
@@ -44,6 +44,7 @@ pub struct CleanedSegment {
     pub(crate) base_offset: Offset,
     pub(crate) end_offset: Offset,
     pub(crate) size: u64,
+    pub(crate) txn_index: Option<Summary>,
     pub(crate) truncation_watch: TruncationWatch,
     /// The log's new first dirty offset. Set only on the last segment of a round.
     pub(crate) clean_end: Option<Offset>,
@@ -84,7 +85,6 @@ impl Group {
             end_offset,
             cleaned: Segment::cleaned(&log.dir, &log.path, base_offset),
             unsynced_bytes: 0,
-            txn_index: Vec::new(),
         })
     }
 
@@ -93,17 +93,36 @@ impl Group {
     }
 
     /// Writes the retained records of the next chunk of batches. Returns the number of bytes read.
-    pub(super) fn rewrite(&mut self, round: &Round) -> Result<usize, Error> {
+    pub(super) fn rewrite(
+        &mut self,
+        round: &mut Round,
+        aborted: &AbortedLookup,
+    ) -> Result<usize, Error> {
         let is_last_segment = self.unread.len() == 1;
         let reader = self.unread.front_mut().expect("the group has an unread segment");
         let (mut read, mut bytes, mut headers) = (0, Vec::new(), Vec::new());
-        for batch in reader.read()? {
+        if reader.is_at_start() {
+            let path = reader.log().path().with_extension(SNAPSHOT);
+            let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
+            let snapshot = bytes.as_deref().and_then(producer_snapshot::decode);
+            round.enter_segment(&snapshot.unwrap_or_default());
+        }
+        let batches = reader.read()?;
+        let aborted = AbortedInChunk::load(aborted, &batches)?;
+        for batch in batches {
             read += batch.bytes.len();
             // The last batch is kept because it marks the segment's end offset. Recovery needs
             // that, and so does a reader positioned in the gap before the next segment's first
             // record.
             let is_needed = is_last_segment && reader.is_last(&batch);
-            let compacted = round.compact(&batch, is_needed);
+            let aborted = aborted.transaction_of(&batch.header);
+            if let Some(aborted) = aborted
+                && is_marker(&batch.header)
+                && round.has_remains(aborted.producer_id)
+            {
+                self.cleaned.txn_index.push(aborted);
+            }
+            let compacted = round.compact(&batch, aborted.is_some(), is_needed);
             let compacted = compacted.map_err(|error| reader.corrupt(&batch, &error))?;
             if let Some(batch) = compacted {
                 headers.push(BatchHeader::parse(&batch).expect("the cleaner writes valid batches"));
@@ -112,11 +131,7 @@ impl Group {
         }
         if reader.is_at_end() {
             let reader = self.unread.pop_front().expect("the group has an unread segment");
-            let original = reader.into_segment();
-            let txn_index = original.log.path().with_extension(txn_index::EXTENSION);
-            self.read.push(original);
-            let entries = self.dir.check(&txn_index, read_file(self.dir.disk(), &txn_index))?;
-            self.txn_index.extend(entries.unwrap_or_default());
+            self.read.push(reader.into_segment());
         }
         self.cleaned.append(&bytes, &headers, self.index_interval_bytes)?;
         self.unsynced_bytes += bytes.len();
@@ -143,23 +158,34 @@ impl Group {
         self.dir.check(path, self.dir.disk().set_modified(path, latest))
     }
 
+    /// Writes the entries of the aborted transactions that still have batches. The swap only renames
+    /// files, so it takes an empty one to get rid of the first source's index.
+    fn write_txn_index(&mut self) -> Result<(), Error> {
+        let index = &mut self.cleaned.txn_index;
+        if let Some(write) = index.begin_write() {
+            write.run()?;
+            index.finish_write(&write);
+            return Ok(());
+        }
+        let original = self.path.join(file_name(self.cleaned.base_offset, txn_index::EXTENSION));
+        if self.dir.check(&original, self.dir.disk().exists(&original))? {
+            index.file().reopened(Mode::Write).sync()?;
+        }
+        Ok(())
+    }
+
     /// Completes and syncs the cleaned segment's files.
     pub(super) fn finish(mut self, clean_end: Option<Offset>) -> Result<CleanedSegment, Error> {
         self.cleaned.finish_indexes()?;
         self.keep_modification_time()?;
         self.cleaned.log.sync()?;
         self.cleaned.sync_indexes()?;
-        if !self.txn_index.is_empty() {
-            let extension = format!("{}{}", txn_index::EXTENSION, CLEANED);
-            let path = self.path.join(file_name(self.cleaned.base_offset, &extension));
-            let file = SegmentFile::writable(&self.dir, path);
-            file.append(&self.txn_index, 0)?;
-            file.sync()?;
-        }
+        self.write_txn_index()?;
         Ok(CleanedSegment {
             base_offset: self.cleaned.base_offset,
             end_offset: self.end_offset,
             size: self.cleaned.size,
+            txn_index: self.cleaned.txn_index.written(),
             truncation_watch: self.truncation_watch,
             clean_end,
             originals: self.read,

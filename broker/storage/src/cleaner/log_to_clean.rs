@@ -6,8 +6,8 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 use protocol::{Offset, Timestamp};
 
 use crate::{
-    Error, LogConfig, LogDir, leader_epoch_cache::LeaderEpochCache, log::TruncationWatch,
-    segment::Segment, segment_file::SegmentFile,
+    AbortedLookup, Error, LogConfig, LogDir, leader_epoch_cache::LeaderEpochCache,
+    log::TruncationWatch, segment::Segment, segment_file::SegmentFile,
 };
 
 /// A snapshot of a log that has dirty, cleanable segments.
@@ -22,6 +22,7 @@ pub struct LogToClean {
     pub(crate) first_dirty_offset: Offset,
     /// The cleanable segments, clean and dirty, oldest first. None is empty.
     pub(crate) segments: VecDeque<SourceSegment>,
+    pub(crate) aborted: AbortedLookup,
     pub(crate) epochs: LeaderEpochCache,
     pub(crate) truncation_watch: TruncationWatch,
     pub(crate) keeps_tombstones: bool,
@@ -38,9 +39,9 @@ pub(crate) struct SourceSegment {
 }
 
 impl LogToClean {
-    /// Retains all tombstones, even past their delete horizon. A replica that is offline has not
-    /// fetched them yet: it would keep the deleted records forever, and spread them if it became
-    /// leader.
+    /// Retains all tombstones and transaction markers, even past their delete horizon. A replica
+    /// that is offline has not fetched them yet: it would keep the deleted records, or an open
+    /// transaction, forever, and spread them if it became leader.
     pub fn keep_tombstones(&mut self) {
         self.keeps_tombstones = true;
     }

@@ -1,14 +1,14 @@
 //! The rules that decide which records a cleaning round retains. No I/O happens here.
 //!
-//! The cleaner does not track aborted transactions. Transactional records therefore supersede
-//! nothing, since they may have been aborted, though later records supersede them as usual.
-//! Transaction markers are kept forever. Kafka drops aborted records at once, and drops a marker
-//! once its transaction has no records left.
+//! Every transaction in the cleaned range has ended, since the range is below the last stable offset.
+//! Committed records are treated like any others. Aborted records supersede nothing, and are dropped.
+//! A marker stays while anything remains of its transaction, and then for `delete.retention.ms`, for
+//! the readers and followers that have already fetched the records.
 //!
 //! A batch with a valid checksum and malformed records was stored without validation. It is kept as
 //! it is and supersedes nothing, so that the rest of the log can still be cleaned.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use protocol::{
@@ -17,7 +17,7 @@ use protocol::{
 };
 
 use super::{LogToClean, OffsetMap, segment_reader::StoredBatch};
-use crate::leader_epoch_cache::LeaderEpochCache;
+use crate::{leader_epoch_cache::LeaderEpochCache, replay::is_marker};
 
 /// The state of one cleaning round.
 #[derive(Debug)]
@@ -29,8 +29,10 @@ pub(super) struct Round {
     offset_map: OffsetMap,
     /// The end of the offset map's range. Records from here on are left for the next round.
     mapped_end: Offset,
-    /// The last offset of each active producer.
-    producers: BTreeMap<ProducerId, Offset>,
+    /// The last batch of each active producer.
+    producers: BTreeMap<ProducerId, ProducerStateEntry>,
+    /// The producers whose next marker must stay, at the position of the rewrite.
+    with_remains: BTreeSet<ProducerId>,
     epochs: LeaderEpochCache,
 }
 
@@ -47,7 +49,8 @@ impl Round {
             first_dirty_offset: log.first_dirty_offset,
             offset_map,
             mapped_end: log.first_dirty_offset,
-            producers: producers.iter().map(|p| (p.producer_id, p.last_offset)).collect(),
+            producers: producers.iter().map(|p| (p.producer_id, *p)).collect(),
+            with_remains: BTreeSet::new(),
             epochs: log.epochs.clone(),
         }
     }
@@ -70,13 +73,16 @@ impl Round {
 
     /// Adds the keys of a batch to the offset map. Returns true if the map is full, which ends the
     /// round's range.
-    pub(super) fn map_batch(&mut self, batch: &StoredBatch) -> Result<bool, BatchError> {
+    pub(super) fn map_batch(
+        &mut self,
+        batch: &StoredBatch,
+        is_aborted: bool,
+    ) -> Result<bool, BatchError> {
         let header = &batch.header;
         if header.next_offset() <= self.mapped_end {
             return Ok(false);
         }
-        let attributes = header.attributes;
-        if !attributes.is_control() && !attributes.is_transactional() && batch.is_well_formed() {
+        if !header.attributes.is_control() && !is_aborted && batch.is_well_formed() {
             let mut records = batch.records()?;
             while let Some(record) = records.next() {
                 let RecordInfo { offset, has_key, .. } = record?;
@@ -93,33 +99,100 @@ impl Round {
         Ok(false)
     }
 
+    /// Notes the transactions that a segment's producer snapshot lists as open. A replay from that
+    /// snapshot needs their markers, even if no record of them is left.
+    pub(super) fn enter_segment(&mut self, snapshot: &[ProducerStateEntry]) {
+        let open = snapshot.iter().filter(|entry| entry.current_txn_first_offset.is_some());
+        self.with_remains.extend(open.map(|entry| entry.producer_id));
+    }
+
+    /// Whether a retained batch or a snapshot still opens the producer's current transaction.
+    pub(super) fn has_remains(&self, producer_id: ProducerId) -> bool {
+        self.with_remains.contains(&producer_id)
+    }
+
     /// Returns the compacted batch, or `None` if it is dropped. With `is_needed`, the batch is kept
-    /// even if it becomes empty.
+    /// even if it becomes empty. Batches must be passed in log order.
     pub(super) fn compact(
+        &mut self,
+        batch: &StoredBatch,
+        is_aborted: bool,
+        is_needed: bool,
+    ) -> Result<Option<Bytes>, BatchError> {
+        let header = &batch.header;
+        let has_remains = is_marker(header) && self.with_remains.remove(&header.producer_id);
+        let compacted = if header.base_offset >= self.mapped_end {
+            Some(batch.bytes.clone())
+        } else if is_marker(header) {
+            self.compact_marker(batch, has_remains, is_needed)?
+        } else if header.attributes.is_control() {
+            Some(batch.bytes.clone())
+        } else if is_aborted {
+            self.discard(batch, is_needed)?
+        } else {
+            self.compact_records(batch, is_needed)?
+        };
+        // An empty batch counts too: on a follower that fetches it, it opens the transaction.
+        if compacted.is_some() && header.attributes.is_transactional() && !is_marker(header) {
+            self.with_remains.insert(header.producer_id);
+        }
+        Ok(compacted)
+    }
+
+    /// Drops all records of a batch. The header stays if it records a producer's last sequence or
+    /// epoch, or the start of a leader epoch.
+    fn discard(&self, batch: &StoredBatch, is_needed: bool) -> Result<Option<Bytes>, BatchError> {
+        let header = &batch.header;
+        let is_kept = is_needed || self.is_last_of_producer(header) || self.starts_epoch(header);
+        let empty = || Retained::default().rewrite(header, &batch.bytes, None).map(Bytes::from);
+        is_kept.then(empty).transpose()
+    }
+
+    /// A marker's key never enters the offset map, so no record supersedes it (KAFKA-14055).
+    fn compact_marker(
+        &self,
+        batch: &StoredBatch,
+        has_remains: bool,
+        is_needed: bool,
+    ) -> Result<Option<Bytes>, BatchError> {
+        let header = &batch.header;
+        let is_obsolete = match has_remains {
+            true => bug!(CompactionDropsMarkerEarly),
+            false => header.record_count == 0 || self.drops_tombstones(header),
+        };
+        if is_obsolete {
+            return self.discard(batch, is_needed);
+        }
+        // A horizon from the leader's cleaner is removed while this replica has records left.
+        let horizon = self.local_delete_horizon(header).unwrap_or_else(|| self.new_horizon());
+        let horizon = (!has_remains).then_some(horizon);
+        if horizon == header.delete_horizon() {
+            return Ok(Some(batch.bytes.clone()));
+        }
+        let mut retained = Retained::default();
+        for record in batch.records()? {
+            retained.push(&record?, true);
+        }
+        retained.rewrite(header, &batch.bytes, horizon).map(|bytes| Some(bytes.into()))
+    }
+
+    fn compact_records(
         &self,
         batch: &StoredBatch,
         is_needed: bool,
     ) -> Result<Option<Bytes>, BatchError> {
         let header = &batch.header;
-        if header.attributes.is_control() || header.base_offset >= self.mapped_end {
-            return Ok(Some(batch.bytes.clone()));
-        }
         let Ok((retained, has_tombstones)) = self.select(batch) else {
             return Ok(Some(batch.bytes.clone()));
         };
-        let rewrite = |horizon| retained.rewrite(header, &batch.bytes, horizon).map(Bytes::from);
         if retained.is_empty() {
-            // An empty batch still records a producer's last sequence, or the start of a leader
-            // epoch.
-            let is_kept =
-                is_needed || self.is_last_of_producer(header) || self.starts_epoch(header);
-            return is_kept.then(|| rewrite(None)).transpose();
+            return self.discard(batch, is_needed);
         }
         let delete_horizon = self.delete_horizon(header, has_tombstones);
         if retained.is_all() && delete_horizon == header.delete_horizon() {
             return Ok(Some(batch.bytes.clone()));
         }
-        rewrite(delete_horizon).map(Some)
+        retained.rewrite(header, &batch.bytes, delete_horizon).map(|bytes| Some(bytes.into()))
     }
 
     /// Returns the retained records of a batch, and whether any of them is a tombstone.
@@ -146,10 +219,9 @@ impl Round {
             && (record.has_value || !drops_tombstones)
     }
 
-    /// Whether the batch's tombstones are past their delete horizon and may be dropped.
+    /// Whether the batch's tombstones, or its marker, are past their delete horizon and may be dropped.
     fn drops_tombstones(&self, header: &BatchHeader) -> bool {
         self.local_delete_horizon(header).is_some_and(|horizon| horizon <= self.now)
-            && !header.attributes.is_transactional()
             && !self.keeps_tombstones
     }
 
@@ -158,10 +230,14 @@ impl Round {
     fn delete_horizon(&self, header: &BatchHeader, has_tombstones: bool) -> Option<Timestamp> {
         let is_mapped = header.next_offset() <= self.mapped_end;
         let is_new = has_tombstones && is_mapped && self.local_delete_horizon(header).is_none();
-        if is_new && !header.attributes.is_transactional() {
-            return Some(Timestamp(self.now.0.saturating_add(self.delete_retention_ms)));
+        if is_new {
+            return Some(self.new_horizon());
         }
         header.delete_horizon()
+    }
+
+    fn new_horizon(&self) -> Timestamp {
+        Timestamp(self.now.0.saturating_add(self.delete_retention_ms))
     }
 
     /// The delete horizon set by an earlier round on this replica. A dirty batch may carry a
@@ -180,7 +256,12 @@ impl Round {
     }
 
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
-        header.has_producer_id()
-            && self.producers.get(&header.producer_id) == Some(&header.last_offset())
+        self.producers.get(&header.producer_id).is_some_and(|last| {
+            // An epoch without batches is recorded only by its marker.
+            match last.last_offset >= Offset(0) {
+                true => header.last_offset() == last.last_offset,
+                false => is_marker(header) && header.producer_epoch == last.producer_epoch,
+            }
+        })
     }
 }

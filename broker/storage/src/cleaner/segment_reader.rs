@@ -68,6 +68,10 @@ impl SegmentReader {
         self.segment.end_offset
     }
 
+    pub(super) fn is_at_start(&self) -> bool {
+        self.position == 0
+    }
+
     pub(super) fn is_at_end(&self) -> bool {
         self.position == self.segment.size
     }

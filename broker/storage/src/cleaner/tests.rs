@@ -1,15 +1,14 @@
 //! Log cleaner tests on a real file system. Crashes during cleaning are tested in `simdisk`.
 
+mod transactions;
+
 use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use protocol::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerStateEntry, Sequence,
     Timestamp, TopicPartition,
-    records::{
-        Batch, BatchBuilder, BatchHeader, BatchOptions, Batches, Compression, ControlRecord,
-        EndTransactionMarker, Record,
-    },
+    records::{Batch, BatchBuilder, BatchHeader, BatchOptions, Batches, Compression, Record},
 };
 
 use super::{Cleaner, CleanerStep};
@@ -388,27 +387,6 @@ fn keeps_first_batch_of_each_leader_epoch() {
     let mut copy = Fixture::new(compacted());
     copy.log.append_fetched(&slice.read().unwrap(), &headers, copy.now, Vec::new).unwrap();
     assert_eq!(ends(&copy.log), before);
-}
-
-#[test]
-fn transactional_records_supersede_nothing() {
-    let mut fixture = Fixture::new(compacted());
-    let transactional = BatchOptions { transactional: true, ..producer(7, 0) };
-    fixture.write(&[("a", Some("1")), ("b", Some("1"))]);
-    fixture.write_with(&[("a", Some("2")), ("b", Some("2")), ("c", None)], transactional);
-    let marker = EndTransactionMarker { committed: false, coordinator_epoch: 0 };
-    let options = BatchOptions { base_offset: Offset(5), ..transactional };
-    let marker = ControlRecord::EndTransaction(marker).to_batch(fixture.now, options);
-    fixture.append(&marker);
-    fixture.write(&[("b", None)]);
-    for _ in 0..2 {
-        assert!(fixture.clean());
-        fixture.now = Timestamp(fixture.now.0 + 1000);
-        fixture.write(&[("d", Some("1"))]);
-    }
-    // The tombstone of b has expired. The tombstone of c is transactional, so it is kept.
-    assert!(fixture.dump().starts_with("0 a=1, 2 a=2, 4 c=null, 5 "), "{}", fixture.dump());
-    assert!(fixture.batches().iter().any(|batch| batch.header().attributes.is_control()));
 }
 
 #[test]

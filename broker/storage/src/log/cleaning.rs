@@ -9,6 +9,7 @@ use crate::{
     CleanedSegment, DeletedFiles, Error, LogDir, LogToClean,
     cleaner::SourceSegment,
     segment::{SNAPSHOT, Segment, file_name},
+    txn_index::{self, Summary},
 };
 
 /// The replacement of segments by a cleaned one. Appends, rolls and reads continue meanwhile; no
@@ -20,6 +21,7 @@ pub struct SwapJob {
     path: PathBuf,
     base_offset: Offset,
     size: u64,
+    txn_index: Option<Summary>,
     clean_end: Option<Offset>,
     originals: Vec<Segment>,
     /// The offsets of the producer snapshots inside the cleaned segment's range.
@@ -48,6 +50,10 @@ impl SwapJob {
             .and_then(|()| swap::finish(dir, path, self.base_offset, &originals, &mut self.files))
             .inspect_err(|error| dir.fail(path, error))?;
         self.is_swapped = true;
+        if self.txn_index.is_none() {
+            // An empty file may have replaced the first original's.
+            dir.remove_if_exists(&path.join(file_name(self.base_offset, txn_index::EXTENSION)))?;
+        }
         for offset in &self.snapshots {
             dir.remove_if_exists(&path.join(file_name(*offset, SNAPSHOT)))?;
             self.removed_snapshots += 1;
@@ -106,9 +112,10 @@ impl Log {
             });
         }
         segments.retain(|segment| segment.size > 0);
-        if segments.last().is_none_or(|last| last.end_offset <= first_dirty_offset) {
+        let end_offset = segments.last().map(|last| last.end_offset);
+        let Some(end_offset) = end_offset.filter(|end| *end > first_dirty_offset) else {
             return Ok(None);
-        }
+        };
         Ok(Some(LogToClean {
             dir: self.dir.clone(),
             path: self.path.clone(),
@@ -116,6 +123,7 @@ impl Log {
             now,
             first_dirty_offset,
             segments: segments.into(),
+            aborted: self.locate_aborted(&(self.first_base_offset()..end_offset)),
             epochs: self.epochs.clone(),
             truncation_watch: self.watch_truncations(),
             keeps_tombstones: false,
@@ -171,13 +179,14 @@ impl Log {
         {
             return None;
         }
-        let CleanedSegment { base_offset, end_offset, size, clean_end, .. } = *cleaned;
+        let CleanedSegment { base_offset, end_offset, size, txn_index, clean_end, .. } = *cleaned;
         let originals = self.segments.range(base_offset..end_offset);
         Some(SwapJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
             base_offset,
             size,
+            txn_index,
             clean_end,
             originals: originals.map(|(_, segment)| segment.clone()).collect(),
             snapshots: self.snapshots_where(|_, at| base_offset < at && at < end_offset),
@@ -197,7 +206,9 @@ impl Log {
             self.segments.remove(&original.base_offset);
             created = original.created;
         }
-        let segment = Segment::closed(&self.dir, &self.path, job.base_offset, job.size, created);
+        let mut segment =
+            Segment::closed(&self.dir, &self.path, job.base_offset, job.size, created);
+        segment.txn_index.adopt(job.txn_index);
         self.segments.insert(job.base_offset, segment);
         for offset in &job.snapshots[..job.removed_snapshots] {
             self.forget_snapshot(*offset);

@@ -5,7 +5,7 @@
 //! epoch cache. This includes follower fetches, although followers validate too: a leader must
 //! detect a bad disk while an in-sync replica can still take over.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use protocol::{
@@ -135,6 +135,13 @@ impl Slice {
     /// As [`Slice::read`].
     pub fn read_cached(&self) -> Result<Option<Bytes>, Error> {
         self.fetch(ReadMode::CacheOnly)
+    }
+
+    /// The offsets that the batches lie in, apart from the start of the first batch.
+    #[must_use]
+    pub fn offsets(&self) -> Range<Offset> {
+        let last = self.segments.iter().flatten().next_back();
+        self.from..last.map_or(self.from, |segment| segment.end_offset.min(self.up_to))
     }
 
     /// Whether the log was truncated after the slice was located. An outdated slice reads as empty.

@@ -22,7 +22,6 @@ use crate::{
     Error, LogConfig, LogDir, Replay,
     disk::{TEMPORARY_SUFFIX, read_file},
     leader_epoch_cache::{self, EpochEntry, LeaderEpochCache},
-    producer_snapshot,
     scan::{Scan, Step},
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, corrupt, file_name, parse_file_name},
     txn_index,
@@ -34,6 +33,7 @@ struct Files {
     logs: BTreeSet<Offset>,
     /// The segments that lack their offset index or time index.
     without_index: BTreeSet<Offset>,
+    txn_indexes: BTreeSet<Offset>,
     snapshots: BTreeSet<Offset>,
 }
 
@@ -65,6 +65,10 @@ impl Files {
                 INDEX | TIME_INDEX | txn_index::EXTENSION if !names.contains(&log) => {
                     Self::remove(dir, &path.join(name))?;
                 }
+                txn_index::EXTENSION => {
+                    files.txn_indexes.insert(base_offset);
+                }
+                _ if name.ends_with(TEMPORARY_SUFFIX) => Self::remove(dir, &path.join(name))?,
                 _ => {}
             }
         }
@@ -101,13 +105,17 @@ impl Log {
             segments.insert(*base_offset, Segment::closed(dir, &log.path, *base_offset, size, now));
         }
         log.snapshots = files.snapshots;
+        let mut first_without_indexes = None;
         if !segments.is_empty() {
             log.segments = segments;
             log.log_start_offset = start.max(log.first_base_offset());
             log.load_leader_epochs()?;
             let first_scanned =
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
-            log.rebuild_indexes(files.without_index.range(..first_scanned))?;
+            let without_index = files.without_index.range(..first_scanned);
+            let has_records = |base_offset: &Offset| log.segments[base_offset].size > 0;
+            first_without_indexes = without_index.clone().copied().find(has_records);
+            log.rebuild_indexes(without_index)?;
             if clean {
                 log.reopen(recovery_point)?;
             } else {
@@ -134,6 +142,14 @@ impl Log {
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
         log.remove_snapshots(|log, at| at > log.log_end_offset)?;
+        // The transaction indexes must be complete before the sync advances the recovery point. A
+        // segment that has lost its other indexes may have lost that one too.
+        let reindex_from =
+            log.load_txn_indexes(&files.txn_indexes, (!clean).then_some(recovery_point))?;
+        log.replay_and_reindex(
+            replay,
+            reindex_from.into_iter().chain(first_without_indexes).min(),
+        )?;
         if !clean {
             log.dir_changes.changed += 1; // Indexes may have been created.
             if let Some(job) = log.begin_sync() {
@@ -144,7 +160,6 @@ impl Log {
             }
         }
         log.sync_dir_entries()?;
-        log.replay_producers(replay)?;
         Ok(log)
     }
 
@@ -247,7 +262,7 @@ impl Log {
     }
 
     /// The base offset of the segment that contains `offset`.
-    fn floor_base_offset(&self, offset: Offset) -> Offset {
+    pub(super) fn floor_base_offset(&self, offset: Offset) -> Offset {
         let floor = self.segments.range(..=offset).next_back();
         floor.map_or_else(|| self.first_base_offset(), |(base_offset, _)| *base_offset)
     }
@@ -348,40 +363,6 @@ impl Log {
                 self.dir.before_write()?;
                 segment.rebuild_indexes(self.config.index_interval_bytes)?;
                 self.dir_changes.changed += 1;
-            }
-        }
-        Ok(())
-    }
-
-    /// Replays the producer state: the newest valid snapshot, then the later batches. Blocks.
-    /// Opening a log does this; call it again after a truncation.
-    ///
-    /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn replay_producers(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
-        // Batches below the log start offset count as long as their segment exists. Snapshots older
-        // than the first segment are skipped, since the batches that followed them are gone.
-        let mut from = self.first_base_offset();
-        let snapshots: Vec<Offset> = self.snapshots.range(from..).rev().copied().collect();
-        for offset in snapshots {
-            let path = self.snapshot_path(offset);
-            let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
-            if let Some(entries) = bytes.as_deref().and_then(producer_snapshot::decode) {
-                replay.snapshot(entries);
-                from = from.max(offset);
-                break;
-            }
-            self.dir.before_write()?;
-            self.remove_snapshots(|_, at| at == offset)?;
-        }
-        for segment in
-            self.segments.range(self.floor_base_offset(from)..).map(|(_, segment)| segment)
-        {
-            let mut scan = segment.scan_from(from)?;
-            while let Step::Batch(_, header) = scan.next()? {
-                if header.base_offset >= from {
-                    replay.batch(&header);
-                }
             }
         }
         Ok(())

@@ -49,6 +49,12 @@ impl DeletionJob {
             self.dir.sync_dir(&self.path)?;
             self.files.track_readers(segment);
             for path in segment.paths() {
+                // If a power loss brought the `.log` file back without its transaction index, its
+                // aborted records would pass as committed.
+                if path == segment.txn_index.file().path() && segment.txn_index.written().is_some()
+                {
+                    self.dir.sync_dir(&self.path)?;
+                }
                 self.files.rename(&path)?;
                 self.deleted = index + 1;
             }
@@ -66,7 +72,7 @@ impl DeletionJob {
 
 impl Log {
     /// Deletes the segments that exceed retention, oldest first, and none that extends above the
-    /// high watermark. If all records expire, the active segment is rolled first, with the producer
+    /// last stable offset. If all records expire, the active segment is rolled first, with the producer
     /// state from `producers`. Returns the number of segments deleted; more may still be eligible.
     ///
     /// This runs all steps of retention in one blocking call, and removes the files without delay.
@@ -76,15 +82,15 @@ impl Log {
     pub fn delete_old_segments(
         &mut self,
         now: Timestamp,
-        high_watermark: Offset,
+        last_stable_offset: Offset,
         producers: impl FnOnce() -> Vec<ProducerStateEntry>,
     ) -> Result<usize, Error> {
-        let rolled = match self.is_all_deletable(now, high_watermark)? {
+        let rolled = match self.is_all_deletable(now, last_stable_offset)? {
             true => self.roll(now, &producers()),
             false => Ok(()),
         };
         // If the roll found the disk full, deleting the other segments frees space for it.
-        let Some(mut job) = self.begin_deletion(now, high_watermark)? else {
+        let Some(mut job) = self.begin_deletion(now, last_stable_offset)? else {
             return rolled.map(|()| 0);
         };
         let result = job.run();
@@ -108,8 +114,12 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
-    pub fn is_all_deletable(&self, now: Timestamp, high_watermark: Offset) -> Result<bool, Error> {
-        Ok(self.deletable_segments(now, high_watermark)? == self.segments.len())
+    pub fn is_all_deletable(
+        &self,
+        now: Timestamp,
+        last_stable_offset: Offset,
+    ) -> Result<bool, Error> {
+        Ok(self.deletable_segments(now, last_stable_offset)? == self.segments.len())
     }
 
     /// Moves the log start offset past the closed segments that exceed retention, and returns the
@@ -121,9 +131,9 @@ impl Log {
     pub fn begin_deletion(
         &mut self,
         now: Timestamp,
-        high_watermark: Offset,
+        last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, Error> {
-        let count = self.deletable_segments(now, high_watermark)?.min(self.segments.len() - 1);
+        let count = self.deletable_segments(now, last_stable_offset)?.min(self.segments.len() - 1);
         let segments: Vec<Segment> = self.segments.values().take(count).cloned().collect();
         let Some(last) = segments.last() else {
             self.close_idle_files();
@@ -185,7 +195,11 @@ impl Log {
 
     /// The number of oldest segments to delete, by Kafka's three rules: `retention.ms`,
     /// `retention.bytes` and the log start offset.
-    fn deletable_segments(&self, now: Timestamp, high_watermark: Offset) -> Result<usize, Error> {
+    fn deletable_segments(
+        &self,
+        now: Timestamp,
+        last_stable_offset: Offset,
+    ) -> Result<usize, Error> {
         self.dir.ensure_online()?;
         let mut count = 0;
         let mut excess = match self.config.retention_bytes {
@@ -197,7 +211,7 @@ impl Log {
         for segment in self.segments.values().take(DELETED_AT_ONCE_MAX) {
             let end = self.segment_end_offset(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
-            if (end > high_watermark && !bug!(RetentionAboveHighWatermark))
+            if (end > last_stable_offset && !bug!(RetentionAboveHighWatermark))
                 || (is_active && segment.size == 0)
             {
                 break;

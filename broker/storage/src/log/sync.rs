@@ -14,6 +14,7 @@ use crate::{
     disk::replace_file_unsynced,
     leader_epoch_cache::{self, LeaderEpochCache},
     segment_file::SegmentFile,
+    txn_index::TxnIndexWrite,
 };
 
 /// The files that were unsynced when [`Log::begin_sync`] was called.
@@ -37,6 +38,7 @@ struct SyncedSegment {
     base_offset: Offset,
     size: u64,
     indexes: bool,
+    aborted: Option<TxnIndexWrite>,
 }
 
 impl SyncJob {
@@ -49,15 +51,20 @@ impl SyncJob {
         for file in self.files.iter().chain(&self.snapshots) {
             file.sync()?;
         }
-        // Recovery rebuilds only the epochs above the recovery point, so the checkpoint must be
-        // written before the recovery point advances.
+        // Recovery rebuilds only the aborted transactions and the epochs above the recovery point, so
+        // both must be written before the recovery point advances.
+        let mut has_new_file = self.epochs.is_some();
+        for write in self.segments.iter().filter_map(|segment| segment.aborted.as_ref()) {
+            write.run()?;
+            has_new_file |= write.creates_file();
+        }
         if let Some(epochs) = &self.epochs {
             let path = self.path.join(leader_epoch_cache::FILE_NAME);
             let text = epochs.format();
             let replaced = replace_file_unsynced(self.dir.disk(), &path, text.as_bytes());
             self.dir.check(&path, replaced)?;
         }
-        if self.dir_changes.is_some() || self.epochs.is_some() {
+        if self.dir_changes.is_some() || has_new_file {
             self.dir.sync_dir(&self.path)?;
         }
         Ok(())
@@ -74,10 +81,11 @@ impl Log {
         let active = self.active().base_offset;
         for (base_offset, segment) in self.segments.range(self.first_unsynced()..) {
             let indexes = *base_offset != active && !segment.indexes_synced;
-            if !segment.is_synced() || indexes {
+            let aborted = segment.txn_index.begin_write();
+            if !segment.is_synced() || indexes || aborted.is_some() {
                 files.push(Arc::clone(&segment.log));
                 let (base_offset, size) = (*base_offset, segment.size);
-                segments.push(SyncedSegment { base_offset, size, indexes });
+                segments.push(SyncedSegment { base_offset, size, indexes, aborted });
             }
             if indexes {
                 files.extend(segment.written_indexes().cloned());
@@ -130,6 +138,9 @@ impl Log {
                 let size = synced.size.min(segment.size);
                 segment.synced_size = segment.synced_size.max(Some(size));
                 segment.indexes_synced |= synced.indexes;
+                if let Some(write) = &synced.aborted {
+                    segment.txn_index.finish_write(write);
+                }
             }
         }
         let synced = |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));

@@ -95,11 +95,14 @@ impl Log {
             let (_, segment) = self.segments.pop_last().expect("a log has at least one segment");
             self.remove_segment_files(&segment)?;
         }
+        let dir = Arc::clone(&self.dir);
         let segment = self.active_mut();
         if !was_active {
             segment.activate()?;
         }
         segment.truncate_to(position, end)?;
+        segment.txn_index.truncate_to(&dir, end)?;
+        self.dir_changes.changed += 1;
         self.end_truncation(end)?;
         Ok(end)
     }

@@ -8,3 +8,4 @@ mod crashes;
 mod disk;
 mod faults;
 mod model;
+mod read_committed;

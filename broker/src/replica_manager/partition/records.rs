@@ -1,0 +1,93 @@
+//! The records of a fetch, with the aborted transactions that a `read_committed` consumer needs to
+//! filter them. Both are located under one hold of the partition lock, so that they match even if
+//! compaction replaces the segments, and both are read outside it.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, records::Batches};
+use storage::{AbortedLookup, AbortedTxn, FirstBatch, Slice};
+
+use super::{FetchIsolation, Partition, PartitionState, ReadSpec};
+use crate::runtime::blocking;
+
+/// Records that are located but not read yet.
+#[derive(Debug)]
+pub(crate) struct LocatedRecords {
+    slice: Slice,
+    /// Set for `read_committed`.
+    aborted: Option<AbortedLookup>,
+}
+
+/// Batches as stored.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    pub(crate) batches: Bytes,
+    /// For `read_committed`, the aborted transactions that overlap the batches.
+    pub(crate) aborted: Vec<AbortedTransaction>,
+}
+
+impl Partition {
+    /// Locates the records of `spec` within `offsets`.
+    pub(super) fn locate_records(
+        &self,
+        state: &mut PartitionState,
+        spec: &ReadSpec,
+        offsets: Range<Offset>,
+    ) -> Result<LocatedRecords, ErrorCode> {
+        let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
+        let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
+        let slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
+        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
+        let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
+        Ok(LocatedRecords { slice, aborted })
+    }
+
+    /// Continues a consumer's read in `offsets`, which end at the bound of its first read.
+    pub(crate) async fn read_more(
+        self: &Arc<Self>,
+        spec: &ReadSpec,
+        offsets: Range<Offset>,
+    ) -> Result<Records, ErrorCode> {
+        let located = {
+            let mut state = self.state();
+            // The log may have been truncated or deleted from since the first read.
+            let bounds = state.replica.read_bounds(spec.isolation.up_to());
+            if bounds.check(offsets.start).is_err() {
+                return Ok(Records::default());
+            }
+            self.locate_records(&mut state, spec, offsets.start..offsets.end.min(bounds.up_to))?
+        };
+        self.read_records(located).await
+    }
+
+    /// Reads located records: inline from the page cache, otherwise on the blocking pool.
+    pub(crate) async fn read_records(
+        self: &Arc<Self>,
+        LocatedRecords { slice, aborted }: LocatedRecords,
+    ) -> Result<Records, ErrorCode> {
+        let from = slice.offsets().start;
+        let batches = self.read_slice(slice, from).await?;
+        let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
+        let Some((last, _)) = Batches::new(&batches).map_while(Result::ok).last() else {
+            return Ok(Records::default());
+        };
+        let offsets = from..last.next_offset();
+        let (found, lookup) = match lookup.find_cached(&offsets).transpose() {
+            Some(found) => (found, lookup),
+            None => {
+                let finding = blocking::spawn(move || (lookup.find(&offsets), lookup));
+                finding.await.expect("a transaction index lookup does not panic")
+            }
+        };
+        if lookup.is_outdated() {
+            return Ok(Records::default());
+        }
+        let found = found.map_err(|error| self.handle_read_error(&error, from))?;
+        let describe = |AbortedTxn { producer_id, first_offset, .. }| AbortedTransaction {
+            producer_id,
+            first_offset,
+        };
+        Ok(Records { batches, aborted: found.into_iter().map(describe).collect() })
+    }
+}

@@ -1,0 +1,39 @@
+//! The log's aborted transactions: indexing them, and finding them for a reader.
+
+use std::ops::Range;
+
+use protocol::{Offset, bug};
+
+use super::Log;
+use crate::{AbortedLookup, AbortedTxn};
+
+impl Log {
+    /// Indexes a transaction whose abort marker was just appended, before any other call that
+    /// changes or syncs the log. Touches only memory.
+    ///
+    /// # Panics
+    /// If the marker is not in the active segment.
+    pub fn index_aborted(&mut self, aborted: AbortedTxn) {
+        let offsets = self.active().base_offset..self.log_end_offset;
+        assert!(offsets.contains(&aborted.last_offset), "the marker must be in the active segment");
+        self.active_mut().txn_index.push(aborted);
+    }
+
+    /// Whether so many transaction index entries are only in memory that the log should be synced.
+    #[must_use]
+    pub fn is_transaction_index_sync_due(&self) -> bool {
+        self.active().txn_index.is_sync_due()
+    }
+
+    /// Prepares the search for aborted transactions within `offsets`. Does no I/O. The view matches
+    /// the slices that are located before the log next changes, even if it is compacted afterwards.
+    #[must_use]
+    pub fn locate_aborted(&self, offsets: &Range<Offset>) -> AbortedLookup {
+        let segments = self.segments.range(self.floor_base_offset(offsets.start)..);
+        let segments = segments.take_while(|(base_offset, _)| {
+            **base_offset < offsets.end || !bug!(AbortedListOmitsLaterSegments)
+        });
+        let indexes = segments.map(|(_, segment)| &segment.txn_index);
+        AbortedLookup::new(indexes, offsets, self.watch_truncations())
+    }
+}
