@@ -134,6 +134,7 @@ impl Admin {
         let topic = WritableTxnMarkerTopic {
             name: at.topic.clone(),
             partition_indexes: vec![at.partition],
+            ..WritableTxnMarkerTopic::default()
         };
         let marker = WritableTxnMarker {
             producer_id: transaction.producer_id,
