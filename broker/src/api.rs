@@ -4,6 +4,8 @@
 //! handler and encodes the response.
 
 mod active_controller;
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod allocate_producer_ids;
 mod alter_configs;
 mod alter_partition;
@@ -27,9 +29,12 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
+mod describe_producers;
 mod describe_quorum;
+mod describe_transactions;
 mod dispatch;
 mod elect_leaders;
+mod end_txn;
 mod envelope;
 mod fetch;
 mod find_coordinator;
@@ -41,6 +46,7 @@ mod join_group;
 mod leave_group;
 mod list_groups;
 mod list_offsets;
+mod list_transactions;
 mod metadata;
 mod metadata_poll;
 mod offset_commit;
@@ -53,8 +59,11 @@ mod refused_batches;
 mod request_context;
 mod sync_group;
 mod table;
+mod transaction_access;
+mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;
+mod write_txn_markers;
 
 pub(crate) use broker::Broker;
 pub(crate) use dispatch::RequestHandler;

@@ -7,3 +7,4 @@ pub(crate) mod internal_topics;
 pub(crate) mod markers;
 pub(crate) mod runtime;
 pub(crate) mod transaction;
+pub(crate) mod verification;

@@ -29,7 +29,12 @@ use crate::{
     api::{Broker, RequestHandler},
     cluster::{ClusterView, Forwarder, MetadataFollower, ProducerIds, ReadBarrier},
     config::{self, Address, BrokerConfig, Listener, Voter, topic_config},
-    coordinators::group::GroupCoordinator,
+    coordinators::{
+        group::GroupCoordinator,
+        markers::{MarkerSender, MarkerWriter},
+        transaction::TransactionCoordinator,
+        verification::TransactionVerifier,
+    },
     error::Error,
     metrics::Metrics,
     network::{Acceptor, ListenerKind, SocketServer},
@@ -310,6 +315,7 @@ impl Node {
         let drain_clients = async {
             // Pending JoinGroup and SyncGroup requests would keep their connections open.
             self.broker.groups.stop().await;
+            self.broker.transactions.stop().await;
             join_acceptors(self.acceptors.broker_listeners).await;
         };
         tokio::join!(stop_controller, drain_clients);
@@ -338,6 +344,26 @@ fn assemble(
     let shutdown = ShutdownPhases::default();
     let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
     let supervisor = supervisor(&config, &shutdown);
+    let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
+    let replicas =
+        ReplicaManager::new(Arc::clone(&config), &env, Arc::clone(&cluster), log_dirs, supervisor);
+    let groups =
+        Arc::new(GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)));
+    let marker_writer = Arc::new(MarkerWriter::new(
+        Arc::clone(&cluster),
+        Arc::clone(&replicas.partitions),
+        Arc::clone(&groups),
+        Arc::clone(&env.clock),
+    ));
+    let marker_sender =
+        MarkerSender::new(&config, &env, Arc::clone(&cluster), Arc::clone(&marker_writer));
+    let transactions = Arc::new(TransactionCoordinator::new(
+        &config,
+        &env,
+        Arc::clone(&cluster),
+        Arc::clone(&producer_ids),
+        Arc::new(marker_sender),
+    ));
     Broker {
         authorizer: Authorizer,
         socket_server: SocketServer::new(Arc::clone(&config), env.connections_max),
@@ -347,15 +373,17 @@ fn assemble(
             shutdown.draining.clone(),
         ),
         read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
-        producer_ids: ProducerIds::new(Arc::clone(&cluster)),
-        replicas: ReplicaManager::new(
-            Arc::clone(&config),
-            &env,
+        verifier: TransactionVerifier::new(
+            &config,
+            Arc::clone(&env.net),
             Arc::clone(&cluster),
-            log_dirs,
-            supervisor,
+            Arc::clone(&transactions),
         ),
-        groups: GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)),
+        producer_ids,
+        replicas,
+        groups,
+        transactions,
+        marker_writer,
         config,
         env,
         shutdown,

@@ -16,17 +16,14 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::{
-    api::{Broker, RequestContext},
-    config::{BrokerConfig, OffsetsTopic},
-    coordinators::group::OFFSETS_TOPIC,
+    api::{Broker, RequestContext, transaction_access},
+    config::BrokerConfig,
+    coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
     security::{Operation, Resource},
 };
 
 /// How long a Metadata request waits for its topics to be created.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// Reserved for the transaction coordinator, so it is never created as an ordinary topic.
-const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Creates each topic that is missing, has a valid name, and that the principal may create.
 pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, names: &[TopicName]) {
@@ -36,14 +33,11 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
             .iter()
             .filter(|name| image.topics().get(name.as_str()).is_none())
             .filter(|name| metadata::validate_topic_name(name.as_str()).is_ok())
-            .filter(|name| name.as_str() != TRANSACTIONS_TOPIC)
-            .filter(|name| may_create(broker, context, name))
-            .map(|name| match name.as_str() {
-                // The offsets topic has the same configuration whichever request triggers its
-                // creation.
-                OFFSETS_TOPIC => offsets_topic(&broker.config.offsets_topic),
-                _ => ordinary_topic(name, &broker.config),
+            .filter(|name| {
+                name.as_str() != TRANSACTIONS_TOPIC || transaction_access::is_enabled(broker)
             })
+            .filter(|name| may_create(broker, context, name))
+            .map(|name| topic_to_create(name, &broker.config))
             .collect()
     };
     if !missing.is_empty() {
@@ -51,40 +45,46 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
     }
 }
 
+/// Creates a coordinator's topic if it is missing.
+pub(super) async fn create_internal(broker: &Broker, context: &RequestContext, name: &str) {
+    if broker.image().topics().get(name).is_none() {
+        create(broker, context, vec![topic_to_create(&name.into(), &broker.config)]).await;
+    }
+}
+
 /// A topic with this broker's defaults, as in Kafka: the controller's configuration may not set
-/// them.
-fn ordinary_topic(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
-    CreatableTopic {
-        name: name.clone(),
-        num_partitions: config.num_partitions,
-        replication_factor: config.default_replication_factor,
-        ..CreatableTopic::default()
-    }
-}
-
-/// Creates `__consumer_offsets`.
-pub(crate) async fn create_offsets_topic(broker: &Broker, context: &RequestContext) {
-    create(broker, context, vec![offsets_topic(&broker.config.offsets_topic)]).await;
-}
-
-fn offsets_topic(config: &OffsetsTopic) -> CreatableTopic {
-    let entry = |name: &str, value: String| CreatableTopicConfig {
-        name: name.to_owned(),
-        value: Some(value),
+/// them. An internal topic has its own settings, whichever request triggers its creation.
+pub(super) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
+    let (num_partitions, replication_factor, configs) = match name.as_str() {
+        OFFSETS_TOPIC => {
+            let topic = &config.offsets_topic;
+            (topic.partitions, topic.replication_factor, coordinator_configs(topic.segment_bytes))
+        }
+        TRANSACTIONS_TOPIC => {
+            let topic = &config.transactions.topic;
+            let mut configs = coordinator_configs(topic.segment_bytes);
+            configs.push(entry("min.insync.replicas", topic.min_insync_replicas));
+            // An unclean election could reverse an outcome whose markers are already written.
+            configs.push(entry("unclean.leader.election.enable", false));
+            (topic.partitions, topic.replication_factor, configs)
+        }
+        _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
     };
-    CreatableTopic {
-        name: TopicName::from(OFFSETS_TOPIC),
-        num_partitions: config.partitions,
-        replication_factor: config.replication_factor,
-        configs: vec![
-            entry("cleanup.policy", "compact".to_owned()),
-            // Overrides the broker default, so that batches are stored as the coordinator wrote
-            // them.
-            entry("compression.type", "producer".to_owned()),
-            entry("segment.bytes", config.segment_bytes.to_string()),
-        ],
-        ..CreatableTopic::default()
-    }
+    let name = name.clone();
+    CreatableTopic { name, num_partitions, replication_factor, configs, ..Default::default() }
+}
+
+fn coordinator_configs(segment_bytes: i64) -> Vec<CreatableTopicConfig> {
+    vec![
+        entry("cleanup.policy", "compact"),
+        // Overrides the broker default, so that batches are stored as the coordinator wrote them.
+        entry("compression.type", "producer"),
+        entry("segment.bytes", segment_bytes),
+    ]
+}
+
+fn entry(name: &str, value: impl ToString) -> CreatableTopicConfig {
+    CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) }
 }
 
 /// Forwards a CreateTopics request, and waits up to [`WAIT_MAX`] for the topics to appear in the

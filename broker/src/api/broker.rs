@@ -11,7 +11,10 @@ use super::RequestContext;
 use crate::{
     cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
     config::BrokerConfig,
-    coordinators::group::GroupCoordinator,
+    coordinators::{
+        group::GroupCoordinator, markers::MarkerWriter, transaction::TransactionCoordinator,
+        verification::TransactionVerifier,
+    },
     metrics::Metrics,
     network::SocketServer,
     replica_manager::ReplicaManager,
@@ -31,9 +34,12 @@ pub(crate) struct Broker {
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) forwarder: Forwarder,
     pub(crate) read_barrier: ReadBarrier,
-    pub(crate) producer_ids: ProducerIds,
+    pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) replicas: ReplicaManager,
-    pub(crate) groups: GroupCoordinator,
+    pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) verifier: TransactionVerifier,
+    pub(crate) marker_writer: Arc<MarkerWriter>,
     /// The controller in this process, if the node has that role.
     pub(crate) controller: Option<Arc<Controller>>,
 }

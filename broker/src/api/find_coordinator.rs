@@ -1,26 +1,60 @@
 //! FindCoordinator: the broker that coordinates a group or a transactional id.
 //!
-//! A group's coordinator is the leader of its `__consumer_offsets` partition. The first request
-//! creates that topic, with exactly `offsets.topic.replication.factor` replicas: with fewer brokers
-//! there is no coordinator. There is no transaction coordinator yet.
+//! A key's coordinator is the leader of its partition of `__consumer_offsets` or
+//! `__transaction_state`. The first request creates that topic, with exactly the configured
+//! replication factor: with fewer brokers there is no coordinator.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{
-    BrokerId, ErrorCode, GroupId,
+    BrokerId, ErrorCode,
     api::find_coordinator::{
         Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_GROUP, KEY_TRANSACTION,
     },
 };
+use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext, auto_creation},
-    coordinators::group::{OFFSETS_TOPIC, partition_for},
+    api::{Broker, RequestContext, auto_creation, transaction_access},
+    coordinators::{
+        group::{self, OFFSETS_TOPIC},
+        internal_topics::TRANSACTIONS_TOPIC,
+        transaction,
+    },
     security::{Operation, Resource},
 };
 
 /// The first version that takes several keys (KIP-699).
 const KEYS_FROM: i16 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum KeyType {
+    Group,
+    Transaction,
+}
+
+impl KeyType {
+    fn topic(self) -> &'static str {
+        match self {
+            Self::Group => OFFSETS_TOPIC,
+            Self::Transaction => TRANSACTIONS_TOPIC,
+        }
+    }
+
+    fn replication_factor_key(self) -> &'static str {
+        match self {
+            Self::Group => "offsets.topic.replication.factor",
+            Self::Transaction => "transaction.state.log.replication.factor",
+        }
+    }
+}
+
+/// An error code and its message.
+type Refusal = (ErrorCode, String);
+
+fn refusal(error: ErrorCode) -> Refusal {
+    (error, error.to_string())
+}
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -31,16 +65,29 @@ pub(super) async fn handle(
         true => request.coordinator_keys,
         false => vec![request.key],
     };
-    let has_offsets_topic = || broker.image().topics().get(OFFSETS_TOPIC).is_some();
-    if request.key_type == KEY_GROUP && !has_offsets_topic() {
-        auto_creation::create_offsets_topic(&broker, &context).await;
+    let key_type = match request.key_type {
+        KEY_GROUP => Ok(KeyType::Group),
+        KEY_TRANSACTION => require_transactions(&broker).await.map(|()| KeyType::Transaction),
+        _ => Err(refusal(ErrorCode::InvalidRequest)),
+    };
+    if let Ok(key_type) = key_type {
+        auto_creation::create_internal(&broker, &context, key_type.topic()).await;
     }
     let (mut seen, mut coordinators) = (BTreeSet::new(), Vec::new());
-    for key in keys {
-        // Duplicates are skipped.
-        if seen.insert(key.clone()) {
-            coordinators.push(find(&broker, &context, request.key_type, key));
-        }
+    // Duplicates are skipped.
+    for key in keys.into_iter().filter(|key| seen.insert(key.clone())) {
+        let found = key_type.clone().and_then(|it| coordinator_of(&broker, &context, it, &key));
+        coordinators.push(match found {
+            Ok(coordinator) => Coordinator { key, ..coordinator },
+            Err((error_code, message)) => Coordinator {
+                key,
+                node_id: BrokerId(-1),
+                port: -1,
+                error_code,
+                error_message: Some(message),
+                ..Coordinator::default()
+            },
+        });
     }
     if context.api_version >= KEYS_FROM {
         return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
@@ -56,67 +103,62 @@ pub(super) async fn handle(
     }
 }
 
-fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: String) -> Coordinator {
-    let found = match key_type {
-        KEY_GROUP => coordinator_of(broker, context, &key),
-        KEY_TRANSACTION => {
-            let is_authorized =
-                broker.authorize(context, Operation::Describe, Resource::TransactionalId(&key));
-            let denied = ErrorCode::TransactionalIdAuthorizationFailed;
-            // Not COORDINATOR_NOT_AVAILABLE, which clients would retry until they time out.
-            Err(if is_authorized { ErrorCode::InvalidRequest } else { denied })
-        }
-        _ => Err(ErrorCode::InvalidRequest),
-    };
-    match found {
-        Ok((node_id, host, port)) => {
-            Coordinator { key, node_id, host, port, ..Coordinator::default() }
-        }
-        Err(error_code) => Coordinator {
-            key,
-            node_id: BrokerId(-1),
-            port: -1,
-            error_code,
-            error_message: Some(error_message(broker, key_type, error_code)),
-            ..Coordinator::default()
-        },
+/// INVALID_REQUEST is fatal to a producer, so it is returned only on current metadata. Clients would
+/// retry COORDINATOR_NOT_AVAILABLE until they time out, and never show the reason.
+async fn require_transactions(broker: &Broker) -> Result<(), Refusal> {
+    if transaction_access::is_enabled(broker) {
+        return Ok(());
     }
-}
-
-/// The error message. It names the cause if the cluster has too few brokers for
-/// `__consumer_offsets`, since clients would otherwise retry forever without a clue.
-fn error_message(broker: &Broker, key_type: i8, error_code: ErrorCode) -> String {
-    let image = broker.image();
-    let needed = usize::from(broker.config.offsets_topic.replication_factor.unsigned_abs());
-    let unfenced = image.brokers().unfenced().count();
-    let is_too_small = unfenced < needed && image.topics().get(OFFSETS_TOPIC).is_none();
-    match error_code {
-        ErrorCode::InvalidRequest if key_type == KEY_TRANSACTION => {
-            "Ottla has no transactions yet: use an idempotent producer without transactional.id"
-                .to_owned()
-        }
-        ErrorCode::CoordinatorNotAvailable if key_type == KEY_GROUP && is_too_small => format!(
-            "{OFFSETS_TOPIC} needs {needed} brokers (offsets.topic.replication.factor), but the \
-             number of unfenced brokers is {unfenced}"
-        ),
-        _ => error_code.to_string(),
+    let caught_up = broker.read_barrier.wait(Instant::now()).await;
+    caught_up.map_err(|_| refusal(ErrorCode::CoordinatorNotAvailable))?;
+    match transaction_access::is_enabled(broker) {
+        true => Ok(()),
+        false => Err((ErrorCode::InvalidRequest, transaction_access::DISABLED.to_owned())),
     }
 }
 
 fn coordinator_of(
     broker: &Broker,
     context: &RequestContext,
-    group: &str,
-) -> Result<(BrokerId, String, i32), ErrorCode> {
-    if !broker.authorize(context, Operation::Describe, Resource::Group(group)) {
-        return Err(ErrorCode::GroupAuthorizationFailed);
-    }
+    key_type: KeyType,
+    key: &str,
+) -> Result<Coordinator, Refusal> {
     let image = broker.image();
-    let found = partition_for(&image, &GroupId::from(group)).and_then(|at| {
-        let partition = image.topics().get(OFFSETS_TOPIC)?.partition(at.partition)?;
-        let leader = image.brokers().get(partition.leader?).filter(|leader| !leader.fenced)?;
+    let partition = match key_type {
+        KeyType::Group => {
+            if !broker.authorize(context, Operation::Describe, Resource::Group(key)) {
+                return Err(refusal(ErrorCode::GroupAuthorizationFailed));
+            }
+            group::partition_for(&image, &key.into())
+        }
+        KeyType::Transaction => {
+            transaction_access::authorize(broker, context, Operation::Describe, key)
+                .map_err(refusal)?;
+            transaction::partition_for(&image, &key.into())
+        }
+    };
+    let partition = partition.ok_or_else(|| missing_topic(broker, key_type))?.partition;
+    let found = image.topics().get(key_type.topic()).and_then(|topic| {
+        let leader = topic.partition(partition)?.leader?;
+        let leader = image.brokers().get(leader).filter(|leader| !leader.fenced)?;
         let endpoint = leader.endpoint(&context.connection.listener)?;
-        Some((leader.id, endpoint.host.clone(), i32::from(endpoint.port)))
+        let (host, port) = (endpoint.host.clone(), i32::from(endpoint.port));
+        Some(Coordinator { node_id: leader.id, host, port, ..Coordinator::default() })
     });
-    found.ok_or(ErrorCode::CoordinatorNotAvailable)
+    found.ok_or_else(|| refusal(ErrorCode::CoordinatorNotAvailable))
+}
+
+/// Names the cause if the cluster has too few brokers for the coordinator's topic, since clients
+/// would otherwise retry forever without a clue.
+fn missing_topic(broker: &Broker, key_type: KeyType) -> Refusal {
+    let (topic, key) = (key_type.topic(), key_type.replication_factor_key());
+    let needed = auto_creation::topic_to_create(&topic.into(), &broker.config).replication_factor;
+    let unfenced = broker.image().brokers().unfenced().count();
+    if unfenced >= usize::from(needed.unsigned_abs()) {
+        return refusal(ErrorCode::CoordinatorNotAvailable);
+    }
+    let message = format!(
+        "{topic} needs {needed} brokers ({key}), but the number of unfenced brokers is {unfenced}"
+    );
+    (ErrorCode::CoordinatorNotAvailable, message)
 }

@@ -1,35 +1,36 @@
-//! InitProducerId: assigns a unique id to an idempotent producer.
+//! InitProducerId: assigns a producer id and an epoch.
 //!
-//! No state is kept for a producer without a transactional id. A repeated request gets a new id, as
+//! A transactional producer gets them from its coordinator, which fences the id's earlier instances.
+//! No state is kept for a producer that is only idempotent. Its repeated request gets a new id, as
 //! in Kafka: the epoch bump of KIP-360 applies only to transactional producers.
 
 use std::sync::Arc;
 
 use protocol::{
-    ErrorCode, ProducerEpoch, ProducerId,
+    ErrorCode, ProducerEpoch, ProducerId, TransactionalId,
     api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
 };
 
+use super::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
     security::{Operation, Resource},
 };
+
+/// The first version that may return PRODUCER_FENCED.
+const FENCED_FROM: i16 = 4;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    match init(&broker, &context, &request).await {
-        Ok(producer_id) => InitProducerIdResponse {
-            producer_id,
-            producer_epoch: ProducerEpoch(0),
-            ..InitProducerIdResponse::default()
-        },
-        Err(error_code) => InitProducerIdResponse {
-            error_code,
-            producer_id: ProducerId(-1),
-            producer_epoch: ProducerEpoch(-1),
+    match init(&broker, &context, request).await {
+        Ok((producer_id, producer_epoch)) => {
+            InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }
+        }
+        Err(error) => InitProducerIdResponse {
+            error_code: transaction_access::fenced_for(context.api_version, FENCED_FROM, error),
             ..InitProducerIdResponse::default()
         },
     }
@@ -38,18 +39,22 @@ pub(super) async fn handle(
 async fn init(
     broker: &Broker,
     context: &RequestContext,
-    request: &InitProducerIdRequest,
-) -> Result<ProducerId, ErrorCode> {
-    match &request.transactional_id {
-        Some(id) if id.is_empty() => Err(ErrorCode::InvalidRequest),
-        Some(id) if !broker.authorize(context, Operation::Write, Resource::TransactionalId(id)) => {
-            Err(ErrorCode::TransactionalIdAuthorizationFailed)
+    request: InitProducerIdRequest,
+) -> Result<(ProducerId, ProducerEpoch), ErrorCode> {
+    let Some(id) = request.transactional_id.map(TransactionalId::from) else {
+        if !broker.authorize(context, Operation::IdempotentWrite, Resource::Cluster) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
         }
-        // There is no transaction coordinator yet.
-        Some(_) => Err(ErrorCode::InvalidRequest),
-        None if !broker.authorize(context, Operation::IdempotentWrite, Resource::Cluster) => {
-            Err(ErrorCode::ClusterAuthorizationFailed)
-        }
-        None => broker.producer_ids.next().await,
+        return Ok((broker.producer_ids.next().await?, ProducerEpoch(0)));
+    };
+    if id.as_str().is_empty() {
+        return Err(ErrorCode::InvalidRequest);
     }
+    transaction_access::check_write(broker, context, &id)?;
+    let expected = match (request.producer_id, request.producer_epoch) {
+        (ProducerId(-1), ProducerEpoch(-1)) => None,
+        (ProducerId(-1), _) | (_, ProducerEpoch(-1)) => return Err(ErrorCode::InvalidRequest),
+        both => Some(both),
+    };
+    broker.transactions.init_producer_id(id, request.transaction_timeout_ms, expected).await
 }

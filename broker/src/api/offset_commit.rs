@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use coordinator::Response;
-use metadata::Topic;
+use metadata::{ClusterImage, Topic};
 use protocol::{
-    ErrorCode, PartitionIndex,
+    ErrorCode, PartitionIndex, TopicId, TopicName,
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -68,20 +68,8 @@ fn validate_topic(
     mut topic: OffsetCommitRequestTopic,
 ) -> (OffsetCommitRequestTopic, OffsetCommitResponseTopic) {
     let image = broker.image();
-    let by_id = context.api_version >= TOPIC_ID_FROM;
-    let found = match by_id {
-        true => image.topics().by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId),
-        false => {
-            let named = image.topics().get(topic.name.as_str());
-            named.ok_or(ErrorCode::UnknownTopicOrPartition)
-        }
-    };
-    let may_read =
-        |topic: &Topic| broker.authorize(context, Operation::Read, Resource::Topic(&topic.name));
-    let found = found.and_then(|topic| match may_read(topic) {
-        true => Ok(topic),
-        false => Err(ErrorCode::TopicAuthorizationFailed),
-    });
+    let id = (context.api_version >= TOPIC_ID_FROM).then_some(topic.topic_id);
+    let found = readable_topic(broker, context, &image, &topic.name, id);
     let check = |partition: &OffsetCommitRequestPartition| match found {
         Ok(topic) if topic.partition(partition.partition_index).is_some() => ErrorCode::None,
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
@@ -105,6 +93,24 @@ fn validate_topic(
         (topic.name, topic.topic_id) = (found.name.clone(), found.id);
     }
     (topic, rejected)
+}
+
+/// The topic of an offset, by its id or else by its name, if the principal may read it.
+pub(super) fn readable_topic<'a>(
+    broker: &Broker,
+    context: &RequestContext,
+    image: &'a ClusterImage,
+    name: &TopicName,
+    id: Option<TopicId>,
+) -> Result<&'a Topic, ErrorCode> {
+    let topic = match id {
+        Some(id) => image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?,
+        None => image.topics().get(name.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)?,
+    };
+    match broker.authorize(context, Operation::Read, Resource::Topic(&topic.name)) {
+        true => Ok(topic),
+        false => Err(ErrorCode::TopicAuthorizationFailed),
+    }
 }
 
 async fn commit(

@@ -3,8 +3,10 @@
 //! Appends run on the connection's task, in request order. With acks=all the response is deferred
 //! until the high watermark passes the batch. Batches are never copied: the request frame is made
 //! mutable again, and twelve bytes (base offset and leader epoch) are patched in place. Only
-//! segment rolls and the validation of large compressed batches run elsewhere, and the task awaits
-//! them, which preserves the order.
+//! segment rolls, the validation of large compressed batches and the verification of a transaction's
+//! first batch run elsewhere, and the task awaits them, which preserves the order.
+
+mod transactional;
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +15,7 @@ use protocol::{
     ErrorCode, Offset, PartitionIndex, Timestamp,
     api::produce::{
         BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceRequest, ProduceResponse,
-        TopicProduceResponse,
+        TopicProduceData, TopicProduceResponse,
     },
     records::BatchHeader,
 };
@@ -28,14 +30,18 @@ use crate::{
         metadata::is_internal,
     },
     replica_manager::partition::{
-        Acks, AppendInfo, AppendResult, ProduceContext, RecordError, RefusedBatch,
+        Acks, AppendInfo, AppendResult, Partition, ProduceContext, RecordError, RefusedBatch,
     },
     runtime::YieldBudget,
     security::{Operation, Resource},
 };
+use transactional::Verified;
 
 /// The first version that allows zstd (KIP-110).
 const ZSTD_FROM: i16 = 7;
+
+/// The first version that names topics by id.
+const TOPIC_ID_FROM: i16 = 13;
 
 /// The only client id that may produce to internal topics, for manual repairs.
 const ADMIN_CLIENT: &str = "__admin_client";
@@ -47,25 +53,30 @@ pub(super) async fn handle(
     frame: Bytes,
 ) -> Reply<ProduceResponse> {
     let acks = Acks::try_from(request.acks);
-    let mut batches = reclaim(frame, &mut request);
+    let batches = reclaim(frame, &mut request);
+    let mut verified = match (&request.transactional_id, acks) {
+        // Boxed, to keep the future of a produce request small.
+        (Some(id), Ok(_)) => {
+            Box::pin(transactional::verify(&broker, &context, &request, id, &batches)).await
+        }
+        _ => Vec::new(),
+    }
+    .into_iter();
+    let mut batches = batches.into_iter();
 
     let mut budget = YieldBudget::start();
     let mut waits = Vec::new();
     let mut responses = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
-        for partition in topic.partition_data {
+        for partition in &topic.partition_data {
             budget.maybe_yield().await;
             let batch = batches.next().expect("`reclaim` yields one item per partition");
             let appended = match acks {
                 Ok(acks) => {
-                    let destination = Destination {
-                        topic: &topic.name,
-                        topic_id: topic.topic_id,
-                        partition: partition.index,
-                        transactional_id: request.transactional_id.as_deref(),
-                    };
-                    append(&broker, &context, &destination, batch, acks).await
+                    let verified = verified.next().unwrap_or_else(|| without_id(batch.as_ref()));
+                    let destination = Destination::new(&topic, partition.index);
+                    append(&broker, &context, &destination, batch, acks, verified).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
             };
@@ -101,10 +112,7 @@ pub(super) async fn handle(
 
 /// Takes the frame back from the decoded request, as one mutable slice per partition, in request
 /// order. Copies only if the frame is still shared.
-fn reclaim(
-    frame: Bytes,
-    request: &mut ProduceRequest,
-) -> impl Iterator<Item = Option<BytesMut>> + use<> {
+fn reclaim(frame: Bytes, request: &mut ProduceRequest) -> Vec<Option<BytesMut>> {
     let start = frame.as_ptr() as usize;
     let ranges: Vec<_> = request
         .topic_data
@@ -119,19 +127,33 @@ fn reclaim(
         .collect();
     let mut rest = frame.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
     let mut at = 0;
-    ranges.into_iter().map(move |range| {
+    let split = |range: Option<std::ops::Range<usize>>| {
         let range = range?;
         let _before = rest.split_to(range.start - at);
         at = range.end;
         Some(rest.split_to(range.len()))
-    })
+    };
+    ranges.into_iter().map(split).collect()
 }
 
 struct Destination<'a> {
     topic: &'a protocol::TopicName,
     topic_id: protocol::TopicId,
     partition: PartitionIndex,
-    transactional_id: Option<&'a str>,
+}
+
+impl<'a> Destination<'a> {
+    fn new(topic: &'a TopicProduceData, partition: PartitionIndex) -> Self {
+        Self { topic: &topic.name, topic_id: topic.topic_id, partition }
+    }
+}
+
+/// A request without a transactional id cannot be authorized for a transactional batch.
+fn without_id(batch: Option<&BytesMut>) -> Verified {
+    match transactional::header(batch) {
+        Some(_) => Err(ErrorCode::TransactionalIdAuthorizationFailed.into()),
+        None => Ok(None),
+    }
 }
 
 /// Appends a batch, unless it would overtake an earlier rejected batch of the same producer.
@@ -141,10 +163,11 @@ async fn append(
     destination: &Destination<'_>,
     batch: Option<BytesMut>,
     acks: Acks,
+    verified: Verified,
 ) -> Result<AppendResult, RefusedBatch> {
     let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
     let Some(header) = header.filter(BatchHeader::has_producer_id) else {
-        return try_append(broker, context, destination, batch, acks, false).await;
+        return try_append(broker, context, destination, batch, acks, verified, false).await;
     };
     let key = (
         destination.topic.clone(),
@@ -155,7 +178,8 @@ async fn append(
     let refused =
         || context.connection_state.refused_batches.lock().expect("no panic under this lock");
     let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
-    let appended = try_append(broker, context, destination, batch, acks, follows_refused).await;
+    let appended =
+        try_append(broker, context, destination, batch, acks, verified, follows_refused).await;
     match &appended {
         Ok(_) => refused().clear(&key),
         Err(refusal) if refusal.error.is_retriable() => {
@@ -175,60 +199,43 @@ async fn try_append(
     destination: &Destination<'_>,
     batch: Option<BytesMut>,
     acks: Acks,
+    verified: Verified,
     follows_refused: bool,
 ) -> Result<AppendResult, RefusedBatch> {
-    let by_id = context.api_version >= 13;
-    let partition = if by_id {
-        broker.replicas.partitions.by_id(
-            &broker.image(),
-            destination.topic_id,
-            destination.partition,
-        )?
-    } else {
-        broker.replicas.partitions.by_name(
-            &broker.image(),
-            destination.topic,
-            destination.partition,
-        )?
-    };
-    if !broker.authorize(context, Operation::Write, Resource::Topic(partition.topic())) {
-        return Err(ErrorCode::TopicAuthorizationFailed.into());
-    }
-    if is_internal(partition.topic()) && context.client_id.as_deref() != Some(ADMIN_CLIENT) {
-        return Err(ErrorCode::InvalidTopicException.into());
-    }
+    let partition = writable_partition(broker, context, destination)?;
     let Some(batch) = batch else {
         let message = "Produce requests must contain one record batch a partition";
         return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
     };
-    refuse_transactions(broker, context, destination.transactional_id, &batch)?;
     let terms = ProduceContext {
         zstd_allowed: context.api_version >= ZSTD_FROM,
         follows_refused,
-        ..ProduceContext::default()
+        protocol: transactional::protocol(context),
+        verification: verified?,
     };
     partition
         .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())
         .await
 }
 
-/// Rejects transactional batches: without a transaction coordinator, the transaction could never
-/// end.
-fn refuse_transactions(
+/// The hosted partition that a batch is for, if the client may write to it.
+fn writable_partition(
     broker: &Broker,
     context: &RequestContext,
-    id: Option<&str>,
-    batch: &[u8],
-) -> Result<(), ErrorCode> {
-    let transactional =
-        BatchHeader::parse(batch).is_ok_and(|header| header.attributes.is_transactional());
-    let is_authorized =
-        |id: &str| broker.authorize(context, Operation::Write, Resource::TransactionalId(id));
-    match id {
-        _ if !transactional => Ok(()),
-        Some(id) if is_authorized(id) => Err(ErrorCode::InvalidTxnState),
-        Some(_) | None => Err(ErrorCode::TransactionalIdAuthorizationFailed),
+    destination: &Destination<'_>,
+) -> Result<Arc<Partition>, ErrorCode> {
+    let (partitions, image) = (&broker.replicas.partitions, broker.image());
+    let partition = match context.api_version >= TOPIC_ID_FROM {
+        true => partitions.by_id(&image, destination.topic_id, destination.partition)?,
+        false => partitions.by_name(&image, destination.topic, destination.partition)?,
+    };
+    if !broker.authorize(context, Operation::Write, Resource::Topic(partition.topic())) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
     }
+    if is_internal(partition.topic()) && context.client_id.as_deref() != Some(ADMIN_CLIENT) {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    Ok(partition)
 }
 
 type AckReceiver = oneshot::Receiver<ErrorCode>;

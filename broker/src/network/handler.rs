@@ -40,6 +40,8 @@ pub(crate) enum ListenerKind {
 /// The facts about a connection that are known before its first request.
 #[derive(Debug)]
 pub(crate) struct ConnectionContext {
+    /// Increases in the order in which the node accepted its connections, on any listener.
+    pub(crate) sequence: u64,
     pub(crate) peer: SocketAddr,
     pub(crate) kind: ListenerKind,
     /// The listener's name, which selects the endpoints in a Metadata response.

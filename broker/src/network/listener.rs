@@ -110,6 +110,7 @@ impl Acceptor {
                 continue;
             };
             let context = ConnectionContext {
+                sequence: server.next_connection_sequence(),
                 peer,
                 kind: self.kind,
                 listener: self.name.clone(),

@@ -1,6 +1,9 @@
 //! The limits and memory budgets that all listeners of a node share.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 use super::{ListenerKind, MemoryBudget};
 use crate::config::BrokerConfig;
@@ -18,6 +21,7 @@ pub(crate) struct SocketServer {
     pub(super) config: Arc<BrokerConfig>,
     /// The client connections that the open file limit allows, on all listeners together.
     pub(super) connections_max: usize,
+    connections_accepted: Arc<AtomicU64>,
     request_memory: MemoryBudget,
     controller_request_memory: MemoryBudget,
     pub(crate) response_memory: MemoryBudget,
@@ -29,10 +33,15 @@ impl SocketServer {
         Self {
             config,
             connections_max,
+            connections_accepted: Arc::default(),
             request_memory: MemoryBudget::new(queued_max),
             controller_request_memory: MemoryBudget::new(queued_max.max(QUORUM_REQUEST_BYTES_MAX)),
             response_memory: MemoryBudget::new(RESPONSE_MEMORY_BYTES),
         }
+    }
+
+    pub(super) fn next_connection_sequence(&self) -> u64 {
+        self.connections_accepted.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The request memory budget for a kind of listener. Controller listeners have their own, so

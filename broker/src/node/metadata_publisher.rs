@@ -22,7 +22,7 @@ impl BrokerMetadataPublisher {
     /// Reports failed replicas to the controller, and retries logs that could not be opened: a disk
     /// that was full may have space by now. New images are applied between the steps.
     pub(super) async fn retry_failed_replicas(&self) {
-        let Broker { replicas, groups, .. } = &*self.broker;
+        let replicas = &self.broker.replicas;
         replicas.report_failed_replicas();
         let mut last = None;
         loop {
@@ -31,8 +31,14 @@ impl BrokerMetadataPublisher {
             if last.is_none() {
                 return;
             }
-            groups.update_partitions(&replicas.partitions.all());
+            self.update_coordinators();
         }
+    }
+
+    fn update_coordinators(&self) {
+        let hosted = self.broker.replicas.partitions.all();
+        self.broker.groups.update_partitions(&hosted);
+        self.broker.transactions.update_partitions(&hosted);
     }
 }
 
@@ -41,7 +47,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         let Broker { replicas, groups, cluster, env, .. } = &*self.broker;
         let _changing = self.changing.lock().await;
         let delta = replicas.apply_delta(&image).await;
-        groups.update_partitions(&replicas.partitions.all());
+        self.update_coordinators();
         let deleted: Vec<_> =
             delta.removed_topics.values().map(|topic| topic.name.clone()).collect();
         if !deleted.is_empty() {

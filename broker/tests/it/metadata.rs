@@ -123,14 +123,14 @@ async fn topic_is_auto_created_when_client_and_broker_allow_it() {
 }
 
 #[tokio::test]
-async fn offsets_topic_is_auto_created_with_its_own_settings() {
-    let settings = ["offsets.topic.num.partitions=7", "offsets.topic.replication.factor=1"];
+async fn internal_topics_are_auto_created_with_their_own_settings() {
+    let settings = ["offsets.topic.num.partitions=7", "transaction.state.log.num.partitions=5"];
     let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
     let request = by_name(&["__consumer_offsets", "__transaction_state"]);
     let response = client.call(9, &request).await;
     assert_eq!(response.topics[0].partitions.len(), 7);
-    assert_eq!(response.topics[1].error_code, ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(response.topics[1].partitions.len(), 5);
 }
 
 #[tokio::test]

@@ -48,7 +48,7 @@ use crate::{
 };
 
 /// The (API key, minimum, maximum) versions that Apache Kafka 4.2 advertises for the APIs served
-/// here.
+/// here, and 4.4 for the transaction APIs.
 const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (0, 0, 13),
     (1, 4, 18),
@@ -69,6 +69,11 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (21, 0, 2),
     (22, 0, 5),
     (23, 2, 4),
+    (24, 0, 5),
+    (25, 0, 4),
+    (26, 0, 5),
+    (27, 1, 2),
+    (28, 0, 6),
     (32, 1, 4),
     (33, 0, 2),
     (35, 1, 4),
@@ -80,7 +85,10 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (55, 0, 2),
     (57, 0, 2),
     (60, 0, 2),
+    (61, 0, 0),
     (64, 0, 0),
+    (65, 0, 0),
+    (66, 0, 2),
     (68, 0, 1),
     (69, 0, 1),
 ];
@@ -242,14 +250,6 @@ async fn init_producer_id_returns_a_new_id_at_every_version() {
             assert_eq!((response.error_code, response.producer_epoch.0), (ErrorCode::None, 0));
             ids.push(response.producer_id);
         }
-        let transactional = InitProducerIdRequest {
-            transactional_id: Some("tx".to_owned()),
-            transaction_timeout_ms: 1000,
-            ..Default::default()
-        };
-        let response = client.call(version, &transactional).await;
-        assert_eq!(response.error_code, ErrorCode::InvalidRequest);
-        assert_eq!((response.producer_id.0, response.producer_epoch.0), (-1, -1));
     }
     let node = node.restart().await;
     ids.push(node.connect().await.producer_id().await);
@@ -260,11 +260,12 @@ async fn init_producer_id_returns_a_new_id_at_every_version() {
 }
 
 #[tokio::test]
-async fn find_coordinator_serves_groups_but_not_transactions() {
-    let node = TestNode::start(&[]).await;
+async fn find_coordinator_serves_groups_and_transactions() {
+    let settings = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
+    let node = TestNode::start(&settings).await;
     let mut client = node.connect().await;
     let (found, none) = (ErrorCode::None, ErrorCode::InvalidRequest);
-    for (key_type, expected) in [(KEY_GROUP, found), (KEY_TRANSACTION, none)] {
+    for (key_type, expected) in [(KEY_GROUP, found), (KEY_TRANSACTION, found), (9, none)] {
         for version in FindCoordinatorRequest::VERSIONS {
             let request = FindCoordinatorRequest {
                 key: "one".to_owned(),

@@ -15,9 +15,6 @@ use crate::{
     replica_manager::partition::{Partition, TransactionMarker, VerificationGuard},
 };
 
-/// The first TxnOffsetCommit version whose clients retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
-const LOAD_IN_PROGRESS_FROM: i16 = 2;
-
 impl GroupCoordinator {
     /// The hosted `__consumer_offsets` partition of a group.
     ///
@@ -35,8 +32,7 @@ impl GroupCoordinator {
     /// has authorized the topics, set their names and ids, and verified the transaction.
     ///
     /// # Errors
-    /// NOT_COORDINATOR, or the error of `version` for a coordinator that is loading. All other
-    /// errors are in the response.
+    /// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS. All other errors are in the response.
     pub(crate) async fn commit_transactional_offsets(
         &self,
         image: &ClusterImage,
@@ -45,23 +41,19 @@ impl GroupCoordinator {
         verification: Option<VerificationGuard>,
     ) -> Result<TxnOffsetCommitResponse, ErrorCode> {
         let TxnOffsetCommitRequest { producer_id, producer_epoch, .. } = request;
-        let protocol = match version >= TransactionProtocol::TXN_OFFSET_COMMIT_V2_FROM {
-            true => TransactionProtocol::V2,
-            false => TransactionProtocol::V1,
-        };
+        let protocol = TransactionProtocol::of_request(
+            version,
+            TransactionProtocol::TXN_OFFSET_COMMIT_V2_FROM,
+        );
         let kind = BatchKind::Transactional { producer_id, producer_epoch, protocol, verification };
         let shard = self.shard_for(image, &request.group_id)?;
         let response = shard.submit(|shard, request_id, now| {
             let effects = shard.groups().txn_offset_commit(request_id, version, request, now);
             Ok(Effects::with_kind(effects, kind))
         });
-        match response.await {
-            Ok(Response::TxnOffsetCommit(response)) => Ok(response),
-            Ok(other) => unreachable!("unexpected response to TxnOffsetCommit: {other:?}"),
-            Err(ErrorCode::CoordinatorLoadInProgress) if version < LOAD_IN_PROGRESS_FROM => {
-                Err(ErrorCode::CoordinatorNotAvailable)
-            }
-            Err(error) => Err(error),
+        match response.await? {
+            Response::TxnOffsetCommit(response) => Ok(response),
+            other => unreachable!("unexpected response to TxnOffsetCommit: {other:?}"),
         }
     }
 

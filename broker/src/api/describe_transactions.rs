@@ -1,0 +1,50 @@
+//! DescribeTransactions: the coordinator's state of transactional ids (KIP-664).
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use protocol::{
+    TransactionalId,
+    api::describe_transactions::{
+        DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
+    },
+};
+
+use super::transaction_access;
+use crate::{
+    api::{Broker, RequestContext},
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
+
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: DescribeTransactionsRequest,
+) -> DescribeTransactionsResponse {
+    let (mut budget, mut seen) = (YieldBudget::start(), BTreeSet::new());
+    let mut response = DescribeTransactionsResponse::default();
+    for id in request.transactional_ids {
+        budget.maybe_yield().await;
+        // Duplicates are skipped: each would repeat all of the transaction's partitions.
+        if seen.insert(id.clone()) {
+            response.transaction_states.push(describe(&broker, &context, id));
+        }
+    }
+    response
+}
+
+fn describe(
+    broker: &Broker,
+    context: &RequestContext,
+    transactional_id: TransactionalId,
+) -> TransactionState {
+    let id = transactional_id.as_str();
+    if let Err(error_code) = transaction_access::authorize(broker, context, Operation::Describe, id)
+    {
+        return TransactionState { error_code, transactional_id, ..TransactionState::default() };
+    }
+    let mut state = broker.transactions.describe(transactional_id);
+    (state.topics)
+        .retain(|it| broker.authorize(context, Operation::Describe, Resource::Topic(&it.topic)));
+    state
+}

@@ -1,0 +1,129 @@
+//! The verification of a Produce request's transactional batches (KIP-890).
+//!
+//! One question to the coordinator covers all partitions on which the transaction is not yet open.
+//! The connection's task awaits the answer, so the producer's later requests cannot overtake this one.
+
+use bytes::BytesMut;
+use protocol::{
+    ErrorCode, ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol,
+    api::produce::ProduceRequest, records::BatchHeader,
+};
+
+use super::{Destination, writable_partition};
+use crate::{
+    api::{Broker, RequestContext, metadata::is_internal, transaction_access},
+    coordinators::transaction::AddPartitions,
+    replica_manager::partition::{RefusedBatch, VerificationGuard},
+    runtime::YieldBudget,
+    security::Operation,
+};
+
+/// The first version that may return TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM: i16 = 11;
+
+/// Whether a batch may be appended, with its guard if it opens the transaction on its partition.
+pub(super) type Verified = Result<Option<VerificationGuard>, RefusedBatch>;
+
+pub(super) fn protocol(context: &RequestContext) -> TransactionProtocol {
+    TransactionProtocol::of_request(context.api_version, TransactionProtocol::PRODUCE_V2_FROM)
+}
+
+/// The header of a batch that belongs to a transaction.
+pub(super) fn header(batch: Option<&BytesMut>) -> Option<BatchHeader> {
+    let header = BatchHeader::parse(batch?).ok()?;
+    // Validation refuses a control batch.
+    (header.attributes.is_transactional() && !header.attributes.is_control()).then_some(header)
+}
+
+/// Returns one result for each of the request's batches, in order.
+pub(super) async fn verify(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &ProduceRequest,
+    transactional_id: &str,
+    batches: &[Option<BytesMut>],
+) -> Vec<Verified> {
+    let mut destinations = Vec::with_capacity(batches.len());
+    for topic in &request.topic_data {
+        let partitions = topic.partition_data.iter();
+        destinations.extend(partitions.map(|it| Destination::new(topic, it.index)));
+    }
+    let (mut budget, mut producer) = (YieldBudget::start(), None);
+    let mut started = Vec::with_capacity(batches.len());
+    for (destination, batch) in destinations.into_iter().zip(batches) {
+        budget.maybe_yield().await;
+        started.push(header(batch.as_ref()).map_or(Ok(None), |header| {
+            start(broker, context, transactional_id, &destination, &header, &mut producer)
+        }));
+    }
+    let guards = || started.iter().flatten().flatten();
+    let marker_epoch = guards().map(|(_, guard)| guard.coordinator_epoch()).max();
+    let rejections = match producer.zip(marker_epoch) {
+        Some(((producer_id, producer_epoch), marker_epoch)) => {
+            let question = AddPartitions {
+                transactional_id: transactional_id.into(),
+                producer_id,
+                producer_epoch,
+                partitions: guards().map(|(partition, _)| partition.clone()).collect(),
+                protocol: protocol(context),
+                connection: None,
+            };
+            broker.verifier.verify(question, marker_epoch).await
+        }
+        None => Default::default(),
+    };
+    let finish = |started: Result<Option<(TopicPartition, VerificationGuard)>, _>| {
+        let Some((partition, guard)) = started? else { return Ok(None) };
+        match rejections.get(&partition) {
+            Some(&error) => Err(refusal(context, error)),
+            None => Ok(Some(guard)),
+        }
+    };
+    started.into_iter().map(finish).collect()
+}
+
+/// Takes a guard from the partition, unless the transaction is open there. `producer` is that of the
+/// request's first transactional batch.
+fn start(
+    broker: &Broker,
+    context: &RequestContext,
+    transactional_id: &str,
+    destination: &Destination<'_>,
+    header: &BatchHeader,
+    producer: &mut Option<(ProducerId, ProducerEpoch)>,
+) -> Result<Option<(TopicPartition, VerificationGuard)>, RefusedBatch> {
+    transaction_access::authorize(broker, context, Operation::Write, transactional_id)?;
+    let partition = writable_partition(broker, context, destination)?;
+    if is_internal(partition.topic()) {
+        return Err(ErrorCode::InvalidTopicException.into());
+    }
+    if !transaction_access::is_enabled(broker) {
+        return Err(RefusedBatch::new(ErrorCode::InvalidTxnState, transaction_access::DISABLED));
+    }
+    let (id, epoch) = (header.producer_id, header.producer_epoch);
+    if !header.has_producer_id() || *producer.get_or_insert((id, epoch)) != (id, epoch) {
+        let message = "The transactional batches of a request must have one producer id and epoch";
+        return Err(RefusedBatch::new(ErrorCode::InvalidProducerIdMapping, message));
+    }
+    let (sequence, now) = (header.base_sequence, broker.env.clock.now());
+    let guard = partition.start_verification(id, epoch, sequence, now)?;
+    Ok(guard.map(|guard| (partition.name().clone(), guard)))
+}
+
+/// Translates the coordinator's rejection into an error that the client's version handles.
+fn refusal(context: &RequestContext, error: ErrorCode) -> RefusedBatch {
+    match error {
+        ErrorCode::TransactionAbortable => {
+            let is_known = context.api_version >= ABORTABLE_FROM;
+            let error = if is_known { error } else { ErrorCode::InvalidTxnState };
+            RefusedBatch::new(error, "The partition was not added to the transaction")
+        }
+        ErrorCode::ConcurrentTransactions if protocol(context).is_v2() => error.into(),
+        // Every client retries this code, and without a metadata refresh.
+        ErrorCode::ConcurrentTransactions | ErrorCode::CoordinatorNotAvailable => {
+            let message = format!("The transaction could not be verified: {error}");
+            RefusedBatch::new(ErrorCode::NotEnoughReplicas, message)
+        }
+        error => error.into(),
+    }
+}
