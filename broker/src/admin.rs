@@ -1,8 +1,11 @@
-//! The admin HTTP port, which serves the node's metrics in Prometheus' formats.
+//! The admin HTTP port, which serves the node's metrics in Prometheus' formats, and the checks
+//! that feed them.
 
 mod catalog;
 mod collectors;
 mod exposition;
+pub(crate) mod hanging_transactions;
+mod own_cluster;
 mod server;
 
 #[cfg(test)]

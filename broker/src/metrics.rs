@@ -20,6 +20,8 @@ pub(crate) struct Metrics {
     pub(crate) isr_expands: Counter,
     pub(crate) traffic: Traffic,
     pub(crate) requests: Requests,
+    /// The result of the last complete check for hanging transactions.
+    pub(crate) hanging_transactions: AtomicU64,
     /// Logs whose compaction has failed. They grow until the next restart.
     pub(crate) uncleanable: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
 }

@@ -120,6 +120,20 @@ metrics! {
         CONSUMER_GROUP_LAG: Gauge = "kafka_consumergroup_lag" { consumergroup, topic, partition };
     }
 
+    "Brokers: transactions" {
+        /// Open transactions that this broker coordinates.
+        TRANSACTIONS_ONGOING: Gauge = "ottla_transactions_ongoing";
+        /// Transactions whose outcome is decided, and whose markers this broker is still sending.
+        TRANSACTIONS_PREPARED: Gauge = "ottla_transactions_prepared";
+        /// Transactions that this broker has ended. `outcome` is `commit` or `abort`.
+        TRANSACTIONS_ENDED: Counter = "ottla_transactions_ended" { outcome };
+        /// Transactions that this broker has aborted because they timed out.
+        TRANSACTION_TIMEOUTS: Counter = "ottla_transaction_timeouts";
+        /// Transactions that are open in a partition led by this broker, and that no coordinator
+        /// will end. Each blocks `read_committed` consumers until `ottla txn abort`.
+        HANGING_TRANSACTIONS: Gauge = "ottla_hanging_transactions";
+    }
+
     "Controllers: the cluster" {
         /// 1 on the active controller, 0 on the others.
         ACTIVE_CONTROLLER: Gauge = "kafka_controller_kafkacontroller_activecontrollercount";

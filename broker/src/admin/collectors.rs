@@ -5,6 +5,7 @@
 mod controllers;
 mod groups;
 mod replicas;
+mod transactions;
 
 use protocol::BrokerId;
 
@@ -29,6 +30,7 @@ pub(super) async fn scrape(
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         groups.write(&mut page);
+        transactions::write(broker, &mut page);
     }
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);

@@ -1,5 +1,5 @@
-//! A broker's periodic tasks: retention, checkpoints, overdue syncs, free space checks and producer
-//! id expiration.
+//! A broker's periodic tasks: retention, checkpoints, overdue syncs, free space checks, producer id
+//! expiration and the search for hanging transactions.
 //!
 //! Each runs on its own task at its own interval, and does its disk I/O on the blocking pool.
 
@@ -14,6 +14,7 @@ use tracing::error;
 
 use super::metadata_publisher::BrokerMetadataPublisher;
 use crate::{
+    admin::hanging_transactions,
     api::Broker,
     replica_manager::log_dirs::LogDirHandle,
     runtime::{Supervisor, blocking},
@@ -58,6 +59,11 @@ pub(super) fn start(
     tasks.extend(broker.replicas.start(&broker.env, &broker.metrics, &broker.shutdown.draining));
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
+    let watched = Arc::clone(broker);
+    tasks.push(supervisor.spawn("hanging transaction check", move || {
+        let broker = Arc::clone(&watched);
+        async move { Box::pin(hanging_transactions::watch(&broker)).await }
+    }));
     for dir in broker.replicas.log_dirs.all() {
         tasks.push(tokio::spawn(Arc::clone(dir).sync_loop(broker.shutdown.closing.clone())));
         tasks.push(tokio::spawn(Arc::clone(dir).delete_loop(broker.shutdown.draining.clone())));

@@ -66,7 +66,7 @@ impl Metrics {
     }
 }
 
-async fn wait_for_metrics(ports: &[u16], expected: &[(&str, i64)]) {
+pub(crate) async fn wait_for_metrics(ports: &[u16], expected: &[(&str, i64)]) {
     let deadline = Instant::now() + TIME_MAX;
     while let Some(mismatch) = Metrics::scrape(ports).await.first_mismatch(expected) {
         assert!(Instant::now() < deadline, "found {mismatch:?}, expected {expected:?}");
@@ -112,7 +112,7 @@ async fn start_with_admin_ports() -> (Vec<TestNode>, Vec<u16>) {
     (nodes, ports)
 }
 
-fn open_admin_port(host: &mut Host) -> u16 {
+pub(crate) fn open_admin_port(host: &mut Host) -> u16 {
     let port = free_port();
     host.set(&format!("ottla.admin.listener=127.0.0.1:{port}"));
     port

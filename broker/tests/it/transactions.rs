@@ -3,6 +3,7 @@
 
 mod bad_input;
 mod failover;
+mod hanging;
 mod lifecycle;
 mod offsets;
 mod producer;

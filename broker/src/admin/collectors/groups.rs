@@ -9,8 +9,8 @@ use std::{
     time::Duration,
 };
 
-use client::{Admin, Cluster, ClusterOptions, Endpoint, Isolation, OffsetSpec};
-use protocol::{ErrorCode, GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
+use client::{Admin, Isolation, OffsetSpec};
+use protocol::{GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
 
@@ -18,6 +18,7 @@ use crate::{
     admin::{
         catalog,
         exposition::{Exposition, Metric},
+        own_cluster,
     },
     api::Broker,
 };
@@ -48,7 +49,7 @@ impl EndOffsetClient {
         broker: &Broker,
         partitions: BTreeSet<TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, client::Error> {
-        let admin = self.0.get_or_try_init(|| connect(broker)).await?;
+        let admin = self.0.get_or_try_init(|| own_cluster::connect(broker)).await?;
         let specs = partitions.into_iter().map(|partition| (partition, OffsetSpec::End)).collect();
         let found = admin.list_offsets(&specs, Isolation::ReadUncommitted).await?;
         Ok(found
@@ -56,26 +57,6 @@ impl EndOffsetClient {
             .filter_map(|(topic_partition, found)| Some((topic_partition, found.offset?)))
             .collect())
     }
-}
-
-/// Connects a client that bootstraps from this broker's inter-broker listener.
-async fn connect(broker: &Broker) -> Result<Admin, client::Error> {
-    let listener = &broker.config.inter_broker_listener_name;
-    let image = broker.cluster.metadata.owned_image();
-    let own = image.brokers().get(broker.id()).and_then(|own| own.endpoint(listener));
-    let bootstrap = own.map(|own| Endpoint { host: own.host.clone(), port: own.port });
-    let bootstrap = bootstrap.ok_or_else(|| client::Error::Answer {
-        subject: format!("broker {}", broker.id()).into(),
-        code: ErrorCode::BrokerIdNotRegistered,
-        message: None,
-    })?;
-    let env = client::Env {
-        net: Arc::clone(&broker.env.net),
-        clock: Arc::clone(&broker.env.clock),
-        entropy: Arc::clone(&broker.env.entropy),
-    };
-    let options = ClusterOptions { allow_auto_topic_creation: false, ..ClusterOptions::default() };
-    Ok(Admin::new(Cluster::connect(env, vec![bootstrap], options).await?))
 }
 
 /// The group counts and lags of one scrape.
