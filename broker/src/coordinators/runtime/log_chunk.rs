@@ -44,12 +44,14 @@ impl LogChunk {
             // readable.
             let batch = Batch::decode(&bytes.slice_ref(batch), DECOMPRESSED_BYTES_MAX)?;
             if header.attributes.is_control() {
-                if let Some(ControlRecord::EndTransaction(marker)) =
-                    ControlRecord::from_batch(&batch)?
-                {
-                    let (producer_id, committed) = (header.producer_id, marker.committed);
-                    chunk.entries.push(LogEntry::Marker { producer_id, committed });
-                }
+                let committed = match ControlRecord::from_batch(&batch)? {
+                    Some(ControlRecord::EndTransaction(marker)) => marker.committed,
+                    // Compaction empties a marker only once no record of its transaction is in
+                    // effect. A view that lagged behind may still hold some of them.
+                    None => false,
+                    Some(_) => continue,
+                };
+                chunk.entries.push(LogEntry::Marker { producer_id: header.producer_id, committed });
                 continue;
             }
             let producer_id = header.attributes.is_transactional().then_some(header.producer_id);
@@ -127,5 +129,16 @@ mod tests {
         let marker = LogEntry::Marker { producer_id, committed: true };
         assert_eq!(chunk.entries, [record(0, "a", Some("1"), Some(producer_id)), marker]);
         assert_eq!(chunk.end.unwrap().offset, Offset(2));
+    }
+
+    #[test]
+    fn emptied_marker_ends_the_transaction_without_effect() {
+        let producer_id = ProducerId(7);
+        let marker = EndTransactionMarker { committed: true, coordinator_epoch: 0 };
+        let marker = ControlRecord::EndTransaction(marker)
+            .to_batch(Timestamp(1), options(0, Some(producer_id)));
+        let emptied = Batch::decode(&marker, DECOMPRESSED_BYTES_MAX).unwrap().compacted(&[], None);
+        let chunk = LogChunk::read(&emptied, Offset(0)).unwrap();
+        assert_eq!(chunk.entries, [LogEntry::Marker { producer_id, committed: false }]);
     }
 }
