@@ -18,7 +18,7 @@ use std::{
 use protocol::{ProducerEpoch, ProducerId, TransactionProtocol};
 use tokio::{
     sync::Notify,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout},
 };
 
 use self::manager::{PendingOffsets, TransactionManager};
@@ -251,7 +251,7 @@ impl TransactionalProducer {
             if condition(&self.manager()) {
                 return true;
             }
-            if timeout_at(deadline, changed).await.is_err() {
+            if timeout(deadline.saturating_duration_since(Instant::now()), changed).await.is_err() {
                 return false;
             }
         }

@@ -15,7 +15,7 @@ use protocol::{
     },
     bug,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition};
 use crate::{
@@ -75,7 +75,8 @@ impl MarkerWriter {
             }
         }
         let write = |(name, leader_epoch)| async move {
-            let written = timeout_at(deadline, self.write_partition(request, name, leader_epoch));
+            let left = deadline.saturating_duration_since(Instant::now());
+            let written = timeout(left, self.write_partition(request, name, leader_epoch));
             written.await.unwrap_or(Err(ErrorCode::RequestTimedOut)).err().unwrap_or_default()
         };
         let errors: Vec<_> =
