@@ -10,6 +10,7 @@
 //! - On a topic without any guarantee, consumers may have seen different versions of a log.
 //! - An unseen record is an anomaly only in a log that was read to its end after the last send.
 
+mod transactions;
 mod translation;
 
 use std::fmt;
@@ -18,6 +19,7 @@ use anyhow::{Context, Result};
 use jepsen::{Anomaly, Finding, Options};
 use protocol::TopicPartition;
 
+pub(crate) use self::transactions::TransactionReport;
 use self::translation::Translation;
 use crate::{
     history::{DurabilityGuarantee, HistoryLog},
@@ -44,6 +46,7 @@ const UNSEEN_ANOMALIES: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen];
 pub struct HistoryReport {
     history: jepsen::History,
     findings: Vec<AnomalyReport>,
+    transactions: TransactionReport,
 }
 
 /// One occurrence of an anomaly.
@@ -72,7 +75,8 @@ impl HistoryReport {
             let findings = findings.filter(|finding| !is_permitted(finding, account, &translation));
             charges.extend(findings.map(|finding| AnomalyReport::of(finding, &translation)));
         }
-        Ok(Self { history: translation.history, findings: charges })
+        let transactions = TransactionReport::check(&account.transactions);
+        Ok(Self { history: translation.history, findings: charges, transactions })
     }
 
     /// The history in Jepsen's format. Acknowledgements that guarantee nothing appear as `info`.
@@ -87,13 +91,23 @@ impl HistoryReport {
         let mut names: Vec<_> =
             self.findings.iter().map(|finding| finding.anomaly.name()).collect();
         names.dedup();
+        names.extend(&self.transactions.anomalies);
         names
+    }
+
+    /// The number of anomalies in transactions of protocol 1 that were traced to a late EndTxn.
+    /// They are no violations.
+    #[must_use]
+    pub fn late_end_txn_anomalies(&self) -> usize {
+        self.transactions.excused
     }
 
     /// A violation that reports the most severe anomaly and its number of occurrences.
     #[must_use]
     pub fn violation(&self) -> Option<Violation> {
-        let AnomalyReport { anomaly, partition, .. } = self.findings.first()?;
+        let Some(AnomalyReport { anomaly, partition, .. }) = self.findings.first() else {
+            return self.transactions.violation.clone();
+        };
         let same = self.findings.iter().filter(|finding| finding.anomaly == *anomaly);
         let evidence: Vec<_> = same.map(|finding| finding.evidence.as_str()).collect();
         let shown = evidence[..evidence.len().min(SHOWN_MAX)].join("\n");
@@ -101,7 +115,7 @@ impl HistoryReport {
         Some(Violation { property: anomaly.name(), partition: partition.clone(), details })
     }
 
-    /// All occurrences of anomalies.
+    /// All occurrences of anomalies outside transactions.
     #[must_use]
     pub fn findings(&self) -> &[AnomalyReport] {
         &self.findings

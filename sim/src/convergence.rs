@@ -11,11 +11,11 @@ use std::{
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use client::Admin;
+use client::{Admin, Cluster, Isolation, OffsetSpec};
 use metadata::config::{Overrides, TopicConfig};
 use protocol::{
-    BrokerId, Offset, TopicPartition,
-    records::{Batch, BatchHeader, Batches, validate},
+    BrokerId, Offset, ProducerId, TopicPartition,
+    records::{Batch, BatchHeader, Batches, ControlRecord, Record, validate},
 };
 use storage::disk::{Disk, Mode};
 use tokio::time::{Instant, sleep, timeout};
@@ -23,9 +23,10 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::{
     cluster_view::ClusterView,
     machine::Machine,
+    observer::transactions::Transactions,
     property::{
-        CONTROLLER_ELECTED, DELETION_COMPLETES, LEADERS_ELECTED, NO_CORRUPTION_REPLICATED,
-        PUBLISHED_PREFIX, REPLICAS_CONVERGE, Violation,
+        CONTROLLER_ELECTED, DELETION_COMPLETES, LEADERS_ELECTED, LSO_ADVANCES,
+        NO_CORRUPTION_REPLICATED, PUBLISHED_PREFIX, REPLICAS_CONVERGE, Violation,
     },
     world::World,
 };
@@ -59,6 +60,35 @@ pub async fn wait_for_convergence(world: &World) -> Result<()> {
 pub async fn wait_for_quiescence(world: &World) -> Result<()> {
     wait_for(world, |world| check_converged(world).and_then(|()| check_all_committed(&world.cast)))
         .await
+}
+
+/// Waits until every transaction has ended in the committed logs and the cluster is quiescent. Then
+/// each leader must report its high watermark as its last stable offset. Producers must have
+/// stopped; their open transactions time out.
+pub(crate) async fn wait_for_transactions(world: &World, cluster: &Cluster) -> Result<()> {
+    let check_all_ended =
+        |world: &World| world.observer.transactions(Transactions::check_all_ended);
+    wait_for(world, |world| {
+        check_all_ended(world)?;
+        check_converged(world)?;
+        check_all_committed(&world.cast)
+    })
+    .await?;
+    let ends = partitions(&world.cast).into_iter().map(|(at, _)| (at, OffsetSpec::End)).collect();
+    let admin = Admin::new(cluster.clone());
+    // In this order, an append between the two requests cannot cause a false alarm.
+    let high_watermarks = admin.list_offsets(&ends, Isolation::ReadUncommitted).await?;
+    let stable = admin.list_offsets(&ends, Isolation::ReadCommitted).await?;
+    for ((at, stable), end) in stable.into_iter().zip(high_watermarks.into_values()) {
+        let (stable, end) = (stable.offset, end.offset);
+        if stable < end && !world.is_blind {
+            let details = format!(
+                "no transaction is open, but the last stable offset is {stable:?} of {end:?}"
+            );
+            return Err(Violation { property: LSO_ADVANCES, partition: Some(at), details }.into());
+        }
+    }
+    Ok(())
 }
 
 async fn wait_for(
@@ -221,27 +251,38 @@ fn trim_to_common_start(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
     }
 }
 
-/// The normal form of a compacted log: its end offset, and the latest record of every key unless
-/// that is a tombstone. Compaction does not change it.
+/// The normal form of a compacted log: its end offset, the latest committed record of every key
+/// unless that is a tombstone, and the records of open transactions. Compaction does not change it.
 fn compacted(log: &[u8]) -> Result<Vec<u8>> {
-    let (mut records, mut end) = (BTreeMap::new(), Offset(0));
+    let (mut committed, mut end) = (Vec::new(), Offset(0));
+    let mut open = BTreeMap::<ProducerId, Vec<Record>>::new();
     for batch in Batches::new(log) {
         let (header, bytes) = batch?;
         end = header.next_offset();
         let batch = Batch::decode(&Bytes::copy_from_slice(bytes), BATCH_BYTES_MAX)?;
+        if header.attributes.is_control() {
+            if let Some(ControlRecord::EndTransaction(marker)) = ControlRecord::from_batch(&batch)?
+            {
+                let ended = open.remove(&header.producer_id).filter(|_| marker.committed);
+                committed.extend(ended.into_iter().flatten());
+            }
+            continue;
+        }
+        let records = match header.attributes.is_transactional() {
+            true => open.entry(header.producer_id).or_default(),
+            false => &mut committed,
+        };
         for record in batch.owned_records() {
-            let record = record?;
-            match record.value {
-                Some(value) => records.insert(record.key, (record.offset, value)),
-                None => records.remove(&record.key),
-            };
+            records.push(record?);
         }
     }
+    committed.sort_by_key(|record| record.offset);
+    let latest: BTreeMap<_, _> = committed.iter().map(|record| (&record.key, record)).collect();
+    let latest = latest.into_values().filter(|record| record.value.is_some());
     let mut normal_form = end.0.to_be_bytes().to_vec();
-    for (key, (offset, value)) in records {
+    for Record { offset, key, value, .. } in latest.chain(open.values().flatten()) {
         normal_form.extend(offset.0.to_be_bytes());
-        normal_form.extend(key.unwrap_or_default());
-        normal_form.extend(value);
+        normal_form.extend(key.iter().chain(value).flatten());
     }
     Ok(normal_form)
 }

@@ -3,6 +3,8 @@
 //! As in Jepsen, a process has at most one operation in flight. A producer with several records in
 //! flight therefore uses several processes, from a [`ProcessPool`].
 
+pub(crate) mod transactions;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -13,6 +15,7 @@ use bytes::Bytes;
 use client::Acks;
 use protocol::{ErrorCode, Offset, TopicName, TopicPartition};
 
+use self::transactions::TransactionLog;
 use crate::trace::now;
 
 #[allow(deprecated)]
@@ -153,6 +156,7 @@ pub struct HistoryLog {
     recreations: BTreeMap<TopicName, u32>,
     guarantees: BTreeMap<TopicName, DurabilityGuarantee>,
     read_to_the_end: BTreeSet<TopicPartition>,
+    pub(crate) transactions: TransactionLog,
 }
 
 impl HistoryLog {
@@ -244,6 +248,11 @@ impl History {
     pub fn record_completed(&self, process: ProcessId, operation: ClientAction) {
         self.record(process, Kind::Invoke, operation.clone());
         self.record(process, Kind::Ok, operation);
+    }
+
+    /// Reads or extends the history of transactions.
+    pub(crate) fn transactions<T>(&self, access: impl FnOnce(&mut TransactionLog) -> T) -> T {
+        access(&mut self.log().transactions)
     }
 
     /// Takes everything recorded so far, and leaves the history empty.

@@ -4,6 +4,7 @@
 //! of the nodes' internal state.
 
 pub mod committed_offsets;
+pub(crate) mod late_end_txn;
 pub mod latest_values;
 pub mod members;
 pub mod producer_ids;
@@ -11,6 +12,7 @@ pub mod reads;
 pub mod records;
 pub mod shared_topics;
 pub mod topics;
+pub(crate) mod transactions;
 
 #[allow(deprecated)]
 pub use crate::deprecated::invariant::*;

@@ -157,6 +157,10 @@ impl Options {
         } else if self.plan.is_blind {
             println!("seed {seed} history: nothing");
         }
+        match report.late_end_txn_anomalies() {
+            0 => {}
+            count => println!("seed {seed} counted {count} anomalies of a late EndTxn"),
+        }
         let Some(file) = &self.history else { return true };
         let history = report.history();
         let is_json = file.extension().is_some_and(|extension| extension == "json");

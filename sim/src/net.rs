@@ -5,10 +5,12 @@
 //! TCP: a process that dies closes its connections; a machine that loses power goes silent, and
 //! resets its old connections when it returns.
 //!
-//! Two more faults model client retries: a request may be delivered again, much later and on
-//! another connection, and a connection may break between a request and its response.
+//! More faults model client retries: a request may be delivered again, much later and on another
+//! connection, and a connection may stall or break between a request and its response.
 
+mod api_faults;
 mod connection;
+mod end_txn;
 mod partition;
 mod requests;
 
@@ -33,7 +35,9 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use api_faults::ApiFaults;
 use connection::Connection;
+pub(crate) use end_txn::EndTxnDelivery;
 pub use partition::NetworkPartition;
 use requests::Recent;
 pub use requests::Request;
@@ -75,9 +79,10 @@ struct State {
     without_power: BTreeSet<IpAddr>,
     last_port: Option<u16>,
     recent: Recent,
-    /// The probability with which a response is lost, by API key.
-    response_loss: BTreeMap<i16, f64>,
+    api_faults: ApiFaults,
     responses_lost: u64,
+    /// Every EndTxn request of protocol 1, in the order of delivery.
+    end_txns: Vec<EndTxnDelivery>,
     /// The number of calls to [`Network::heal`].
     heal_count: u64,
 }
@@ -150,18 +155,6 @@ impl Network {
         self.state().slowness.remove(&(from, to));
     }
 
-    /// Loses responses of an API with the given probability, until [`Network::heal`]. The server
-    /// handles the request, and the connection is reset in place of the response.
-    pub fn lose_responses(&self, api: ApiKey, probability: f64) {
-        self.state().response_loss.insert(api as i16, probability);
-    }
-
-    /// How many responses [`Network::lose_responses`] has picked so far.
-    #[must_use]
-    pub fn responses_lost(&self) -> u64 {
-        self.state().responses_lost
-    }
-
     /// Clears all link faults, and cancels pending duplicates.
     pub fn heal(&self) {
         let mut state = self.state();
@@ -169,17 +162,20 @@ impl Network {
         state.blocked_ports.clear();
         state.unreachable.clear();
         state.slowness.clear();
-        state.response_loss.clear();
+        state.api_faults = ApiFaults::default();
         state.heal_count += 1;
     }
 
     /// Resends a random recent request after `delay`, unless the network is healed first.
     pub async fn send_again(&self, delay: Duration) {
-        let (request, heal_count) = {
-            let state = self.state();
-            (state.recent.random(), state.heal_count)
-        };
-        let Some(request) = request else { return };
+        let request = self.state().recent.random();
+        if let Some(request) = request {
+            self.send_after(delay, request).await;
+        }
+    }
+
+    async fn send_after(&self, delay: Duration, request: Request) {
+        let heal_count = self.state().heal_count;
         sleep(delay).await;
         if self.state().heal_count == heal_count {
             self.send(request).await;
@@ -195,12 +191,12 @@ impl Network {
     /// Resends a request on a new connection, and discards the response. Does nothing if the
     /// connection cannot be opened.
     pub async fn send(&self, request: Request) {
-        let Request { from, to, frame } = request;
+        let Request { from, to, frame, sent_at } = request;
         sleep(self.delay((from, to.ip()))).await;
         if self.is_blocked((from, to.ip()), (from, to)) {
             return;
         }
-        let Ok(mut stream) = self.connect(from, to) else { return };
+        let Ok(mut stream) = self.connect(from, to, Some(sent_at)) else { return };
         if stream.write_all(&frame).await.is_ok() {
             // Keep the connection open: a server that sees EOF first may not handle the request.
             let _response = timeout(RESPONSE_TIMEOUT, stream.read_u8()).await;
@@ -262,8 +258,14 @@ impl Network {
         Ok(SimListener { arrivals, address: at })
     }
 
-    /// Completes the handshake, or refuses the connection.
-    fn connect(&self, from: IpAddr, to: SocketAddr) -> io::Result<Stream> {
+    /// Completes the handshake, or refuses the connection. `first_sent_at` is set if the connection
+    /// carries a duplicate, and is the time at which the original was sent.
+    fn connect(
+        &self,
+        from: IpAddr,
+        to: SocketAddr,
+        first_sent_at: Option<Duration>,
+    ) -> io::Result<Stream> {
         let mut state = self.state();
         let listener = state.listeners.get(&to).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
         let near = SocketAddr::new(from, state.free_port());
@@ -271,21 +273,12 @@ impl Network {
         listener.try_send((far_end, near)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
         state.connections.retain(|connection| connection.strong_count() > 0);
         state.connections.push(Arc::downgrade(&connection.shared));
-        self.carrier.spawn(connection.carry(self.clone()));
+        self.carrier.spawn(connection.carry(self.clone(), first_sent_at));
         Ok(near_end)
     }
 
     fn is_blocked(&self, link: Link, service: Service) -> bool {
         self.state().is_blocked(link, service)
-    }
-
-    /// Decides whether the response to this request is lost.
-    fn loses_response(&self, request: &Request) -> bool {
-        let mut state = self.state();
-        let probability = request.api_key().and_then(|key| state.response_loss.get(&key));
-        let is_lost = probability.is_some_and(|probability| thread_rng().gen_bool(*probability));
-        state.responses_lost += u64::from(is_lost);
-        is_lost
     }
 
     fn record_request(&self, request: Request) {
@@ -389,7 +382,7 @@ impl Net for MachineNet {
             let service = (from, to);
             network.wait_until_unblocked((from, to.ip()), service).await;
             network.wait_until_unblocked((to.ip(), from), service).await;
-            network.connect(from, to)
+            network.connect(from, to, None)
         })
     }
 }

@@ -12,6 +12,7 @@
 //! | `invariant` | the checks |
 //! | `losses` | the data loss that is permitted |
 //! | `quorum` | the committed metadata log |
+//! | `transactions` | the committed state of every transaction, and its checks |
 //! | `disk` | reading a replica's files |
 //! | `coverage` | counters of rare situations that a run has reached |
 
@@ -26,6 +27,7 @@ pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
+pub(crate) mod transactions;
 
 use std::{
     fmt,
@@ -35,7 +37,9 @@ use std::{
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord, config::Overrides};
-use protocol::{BrokerId, Offset, TopicName};
+use protocol::{
+    BrokerId, Offset, TopicName, TopicPartition, api::fetch::PartitionData, records::BatchHeader,
+};
 use tokio::sync::Notify;
 
 pub use coverage::Reached;
@@ -47,9 +51,10 @@ use crate::{
         model::{CheckResult, Model},
         partition::PartitionId,
         quorum::Quorum,
+        transactions::Transactions,
     },
     property::Violation,
-    trace::Trace,
+    trace::{Trace, now},
 };
 
 #[allow(deprecated)]
@@ -133,6 +138,25 @@ impl Observer {
         self.model().unclean_election_requested(topic);
     }
 
+    /// Checks the response to a `read_committed` fetch against the committed log.
+    pub(crate) fn check_read_committed(
+        &self,
+        partition: &TopicPartition,
+        response: &PartitionData,
+    ) {
+        self.check(|model| model.check_read_committed(partition, response));
+    }
+
+    /// The true last stable offset of a partition, which no replica's exceeds.
+    pub(crate) fn last_stable_offset(&self, partition: &TopicPartition) -> Offset {
+        self.model().last_stable_offset(partition)
+    }
+
+    /// Looks at the committed state of the transactions.
+    pub(crate) fn transactions<T>(&self, look: impl FnOnce(&Transactions) -> T) -> T {
+        look(&self.model().transactions)
+    }
+
     /// Counts a coverage point that the observer cannot detect itself.
     pub fn reach(&self, point: &'static str) {
         self.model().coverage.reach(point);
@@ -204,7 +228,25 @@ impl ProcessObserver {
     /// Reads a replica's log from the disk, if it exists.
     fn read_log(&self, replica: ReplicaId) -> Option<DiskLog> {
         let files = self.files.partition(&self.directory(replica)?, replica.topic)?;
+        disk::segments(&files).for_each(|segment| self.decode_contents(replica, segment));
         Some(DiskLog::read(&files))
+    }
+
+    /// Reads an appended batch from the disk, if the model needs more than its header.
+    fn read_appended(&self, replica: ReplicaId, header: &BatchHeader) -> Option<()> {
+        let name = self.name(replica)?;
+        if self.observer.model().transactions.contents.lacks(&name, header) {
+            let segment =
+                self.files.segment(&name.to_string(), replica.topic, header.base_offset)?;
+            self.decode_contents(replica, &segment);
+        }
+        Some(())
+    }
+
+    fn decode_contents(&self, replica: ReplicaId, segment: &[u8]) {
+        if let Some(name) = self.name(replica) {
+            self.observer.model().transactions.contents.decode(&name, segment, now());
+        }
     }
 
     /// Reads a replica's durable data, starting at the segment that holds the previous synced end.
@@ -219,9 +261,12 @@ impl ProcessObserver {
     }
 
     fn directory(&self, replica: ReplicaId) -> Option<String> {
+        self.name(replica).map(|name| format!("{}-{}", name.topic, name.partition))
+    }
+
+    fn name(&self, replica: ReplicaId) -> Option<TopicPartition> {
         let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        let name = self.observer.model().name(partition_id)?;
-        Some(format!("{}-{}", name.topic, name.partition))
+        self.observer.model().name(partition_id)
     }
 }
 
@@ -231,6 +276,9 @@ impl broker::observer::Observer for ProcessObserver {
         // disk.
         if self.observer.violation().is_some() {
             return;
+        }
+        if let Event::Appended { header, .. } = event {
+            self.read_appended(replica, header);
         }
         let found = match event {
             Event::Opened { .. } => self.read_log(replica),

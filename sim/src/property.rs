@@ -92,6 +92,26 @@ properties! {
     /// No two producer sessions share a producer id.
     ONE_SESSION_PER_PRODUCER_ID: "one-session-per-producer-id" = "I3",
 
+    // Transactions
+    /// A transaction takes effect in all its partitions or in none, as its producer was told.
+    TRANSACTION_ATOMICITY: "transaction-atomicity" = "X1",
+    /// A transactional batch belongs to an ongoing transaction that includes its partition.
+    WRITE_IN_TRANSACTION: "write-in-transaction" = "X2",
+    /// A producer commits nothing after another one has initialised its transactional id.
+    PRODUCER_FENCING: "producer-fencing" = "X3",
+    /// A `read_committed` consumer receives the records of committed transactions, and none of an
+    /// aborted or open one.
+    READ_COMMITTED: "read-committed" = "X4",
+    /// Once faults end, every last stable offset reaches its high watermark.
+    LSO_ADVANCES: "lso-advances" = "X5",
+    /// Offsets and output commit together, so a pipeline's output equals its input exactly once.
+    EXACTLY_ONCE: "exactly-once" = "X6",
+    /// A marker ends a transaction only with the outcome that the coordinator has committed, and
+    /// the coordinator completes a transaction only after all its markers.
+    MARKERS_MATCH_DECISION: "markers-match-decision" = "X7",
+    /// Once faults end, no transaction stays ongoing or prepared, and its producer can go on.
+    TRANSACTIONS_COMPLETE: "transactions-complete" = "X8",
+
     // Storage
     /// Recovery yields a prefix of the written log in which every batch is intact.
     RECOVERED_LOG_VALID: "recovered-log-valid" = "S1",
@@ -101,7 +121,8 @@ properties! {
     INDEX_MATCHES_LOG: "index-matches-log" = "S3",
     /// No replica copies a corrupt batch.
     NO_CORRUPTION_REPLICATED: "no-corruption-replicated" = "S5",
-    /// Retention deletes only committed records, and deleted records do not return.
+    /// Retention deletes only committed records below the last stable offset, and deleted records
+    /// do not return.
     SAFE_RETENTION: "safe-retention" = "K1",
     /// Compaction keeps the latest committed value of every key.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",

@@ -14,6 +14,7 @@ mod group_fixture;
 mod group_members;
 mod groups;
 mod interim_leader;
+mod late_requests;
 mod min_isr;
 mod new_topics;
 mod offsets_log;
@@ -21,6 +22,7 @@ mod owners;
 mod partition_fixture;
 mod power_loss;
 mod quorum;
+mod raw_producer;
 mod rebalances;
 mod recreation;
 mod replaced_disk;
@@ -29,6 +31,9 @@ mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
 mod swarm;
+mod transaction_failover;
+mod transaction_fixture;
+mod transaction_swarms;
 mod unclean;
 mod upgrade;
 
@@ -165,6 +170,20 @@ scenarios! {
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
     }
+    TRANSACTION_SWARMS on (transaction_swarms::with_transactions) {
+        transaction_swarms::transaction_swarm_all_faults,
+        transaction_swarms::pipeline_swarm_all_faults,
+    }
+    TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
+        late_requests::late_produce_opens_no_transaction,
+        late_requests::verification_does_not_survive_a_marker,
+        late_requests::marker_of_deposed_coordinator_is_refused,
+        late_requests::late_marker_does_not_end_next_transaction_in_protocol_1,
+        late_requests::late_marker_does_not_end_next_transaction_in_protocol_2,
+        late_requests::late_end_txn_tears_a_transaction_only_in_protocol_1,
+        transaction_failover::epoch_overflow_survives_coordinator_failover,
+        transaction_failover::pending_offset_waits_for_its_marker,
+    }
     SINGLE_SWARMS on (ClusterSpec::single) {
         swarm::single_node_swarm_synced,
         swarm::single_node_swarm_unsynced_kills,
@@ -183,6 +202,23 @@ scenarios! {
         single_node_faults::corrupt_base_offset_is_not_served_after_restart,
     }
 }
+
+/// The directed scenarios that a seed ending in 8 picks from.
+const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
+    COMBINED_NODES,
+    SEPARATE_CONTROLLERS,
+    FULL_FOLLOWER,
+    GROUPS_ON_COMBINED_NODES,
+    GROUPS_WITH_SEPARATE_CONTROLLERS,
+    OFFSETS_LOG,
+    OFFSET_EXPIRY,
+    LOST_RESPONSES,
+    FIVE_BROKERS,
+    FIVE_CONTROLLERS,
+    INITIAL_CONTROLLERS,
+    SNAPSHOTS,
+    QUORUM_FAULTS,
+];
 
 /// Three combined nodes that shrink the ISR quickly.
 fn three_nodes() -> ClusterSpec {
@@ -203,43 +239,35 @@ pub fn all() -> impl Iterator<Item = &'static Scenario> {
     GROUPS.iter().copied().flatten()
 }
 
+/// The name that lets the seed pick among the scenarios of transactions.
+const TRANSACTION_CAMPAIGN: &str = "transactions";
+
 /// Returns the named scenario. Without a name the seed picks one, and six of ten seeds pick
-/// `cluster_swarm_all_faults`.
+/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions.
 ///
 /// # Errors
 /// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
-    let Some(name) = name else {
-        let (round, slot) = (seed / 10, seed % 10);
-        let groups = match slot {
-            6 => return Ok(&GROUP_SWARMS[0]),
-            7 => &[SINGLE_SWARMS][..],
-            8 => &[
-                COMBINED_NODES,
-                SEPARATE_CONTROLLERS,
-                FULL_FOLLOWER,
-                GROUPS_ON_COMBINED_NODES,
-                GROUPS_WITH_SEPARATE_CONTROLLERS,
-                OFFSETS_LOG,
-                OFFSET_EXPIRY,
-                LOST_RESPONSES,
-                FIVE_BROKERS,
-                FIVE_CONTROLLERS,
-                INITIAL_CONTROLLERS,
-                SNAPSHOTS,
-                QUORUM_FAULTS,
-            ],
-            9 => &[SINGLE_NODE_FAULTS],
-            _ => return Ok(&CLUSTER_SWARMS[0]),
-        };
-        let round = usize::try_from(round).unwrap_or(usize::MAX);
-        let mut cycle = groups.iter().copied().flatten().cycle();
-        let count: usize = groups.iter().map(|group| group.len()).sum();
-        return cycle.nth(round % count).context("empty scenario group");
+    let (round, slot) = (seed / 10, seed % 10);
+    let name = match (name, slot) {
+        (None, 6) => return Ok(&GROUP_SWARMS[0]),
+        (None, 7) => return in_rotation(&[SINGLE_SWARMS], round),
+        (None, 8) => return in_rotation(DIRECTED_ON_CLUSTERS, round),
+        (None, 9) => return in_rotation(&[SINGLE_NODE_FAULTS], round),
+        (None, _) => return Ok(&CLUSTER_SWARMS[0]),
+        (Some(TRANSACTION_CAMPAIGN), 9) => return in_rotation(&[TRANSACTIONS], round),
+        (Some(TRANSACTION_CAMPAIGN), _) => return in_rotation(&[TRANSACTION_SWARMS], slot),
+        (Some(name), _) => name,
     };
     let name = deprecated::current_scenario_name(name);
     match all().find(|scenario| scenario.name == name) {
         Some(scenario) => Ok(scenario),
         None => bail!("unknown scenario {name}; `sim list` prints the scenarios"),
     }
+}
+
+fn in_rotation(groups: &[&'static [Scenario]], round: u64) -> Result<&'static Scenario> {
+    let round = usize::try_from(round).unwrap_or(usize::MAX);
+    let count: usize = groups.iter().map(|group| group.len()).sum();
+    groups.iter().copied().flatten().nth(round % count).context("empty scenario group")
 }

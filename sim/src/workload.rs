@@ -12,6 +12,7 @@ pub mod registers;
 pub mod sender;
 pub mod shared_topics;
 pub mod topics;
+pub(crate) mod transactions;
 pub mod unclean_topic;
 
 use std::{

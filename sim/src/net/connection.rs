@@ -5,10 +5,11 @@ use std::{
     net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use client::net::Stream;
@@ -23,7 +24,8 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Link, Network, requests::Framing};
+use super::{Link, Network, Request, end_txn::DeliveryIndex, requests::Framing};
+use crate::trace::now;
 
 /// The size of the send buffer and of the receive buffer.
 const WINDOW_BYTES: usize = 64 << 10;
@@ -41,8 +43,18 @@ pub(super) struct Connection {
     reset: Notify,
     /// All data is dropped, and neither end is notified.
     is_silent: AtomicBool,
-    /// The connection is reset in place of the next bytes from the server.
-    loses_response: AtomicBool,
+    next_response: Mutex<NextResponse>,
+}
+
+/// The treatment of the next bytes from the server.
+#[derive(Debug, Default)]
+struct NextResponse {
+    /// The connection is reset in their place.
+    is_lost: bool,
+    /// They wait while the responses of this API are stalled.
+    stalled_api: Option<i16>,
+    /// The EndTxn requests that they answer.
+    end_txns: Vec<DeliveryIndex>,
 }
 
 #[derive(Debug)]
@@ -72,7 +84,7 @@ impl Connection {
             is_reset: AtomicBool::new(false),
             reset: Notify::new(),
             is_silent: AtomicBool::new(false),
-            loses_response: AtomicBool::new(false),
+            next_response: Mutex::default(),
         });
         let (near_end, near) = tokio::io::duplex(WINDOW_BYTES);
         let (far_end, far) = tokio::io::duplex(WINDOW_BYTES);
@@ -112,6 +124,35 @@ impl Connection {
         }
     }
 
+    /// Applies the faults of a request's API, as the request reaches the server.
+    fn on_request(&self, network: &Network, request: Request, is_duplicate: bool) {
+        let mut next = self.next_response();
+        next.is_lost |= network.loses_response(&request);
+        let stalled_api = request.api_key().filter(|key| network.stalls_responses(*key));
+        next.stalled_api = stalled_api.or(next.stalled_api);
+        next.end_txns.extend(network.record_end_txn(&request));
+        if !is_duplicate {
+            network.maybe_duplicate(&request);
+        }
+        network.record_request(request);
+    }
+
+    /// Records that the server has responded or closed its end, and waits if that is stalled.
+    async fn on_response(&self, network: &Network) {
+        let stalled_api = {
+            let mut next = self.next_response();
+            next.end_txns.drain(..).for_each(|index| network.record_end_txn_response(index));
+            next.stalled_api.take()
+        };
+        if let Some(api_key) = stalled_api {
+            network.wait_while_stalled(api_key).await;
+        }
+    }
+
+    fn next_response(&self) -> MutexGuard<'_, NextResponse> {
+        self.next_response.lock().expect("the lock is not poisoned")
+    }
+
     fn is_forgotten_by(&self, address: IpAddr) -> bool {
         let mut ends = self.ends.iter();
         ends.any(|end| end.address == address && end.has_forgotten.load(Ordering::SeqCst))
@@ -120,13 +161,14 @@ impl Connection {
 
 impl Opened {
     /// Delivers bytes in both directions until both ends are closed or the connection is reset.
-    pub(super) async fn carry(self, network: Network) {
+    /// `first_sent_at` is set if the connection carries a duplicate.
+    pub(super) async fn carry(self, network: Network, first_sent_at: Option<Duration>) {
         let Self { shared, near, far } = self;
         let forward = (shared.ends[0].address, shared.ends[1].address);
         let back = (forward.1, forward.0);
         let (near_read, near_write) = tokio::io::split(near);
         let (far_read, far_write) = tokio::io::split(far);
-        let requests = Some(Framing::new(forward.0, shared.to));
+        let requests = Some((Framing::new(forward.0, shared.to), first_sent_at));
         let both = try_join(
             carry_one_way(&shared, &network, forward, near_read, far_write, requests),
             carry_one_way(&shared, &network, back, far_read, near_write, None),
@@ -149,13 +191,17 @@ async fn carry_one_way(
     link: Link,
     mut from: ReadHalf<DuplexStream>,
     mut to: WriteHalf<DuplexStream>,
-    mut requests: Option<Framing>,
+    mut requests: Option<(Framing, Option<Duration>)>,
 ) -> Result<(), Reset> {
     let mut buffer = vec![0; SEGMENT_BYTES_MAX];
     let service = (connection.ends[0].address, connection.to);
     loop {
         let (sender, receiver) = link;
         let read = from.read(&mut buffer).await.unwrap_or(0);
+        let read_at = now();
+        if requests.is_none() {
+            connection.on_response(network).await;
+        }
         connection.hang_if_silent(sender).await;
         sleep(network.delay(link)).await;
         if network.is_blocked(link, service) {
@@ -171,12 +217,12 @@ async fn carry_one_way(
             return Ok(());
         }
         match &mut requests {
-            Some(requests) => requests.feed(&buffer[..read], |request| {
-                let is_lost = network.loses_response(&request);
-                connection.loses_response.fetch_or(is_lost, Ordering::SeqCst);
-                network.record_request(request);
-            }),
-            None if connection.loses_response.load(Ordering::SeqCst) => return Err(Reset),
+            Some((framing, first_sent_at)) => {
+                framing.feed(&buffer[..read], first_sent_at.unwrap_or(read_at), |request| {
+                    connection.on_request(network, request, first_sent_at.is_some());
+                });
+            }
+            None if connection.next_response().is_lost => return Err(Reset),
             None => {}
         }
         to.write_all(&buffer[..read]).await.map_err(|_| Reset)?;

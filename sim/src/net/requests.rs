@@ -3,10 +3,11 @@
 use std::{
     collections::VecDeque,
     net::{IpAddr, SocketAddr},
+    time::Duration,
 };
 
 use madsim::rand::{Rng, thread_rng};
-use protocol::ApiKey;
+use protocol::{ApiKey, TransactionProtocol};
 
 /// The number of requests kept.
 const RECENT_MAX: usize = 200;
@@ -26,6 +27,8 @@ pub struct Request {
     pub(super) to: SocketAddr,
     /// The frame, including its length prefix.
     pub(super) frame: Vec<u8>,
+    /// When its sender wrote it. A duplicate has the time of its original.
+    pub(super) sent_at: Duration,
 }
 
 impl Request {
@@ -33,8 +36,19 @@ impl Request {
         self.frame[4..].first_chunk::<2>().map(|key| i16::from_be_bytes(*key))
     }
 
-    fn may_be_duplicated(&self) -> bool {
+    /// The request's version, if it is a request of this API.
+    pub(super) fn version_of(&self, api: ApiKey) -> Option<i16> {
+        let version = self.frame.get(6..)?.first_chunk::<2>()?;
+        (self.api_key() == Some(api as i16)).then(|| i16::from_be_bytes(*version))
+    }
+
+    pub(super) fn may_be_duplicated(&self) -> bool {
+        // Like OffsetCommit, it has no sequence, and in protocol 1 no epoch of its own either.
+        let is_offset_commit = self
+            .version_of(ApiKey::TxnOffsetCommit)
+            .is_some_and(|version| version < TransactionProtocol::TXN_OFFSET_COMMIT_V2_FROM);
         self.frame.len() <= FRAME_BYTES_MAX
+            && !is_offset_commit
             && self.api_key().is_some_and(|key| !NON_IDEMPOTENT_APIS.contains(&key))
     }
 }
@@ -82,12 +96,17 @@ impl Framing {
     }
 
     /// Consumes bytes, and calls `on_request` for each complete request.
-    pub(super) fn feed(&mut self, bytes: &[u8], mut on_request: impl FnMut(Request)) {
+    pub(super) fn feed(
+        &mut self,
+        bytes: &[u8],
+        sent_at: Duration,
+        mut on_request: impl FnMut(Request),
+    ) {
         self.partial.extend_from_slice(bytes);
         while let Some(len) = self.next_frame_len() {
             let rest = self.partial.split_off(len);
             let frame = std::mem::replace(&mut self.partial, rest);
-            on_request(Request { from: self.from, to: self.to, frame });
+            on_request(Request { from: self.from, to: self.to, frame, sent_at });
         }
     }
 
@@ -111,7 +130,7 @@ mod tests {
     fn requests_of(pieces: &[&[u8]]) -> Vec<Vec<u8>> {
         let (mut framing, mut found) = (framing(), Vec::new());
         for piece in pieces {
-            framing.feed(piece, |request| found.push(request.frame));
+            framing.feed(piece, Duration::ZERO, |request| found.push(request.frame));
         }
         found
     }
@@ -128,7 +147,16 @@ mod tests {
     #[test]
     fn create_topics_is_never_duplicated() {
         let mut recent = Recent::default();
-        framing().feed(&[0, 0, 0, 3, 0, 19, 7], |request| recent.record(request));
+        framing().feed(&[0, 0, 0, 3, 0, 19, 7], Duration::ZERO, |request| recent.record(request));
         assert!(recent.0.is_empty());
+    }
+
+    #[test]
+    fn txn_offset_commit_is_duplicated_only_in_protocol_2() {
+        for (version, kept) in [(4, 0), (5, 1)] {
+            let (mut recent, frame) = (Recent::default(), [0, 0, 0, 4, 0, 28, 0, version]);
+            framing().feed(&frame, Duration::ZERO, |request| recent.record(request));
+            assert_eq!(recent.0.len(), kept, "version {version}");
+        }
     }
 }

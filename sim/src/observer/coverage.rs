@@ -66,6 +66,14 @@ coverage_points! {
     TOPIC_RECREATED = "a topic is created again under its name";
     /// A topic is deleted while one of its replicas is offline.
     TOPIC_DELETED_BEHIND_A_BROKER = "a topic is deleted while a replica is down";
+    /// A coordinator commits a PrepareCommit record.
+    TRANSACTION_COMMITTED = "a transaction commits";
+    /// A coordinator commits a PrepareAbort record.
+    TRANSACTION_ABORTED = "a transaction aborts";
+    /// A transactional id has used up its epochs.
+    PRODUCER_ID_REPLACED = "a transactional id gets a new producer id";
+    /// A marker is written to a partition in which its producer has no open transaction.
+    MARKER_WITHOUT_RECORDS = "a marker ends no open transaction";
 }
 
 /// The counters of one run.

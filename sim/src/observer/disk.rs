@@ -28,6 +28,13 @@ pub trait LogFiles: Send + Sync {
         topic: TopicId,
         from: Offset,
     ) -> Option<BTreeMap<String, Vec<u8>>>;
+
+    /// The current content of the segment of this topic's partition that contains `offset`.
+    fn segment(&self, directory: &str, topic: TopicId, offset: Offset) -> Option<Vec<u8>> {
+        let mut files = self.partition(directory, topic)?;
+        let name = segment_name(&mut files.keys().map(String::as_str), offset)?;
+        files.remove(&name)
+    }
 }
 
 /// The [`LogFiles`] of a simulated disk.
@@ -85,6 +92,12 @@ impl LogFiles for DiskFiles {
         };
         Some(wanted.into_iter().filter_map(read).collect())
     }
+
+    fn segment(&self, directory: &str, topic: TopicId, offset: Offset) -> Option<Vec<u8>> {
+        let path = self.directories_named(directory).find(|path| self.belongs_to(topic, path))?;
+        let name = self.disk.look_at_names(&path, |names| segment_name(names, offset))??;
+        self.disk.look_at(&path.join(name))
+    }
 }
 
 impl fmt::Debug for DiskFiles {
@@ -133,6 +146,21 @@ const EPOCHS: &str = "leader-epoch-checkpoint";
 /// The base offset in the name of a segment's file.
 fn base_offset_of(name: &str, extension: &str) -> Option<Offset> {
     name.strip_suffix(extension)?.parse().ok().map(Offset)
+}
+
+/// The name of the segment that contains `offset`, among sorted file names.
+fn segment_name(
+    names: &mut dyn DoubleEndedIterator<Item = &str>,
+    offset: Offset,
+) -> Option<String> {
+    let contains = |name: &&str| base_offset_of(name, LOG).is_some_and(|base| base <= offset);
+    names.rev().find(contains).map(str::to_owned)
+}
+
+/// The contents of the segments among a partition's files.
+pub(super) fn segments(files: &BTreeMap<String, Vec<u8>>) -> impl Iterator<Item = &[u8]> {
+    let segments = files.iter().filter(|(name, _)| base_offset_of(name, LOG).is_some());
+    segments.map(|(_, bytes)| bytes.as_slice())
 }
 
 /// Selects the files of a partition directory that are needed to read the log from `from` on.
@@ -195,8 +223,7 @@ fn find_bad_epoch_entry(files: &BTreeMap<String, Vec<u8>>, end: Offset) -> Optio
         Some((start.parse::<i64>().ok()?, epoch.parse::<i32>().ok()?))
     };
     let starts: BTreeMap<i64, i32> = text.lines().skip(2).filter_map(entry).collect();
-    let segments = files.iter().filter(|(name, _)| base_offset_of(name, LOG).is_some());
-    let batches = segments.flat_map(|(_, bytes)| Batches::new(bytes)).map_while(Result::ok);
+    let batches = segments(files).flat_map(Batches::new).map_while(Result::ok);
     batches.take_while(|(header, _)| header.base_offset < end).find_map(|(header, _)| {
         let (at, epoch) = (header.base_offset, header.partition_leader_epoch);
         let listed = starts.range(..=at.0).next_back()?.1;

@@ -39,6 +39,15 @@ impl BatchInfo {
         Self { crc: 0, size: 0, attributes: self.attributes.with_delete_horizon(false), ..self }
     }
 
+    /// Whether the batch belongs to a transaction, as records or as a marker.
+    pub(crate) fn is_transactional(&self) -> bool {
+        self.attributes.is_transactional()
+    }
+
+    pub(crate) fn is_control(&self) -> bool {
+        self.attributes.is_control()
+    }
+
     /// Whether the batch has sequence numbers of an idempotent producer.
     pub(crate) fn has_sequence(&self) -> bool {
         self.producer.0 >= 0 && !self.attributes.is_control()

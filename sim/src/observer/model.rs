@@ -10,7 +10,8 @@ use metadata::{
     config::{Overrides, TopicConfig},
 };
 use protocol::{
-    BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, records::BatchHeader,
+    BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, api::fetch::PartitionData,
+    records::BatchHeader,
 };
 use replica::{Acks, Assignment};
 
@@ -24,6 +25,7 @@ use super::{
     partition::{Appender, Partition, PartitionId, apply_change},
     quorum::{Outcome, Quorum},
     replica::Replica,
+    transactions::Transactions,
 };
 use crate::property::{Finding, Violation};
 
@@ -40,6 +42,7 @@ pub(crate) struct Model {
     /// All topics, including deleted ones.
     pub(crate) topics: BTreeMap<TopicId, Topic>,
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
+    pub(crate) transactions: Transactions,
     pub(crate) coverage: Coverage,
 }
 
@@ -230,13 +233,52 @@ impl Model {
         for property in invariant::EVENT_CHECKS {
             property(&context).map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
+        let committed_end = partition.true_high_watermark();
         self.apply_event(partition_id, id.broker, event, found);
+        self.commit_transactions(partition_id, committed_end)?;
         match event {
             Event::Opened { .. }
             | Event::Truncated { .. }
             | Event::HighWatermark { as_leader: true, .. } => self.check_partition(partition_id),
             _ => Ok(()),
         }
+    }
+
+    /// Checks and applies the batches from `from` on, which have just been committed.
+    fn commit_transactions(&mut self, partition_id: PartitionId, from: Offset) -> CheckResult {
+        let Some(partition) = self.partitions.get(&partition_id) else { return Ok(()) };
+        for batch in partition.committed.beyond(from) {
+            let Some(name) = self.name(partition_id) else { break };
+            let result = self.transactions.commit(&name, batch, &mut self.coverage);
+            result.map_err(|finding| self.violation(finding, Some(partition_id)))?;
+        }
+        Ok(())
+    }
+
+    /// The first offset of the oldest transaction that is open in the committed log.
+    pub(crate) fn first_unstable_offset(&self, id: PartitionId) -> Option<Offset> {
+        self.transactions.first_unstable_offset(&self.name(id)?)
+    }
+
+    /// The last stable offset of the committed log.
+    pub(crate) fn last_stable_offset(&self, name: &TopicPartition) -> Offset {
+        let topic = self.quorum.image.topics().get(name.topic.as_str());
+        let id = topic.map(|topic| PartitionId { topic: topic.id, partition: name.partition });
+        let end = id.and_then(|id| self.partitions.get(&id)).map(Partition::true_high_watermark);
+        self.transactions.first_unstable_offset(name).or(end).unwrap_or(Offset(0))
+    }
+
+    pub(crate) fn check_read_committed(
+        &self,
+        name: &TopicPartition,
+        response: &PartitionData,
+    ) -> CheckResult {
+        let result = self.transactions.check_fetch(name, self.last_stable_offset(name), response);
+        result.map_err(|Finding { property, details }| Violation {
+            property,
+            partition: Some(name.clone()),
+            details,
+        })
     }
 
     /// Checks a partition's current state.
@@ -666,6 +708,9 @@ impl Model {
         if leads && assignment.leader_epoch >= decided_epoch {
             let lost = partition.settle(id, assignment.leader_epoch);
             coverage.reach_if(lost > 0, point::COMMITTED_LOST);
+            if lost > 0 {
+                self.transactions.committed_records_lost();
+            }
         }
     }
 }

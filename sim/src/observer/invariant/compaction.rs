@@ -1,5 +1,6 @@
 //! Compaction stays below the high watermark. A record above it may still be truncated, so it must
-//! not supersede a committed one. Detects the planted bug `CompactionAboveHighWatermark`.
+//! not supersede a committed one. Nor may a record of an open transaction, so compaction also stays
+//! below the last stable offset. Detects the planted bug `CompactionAboveHighWatermark`.
 
 use broker::observer::Event;
 
@@ -15,6 +16,13 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         "broker {broker} compacts up to {end_offset}, but its high watermark is {}",
         replica.high_watermark
     );
+    if let Some(unstable) = context.model.first_unstable_offset(context.partition_id) {
+        demand!(
+            end_offset <= unstable,
+            COMPACTION_KEEPS_LATEST,
+            "broker {broker} compacts up to {end_offset}, but a transaction is open from {unstable}"
+        );
+    }
     Ok(())
 }
 

@@ -1,4 +1,5 @@
-//! `safe-retention`: a leader deletes only committed records, and deleted records never return.
+//! `safe-retention`: a leader deletes only committed records, none of an open transaction, and
+//! deleted records never return.
 //!
 //! Planted bug `RetentionAboveHighWatermark`.
 
@@ -28,6 +29,14 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         "broker {broker} deletes offsets before {log_start_offset}, but its high watermark is {}",
         replica.high_watermark
     );
+    if let Some(unstable) = context.model.first_unstable_offset(context.partition_id) {
+        demand!(
+            log_start_offset <= unstable,
+            SAFE_RETENTION,
+            "broker {broker} deletes offsets before {log_start_offset}, but a transaction is open \
+             from {unstable}"
+        );
+    }
     Ok(())
 }
 

@@ -1,0 +1,86 @@
+//! Faults that affect the requests of one API: lost responses, stalled responses and duplicates.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use madsim::rand::{Rng, thread_rng};
+use protocol::ApiKey;
+use tokio::time::sleep;
+
+use super::{Network, RETRANSMISSION_INTERVAL, Request};
+
+/// The longest delay of a duplicate is two to this power, in milliseconds.
+const DUPLICATE_DELAY_EXPONENT_MAX: u32 = 12;
+
+/// The faults in effect, by API key.
+#[derive(Debug, Default)]
+pub(super) struct ApiFaults {
+    /// The probability with which a response is lost.
+    response_loss: BTreeMap<i16, f64>,
+    /// The probability with which a request is delivered again.
+    duplication: BTreeMap<i16, f64>,
+    stalled_responses: BTreeSet<i16>,
+}
+
+impl Network {
+    /// Loses responses of an API with the given probability, until [`Network::heal`]. The server
+    /// handles the request, and the connection is reset in place of the response.
+    pub fn lose_responses(&self, api: ApiKey, probability: f64) {
+        self.state().api_faults.response_loss.insert(api as i16, probability);
+    }
+
+    /// How many responses [`Network::lose_responses`] has picked so far.
+    #[must_use]
+    pub fn responses_lost(&self) -> u64 {
+        self.state().responses_lost
+    }
+
+    /// Delivers requests of an API again with the given probability, up to four seconds later and
+    /// on a new connection, until [`Network::heal`].
+    pub(crate) fn duplicate_requests(&self, api: ApiKey, probability: f64) {
+        self.state().api_faults.duplication.insert(api as i16, probability);
+    }
+
+    /// Holds back the responses of an API, and all later ones on their connections, until
+    /// [`Network::heal`].
+    pub(crate) fn stall_responses(&self, api: ApiKey) {
+        self.state().api_faults.stalled_responses.insert(api as i16);
+    }
+
+    /// Decides whether the response to this request is lost.
+    pub(super) fn loses_response(&self, request: &Request) -> bool {
+        let mut state = self.state();
+        let is_lost = is_picked(&state.api_faults.response_loss, request);
+        state.responses_lost += u64::from(is_lost);
+        is_lost
+    }
+
+    /// Schedules a duplicate of this request, if chance picks it.
+    pub(super) fn maybe_duplicate(&self, request: &Request) {
+        if !request.may_be_duplicated() || !is_picked(&self.state().api_faults.duplication, request)
+        {
+            return;
+        }
+        let most = 1 << thread_rng().gen_range(3..=DUPLICATE_DELAY_EXPONENT_MAX);
+        let delay = Duration::from_millis(thread_rng().gen_range(0..most));
+        let (network, request) = (self.clone(), request.clone());
+        self.carrier.spawn(async move { network.send_after(delay, request).await });
+    }
+
+    pub(super) fn stalls_responses(&self, api_key: i16) -> bool {
+        self.state().api_faults.stalled_responses.contains(&api_key)
+    }
+
+    pub(super) async fn wait_while_stalled(&self, api_key: i16) {
+        while self.stalls_responses(api_key) {
+            sleep(RETRANSMISSION_INTERVAL).await;
+        }
+    }
+}
+
+fn is_picked(probabilities: &BTreeMap<i16, f64>, request: &Request) -> bool {
+    let probability = request.api_key().and_then(|key| probabilities.get(&key));
+    probability.is_some_and(|probability| thread_rng().gen_bool(*probability))
+}
