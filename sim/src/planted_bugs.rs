@@ -5,7 +5,7 @@ use protocol::Bug;
 
 use crate::{
     property,
-    scenario::{CLUSTER_SWARMS, GROUP_SWARMS},
+    scenario::{CLUSTER_SWARMS, GROUP_SWARMS, TRANSACTION_SWARMS},
 };
 
 /// The scenario for bugs that any producer or consumer can hit.
@@ -13,6 +13,12 @@ const CLUSTER_SWARM: &str = CLUSTER_SWARMS[0].name;
 
 /// The scenario for bugs that only consumer groups hit.
 const GROUP_SWARM: &str = GROUP_SWARMS[0].name;
+
+/// The scenario for bugs in transactions.
+const TRANSACTION_SWARM: &str = TRANSACTION_SWARMS[0].name;
+
+/// The scenario for bugs in the offsets of transactions.
+const PIPELINE_SWARM: &str = TRANSACTION_SWARMS[1].name;
 
 /// A planted bug, and how the simulator is expected to detect it.
 #[derive(Clone, Copy, Debug)]
@@ -136,6 +142,29 @@ planted_bugs! {
     static_member_not_fenced,
     epoch_advances_between_revocations,
     retried_heartbeat_advances_epoch,
+    produce_skips_verification,
+    verification_survives_marker,
+    marker_skips_coordinator_epoch_check,
+    repeated_marker_rejected,
+    equal_epoch_marker_ends_transaction,
+    last_stable_offset_moves_on_append,
+    read_committed_up_to_high_watermark,
+    parked_fetch_omits_aborted_list,
+    aborted_list_omits_later_segments,
+    follower_skips_transaction_index,
+    transaction_index_not_rebuilt,
+    compaction_drops_marker_early,
+    end_txn_keeps_epoch,
+    add_partitions_ack_before_commit,
+    markers_before_prepare_committed,
+    init_producer_id_keeps_epoch,
+    next_producer_id_not_stored,
+    marker_sender_gives_up,
+    late_marker_ends_next_transaction,
+    load_skips_prepared_transactions,
+    transactional_offset_applied_at_once,
+    pending_offset_overwrites_later_commit,
+    offset_fetch_ignores_pending_offsets,
 }
 
 /// The bug with this name or code, ignoring case.

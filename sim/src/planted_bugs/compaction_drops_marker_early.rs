@@ -1,0 +1,17 @@
+//! Compaction removes a marker before its records.
+//!
+//! Without its marker, a transaction's remaining records seem open, or take the outcome of the
+//! producer's next transaction. A marker must stay for as long as any of them does.
+
+use protocol::Bug;
+
+use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use crate::property::{READ_COMMITTED, REPLICAS_CONVERGE};
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::CompactionDropsMarkerEarly,
+    title: "Compaction removes a marker before its records",
+    tier: Tier::A,
+    hunting_ground: TRANSACTION_SWARM,
+    properties: &[READ_COMMITTED, REPLICAS_CONVERGE],
+};

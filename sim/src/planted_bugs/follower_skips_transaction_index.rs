@@ -1,0 +1,17 @@
+//! A follower does not index aborted transactions.
+//!
+//! Nothing shows while the replica follows. Once it leads, consumers receive the aborted records
+//! that it replicated.
+
+use protocol::Bug;
+
+use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use crate::property::READ_COMMITTED;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::FollowerSkipsTransactionIndex,
+    title: "A follower does not index aborted transactions",
+    tier: Tier::A,
+    hunting_ground: TRANSACTION_SWARM,
+    properties: &[READ_COMMITTED],
+};

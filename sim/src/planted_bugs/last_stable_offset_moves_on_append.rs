@@ -1,0 +1,17 @@
+//! The last stable offset passes an uncommitted marker.
+//!
+//! A marker above the high watermark may still be truncated. Until it is committed its transaction
+//! is unstable, and the next leader may know nothing of its outcome.
+
+use protocol::Bug;
+
+use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use crate::property::READ_COMMITTED;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::LastStableOffsetMovesOnAppend,
+    title: "The last stable offset passes an uncommitted marker",
+    tier: Tier::A,
+    hunting_ground: TRANSACTION_SWARM,
+    properties: &[READ_COMMITTED],
+};

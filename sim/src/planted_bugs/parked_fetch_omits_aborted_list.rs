@@ -1,0 +1,17 @@
+//! A fetch that waited has no aborted list.
+//!
+//! A fetch waits at the last stable offset, and an abort marker wakes it. Its response has the
+//! aborted records, but not the entry by which the consumer drops them (KAFKA-5376).
+
+use protocol::Bug;
+
+use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use crate::property::READ_COMMITTED;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::ParkedFetchOmitsAbortedList,
+    title: "A fetch that waited has no aborted list",
+    tier: Tier::A,
+    hunting_ground: TRANSACTION_SWARM,
+    properties: &[READ_COMMITTED],
+};

@@ -1,0 +1,17 @@
+//! A transactional batch is appended without verification.
+//!
+//! In protocol 1 the leader appends a transactional batch without asking the coordinator. A late
+//! batch then opens a transaction that no marker ends (KAFKA-14402).
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::WRITE_IN_TRANSACTION;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::ProduceSkipsVerification,
+    title: "A transactional batch is appended without verification",
+    tier: Tier::A,
+    hunting_ground: "late_produce_opens_no_transaction",
+    properties: &[WRITE_IN_TRANSACTION],
+};

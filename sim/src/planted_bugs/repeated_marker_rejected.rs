@@ -1,0 +1,18 @@
+//! A repeated protocol 2 marker is rejected.
+//!
+//! The coordinator sends a marker again after a lost response or a failover. If the partition
+//! demands a higher epoch although no transaction is open, the transaction stays prepared for ever
+//! (KAFKA-19999).
+
+use protocol::Bug;
+
+use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use crate::property::TRANSACTIONS_COMPLETE;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::RepeatedMarkerRejected,
+    title: "A repeated protocol 2 marker is rejected",
+    tier: Tier::A,
+    hunting_ground: TRANSACTION_SWARM,
+    properties: &[TRANSACTIONS_COMPLETE],
+};

@@ -1,0 +1,17 @@
+//! A transactional offset takes effect before its marker.
+//!
+//! The offset stays when its transaction aborts, so the group skips input whose output was
+//! discarded.
+
+use protocol::Bug;
+
+use super::{PIPELINE_SWARM, PlantedBug, Tier};
+use crate::property::EXACTLY_ONCE;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::TransactionalOffsetAppliedAtOnce,
+    title: "A transactional offset takes effect before its marker",
+    tier: Tier::A,
+    hunting_ground: PIPELINE_SWARM,
+    properties: &[EXACTLY_ONCE],
+};
