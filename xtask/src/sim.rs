@@ -18,6 +18,9 @@ use std::process::{Command, ExitCode};
 /// The scenario that checks the client library's delivery guarantees.
 const CLIENT_LIBRARY: &str = "client_survives_kills_and_power_loss";
 
+/// The name that lets each seed select a scenario of transactions.
+const TRANSACTIONS: &str = "transactions";
+
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let request = Request::parse(arguments)?;
     let project = Project::locate()?;
@@ -62,6 +65,10 @@ fn print_report(campaign: &Campaign, report: &Report) {
         report.simulated,
         report.speed()
     );
+    if report.late_end_txn_anomalies > 0 {
+        let count = report.late_end_txn_anomalies;
+        println!("{count} anomalies in transaction protocol 1 were traced to a late EndTxn");
+    }
 }
 
 fn failures(campaign: &Campaign, report: &Report) -> Vec<String> {
@@ -90,6 +97,16 @@ pub(crate) fn check_client_library(stage: &mut StepContext<'_>) -> Result<Outcom
         Level::Full => 1..=200,
     };
     check(stage, seeds, Some(CLIENT_LIBRARY))
+}
+
+/// A step of `cargo xtask test`: each seed runs the scenario of transactions that it selects.
+pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome> {
+    let seeds = match stage.level {
+        Level::Quick => 1..=2,
+        Level::Standard => 1..=20,
+        Level::Full => 1..=300,
+    };
+    check(stage, seeds, Some(TRANSACTIONS))
 }
 
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.

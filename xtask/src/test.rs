@@ -29,6 +29,7 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: tests", level: Quick, run: simulation_tests },
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
+    Step { name: "simulation: transactions", level: Quick, run: sim::check_transactions },
     Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
     Step { name: "client: ottla commands", level: Quick, run: clients::cli_commands },
     Step { name: "client: tour", level: Quick, run: clients::tour },

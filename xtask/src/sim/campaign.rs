@@ -43,6 +43,8 @@ pub(crate) struct Report {
     pub(crate) violations: Vec<(u64, Violation)>,
     /// Simulated seconds, summed over all runs.
     pub(crate) simulated: f64,
+    /// The anomalies that were traced to a late EndTxn, summed over all runs.
+    pub(crate) late_end_txn_anomalies: usize,
     /// The wall-clock duration.
     pub(crate) elapsed: Duration,
 }
@@ -109,6 +111,7 @@ impl Campaign {
             seeds: tally.completed,
             violations: tally.violations,
             simulated: tally.simulated,
+            late_end_txn_anomalies: tally.late_end_txn_anomalies,
             elapsed: started_at.elapsed(),
         })
     }
@@ -140,6 +143,7 @@ impl Campaign {
 struct Tally {
     completed: usize,
     simulated: f64,
+    late_end_txn_anomalies: usize,
     violations: Vec<(u64, Violation)>,
     /// The highest seed to run.
     limit: u64,
@@ -153,6 +157,7 @@ impl Tally {
             Ok(run) => {
                 self.completed += 1;
                 self.simulated += run.simulated;
+                self.late_end_txn_anomalies += run.late_end_txn_anomalies;
                 if let Some(violation) = run.violation {
                     self.violations.push((seed, violation));
                     if until == Until::FirstViolation {

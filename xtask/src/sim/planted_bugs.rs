@@ -14,7 +14,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 9] = [
+pub(crate) const QUICK_BUGS: [&str; 12] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -24,6 +24,9 @@ pub(crate) const QUICK_BUGS: [&str; 9] = [
     "OffsetCommitSkipsFencing",
     "CoordinatorDoesNotResign",
     "CoordinatorServesBeforeLoad",
+    "MarkersBeforePrepareCommitted",
+    "ParkedFetchOmitsAbortedList",
+    "TransactionalOffsetAppliedAtOnce",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.

@@ -4,7 +4,8 @@
 //! successful run prints the lines `seed N trace HASH` and `seed N simulated SECONDS`. A failed run
 //! prints `seed N violates PROPERTY (ID): ..`, where the id is optional, or `seed N failed: ..`.
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
-//! if the client history has an anomaly.
+//! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
+//! traced to a late EndTxn.
 
 use crate::step_log::wait;
 use anyhow::{Context, Result};
@@ -71,6 +72,8 @@ pub(crate) struct SeedRun {
     pub(crate) trace: Option<String>,
     /// The simulated duration, in seconds.
     pub(crate) simulated: f64,
+    /// The number of anomalies that were traced to a late EndTxn of transaction protocol 1.
+    pub(crate) late_end_txn_anomalies: usize,
     /// The failure, if any.
     pub(crate) violation: Option<Violation>,
 }
@@ -131,7 +134,9 @@ impl SeedRun {
             message: format!("{reason}: {}\nfull output: {}", tail(text), log.display()),
         });
         let simulated = line("simulated ").and_then(|seconds| first_word(seconds).parse().ok());
+        let counted = line("counted ").and_then(|count| first_word(count).parse().ok());
         Self {
+            late_end_txn_anomalies: counted.unwrap_or(0),
             trace: if violation.is_none() { trace } else { None },
             simulated: simulated.unwrap_or(0.0),
             violation,
@@ -168,6 +173,12 @@ mod tests {
         assert_eq!(run.trace.as_deref(), Some("00ff"));
         assert_eq!((run.simulated, run.violation), (61.5, None));
         assert!(parse("seed 8 trace 00ff\n", None).violation.is_some());
+    }
+
+    #[test]
+    fn counted_anomalies_are_no_failure() {
+        let run = parse("seed 7 trace 00ff\nseed 7 counted 3 anomalies of a late EndTxn\n", None);
+        assert_eq!((run.late_end_txn_anomalies, run.violation), (3, None));
     }
 
     #[test]
