@@ -6,6 +6,7 @@ mod failover;
 mod hanging;
 mod lifecycle;
 mod offsets;
+mod partition;
 mod producer;
 
 use std::collections::BTreeSet;
