@@ -1,8 +1,8 @@
 //! A repeated protocol 2 marker is rejected.
 //!
-//! The coordinator sends a marker again after a lost response or a failover. If the partition
-//! demands a higher epoch although no transaction is open, the transaction stays prepared for ever
-//! (KAFKA-19999).
+//! The coordinator sends a marker again after a lost response or a failover. The partition demands
+//! a higher epoch although no transaction is open, and the coordinator gives up, so the transaction
+//! stays prepared for ever (KAFKA-19999). Either rule alone prevents that, so the bug breaks both.
 
 use protocol::Bug;
 

@@ -8,7 +8,7 @@ use std::{
 
 use coordinator::{Now, transaction::Markers};
 use futures_util::future::join_all;
-use protocol::{ErrorCode, LeaderEpoch, TopicPartition, TransactionalId};
+use protocol::{ErrorCode, LeaderEpoch, TopicPartition, TransactionalId, bug};
 use tracing::warn;
 
 use crate::{
@@ -94,7 +94,7 @@ async fn send(
         };
         warn!(transactional_id = ?id, %partition, %error, "transaction marker refused");
         // A partition that has seen a later producer epoch has nothing left of this transaction.
-        error == ErrorCode::InvalidProducerEpoch
+        error == ErrorCode::InvalidProducerEpoch && !bug!(RepeatedMarkerRejected)
     });
     join_all(results).await.into_iter().all(|is_ended| is_ended)
 }
