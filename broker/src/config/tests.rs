@@ -200,6 +200,18 @@ fn command_line_overrides_environment_overrides_file() {
 }
 
 #[test]
+fn transactions_default_to_kafkas_settings_and_reserve_the_last_epoch() {
+    let single_node = from_sets(&[]).unwrap().config.transactions;
+    assert_eq!(single_node.coordinator, coordinator::transaction::TransactionConfig::default());
+    assert_eq!(
+        (single_node.topic.replication_factor, single_node.topic.min_insync_replicas),
+        (1, 1)
+    );
+    let error = load_error(&["ottla.transaction.producer.epoch.max=32767"]);
+    assert!(error.contains("32766"), "{error}");
+}
+
+#[test]
 fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
     assert_eq!(
         load_error(&["num.partition=3"]),
