@@ -7,6 +7,7 @@ mod hanging;
 mod lifecycle;
 mod offsets;
 mod partition;
+mod pending_offsets;
 mod producer;
 
 use std::collections::BTreeSet;
