@@ -89,7 +89,7 @@ async fn forged_marker_does_not_end_a_transaction() {
             ErrorCode::InvalidProducerEpoch,
         ),
         (
-            WritableTxnMarker { coordinator_epoch: -1, ..marker.clone() },
+            WritableTxnMarker { coordinator_epoch: -1, transaction_result: true, ..marker.clone() },
             ErrorCode::TransactionCoordinatorFenced,
         ),
         (
