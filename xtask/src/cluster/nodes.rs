@@ -116,7 +116,8 @@ impl Nodes {
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    fn command(&self, words: &[&str]) -> Command {
+    /// The `ottla` command with these arguments, directed at the nodes.
+    pub(crate) fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.ottla);
         command.args(words).args(["--bootstrap", &self.bootstrap]);
         command

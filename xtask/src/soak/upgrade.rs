@@ -1,5 +1,8 @@
 //! A rolling upgrade from the released commit to this build, under the soak's producers and
-//! consumers. No acknowledged record may be lost, duplicated or reordered.
+//! consumers. No acknowledged record may be lost, duplicated or reordered. Transactions must be
+//! refused until the upgrade is finalized, and work afterwards.
+
+mod transactions;
 
 use super::client::Clients;
 use super::verdict::Verdict;
@@ -61,6 +64,7 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     }
     let nodes = Nodes::new(&soak.ottla, soak.port, std::process::id(), TOPIC);
     nodes.create_topic(TOPIC, PARTITIONS)?;
+    transactions::create_topic(&nodes)?;
     let mut clients = Clients::start(soak, nodes.bootstrap())?;
     clients.wait_for_progress()?;
     await_progress(&mut clients).context("before the upgrade")?;
@@ -71,6 +75,8 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     let mut order: Vec<u16> = (1..=NODES).filter(|id| *id != controller).collect();
     order.insert(1, controller);
     for id in order {
+        transactions::check_unsupported(&nodes)
+            .with_context(|| format!("before the upgrade of node {id}"))?;
         let process = &mut processes[usize::from(id - 1)];
         stop(&mut process.0).with_context(|| format!("stopping node {id}"))?;
         await_progress(&mut clients).with_context(|| format!("while node {id} is stopped"))?;
@@ -82,6 +88,9 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
         let acknowledged = clients.acknowledged();
         context.log.note(&format!("node {id} upgraded: {acknowledged} records acknowledged"))?;
     }
+    transactions::enable_and_check(&nodes).context("after the upgrade")?;
+    context.log.note("transactions enabled: one committed, one aborted")?;
+    await_progress(&mut clients).context("with transactions enabled")?;
     Verdict::from_files(&clients.finish()?)
 }
 
@@ -122,7 +131,7 @@ fn write_config(soak: &Soak, id: u16) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A node's process, killed when it is dropped.
+/// A child process, killed when it is dropped.
 struct Process(Child);
 
 impl Process {
