@@ -46,7 +46,7 @@ const UNSEEN_ANOMALIES: &[Anomaly] = &[Anomaly::LostWrite, Anomaly::Unseen];
 pub struct HistoryReport {
     history: jepsen::History,
     findings: Vec<AnomalyReport>,
-    transactions: TransactionReport,
+    transactions: Box<TransactionReport>,
 }
 
 /// One occurrence of an anomaly.
@@ -75,7 +75,7 @@ impl HistoryReport {
             let findings = findings.filter(|finding| !is_permitted(finding, account, &translation));
             charges.extend(findings.map(|finding| AnomalyReport::of(finding, &translation)));
         }
-        let transactions = TransactionReport::check(&account.transactions);
+        let transactions = Box::new(TransactionReport::check(&account.transactions));
         Ok(Self { history: translation.history, findings: charges, transactions })
     }
 

@@ -5,7 +5,7 @@ use protocol::Bug;
 
 use crate::{
     property,
-    scenario::{CLUSTER_SWARMS, GROUP_SWARMS, TRANSACTION_SWARMS},
+    scenario::{CLUSTER_SWARMS, GROUP_SWARMS, PIPELINE_SWARMS, TRANSACTION_SWARMS},
 };
 
 /// The scenario for bugs that any producer or consumer can hit.
@@ -18,7 +18,7 @@ const GROUP_SWARM: &str = GROUP_SWARMS[0].name;
 const TRANSACTION_SWARM: &str = TRANSACTION_SWARMS[0].name;
 
 /// The scenario for bugs in the offsets of transactions.
-const PIPELINE_SWARM: &str = TRANSACTION_SWARMS[1].name;
+const PIPELINE_SWARM: &str = PIPELINE_SWARMS[0].name;
 
 /// A planted bug, and how the simulator is expected to detect it.
 #[derive(Clone, Copy, Debug)]

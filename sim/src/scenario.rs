@@ -172,6 +172,8 @@ scenarios! {
     }
     TRANSACTION_SWARMS on (transaction_swarms::with_transactions) {
         transaction_swarms::transaction_swarm_all_faults,
+    }
+    PIPELINE_SWARMS on (transaction_swarms::with_expiring_ids) {
         transaction_swarms::pipeline_swarm_all_faults,
     }
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
@@ -256,7 +258,9 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (None, 9) => return in_rotation(&[SINGLE_NODE_FAULTS], round),
         (None, _) => return Ok(&CLUSTER_SWARMS[0]),
         (Some(TRANSACTION_CAMPAIGN), 9) => return in_rotation(&[TRANSACTIONS], round),
-        (Some(TRANSACTION_CAMPAIGN), _) => return in_rotation(&[TRANSACTION_SWARMS], slot),
+        (Some(TRANSACTION_CAMPAIGN), _) => {
+            return in_rotation(&[TRANSACTION_SWARMS, PIPELINE_SWARMS], slot);
+        }
         (Some(name), _) => name,
     };
     let name = deprecated::current_scenario_name(name);

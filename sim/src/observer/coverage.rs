@@ -72,6 +72,8 @@ coverage_points! {
     TRANSACTION_ABORTED = "a transaction aborts";
     /// A transactional id has used up its epochs.
     PRODUCER_ID_REPLACED = "a transactional id gets a new producer id";
+    /// A coordinator commits the tombstone of an idle transactional id.
+    TRANSACTIONAL_ID_EXPIRED = "a transactional id expires";
     /// A marker is written to a partition in which its producer has no open transaction.
     MARKER_WITHOUT_RECORDS = "a marker ends no open transaction";
 }

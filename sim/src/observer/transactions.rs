@@ -199,6 +199,7 @@ impl Transactions {
         if let Some(before) = &before {
             self.check_transition(&id, before, state.as_ref())?;
         }
+        coverage.reach_if(state.is_none(), point::TRANSACTIONAL_ID_EXPIRED);
         let Some(state) = state else { return Ok(()) };
         let is_replaced = before.is_some_and(|before| before.producer_id != state.producer_id);
         coverage.reach_if(is_replaced, point::PRODUCER_ID_REPLACED);

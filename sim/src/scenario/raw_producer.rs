@@ -198,7 +198,7 @@ impl RawProducer {
             transaction_version: self.protocol.level(),
             ..Default::default()
         };
-        let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
+        let request = WriteTxnMarkersRequest { markers: vec![marker] };
         let called = call(&self.fixture, at, &request, 2, |it| {
             it.markers[0].topics[0].partitions[0].error_code
         });

@@ -54,6 +54,9 @@ const TRANSACTION_APIS: [(ApiKey, f64); 7] = [
     (ApiKey::WriteTxnMarkers, 0.15),
 ];
 
+/// Makes idle transactional ids expire within a run.
+const SHORT_ID_EXPIRATION: &str = "transactional.id.expiration.ms=1500";
+
 /// A cluster shape picked by the seed, with fast failover, few coordinators and frequent sweeps. In
 /// half of the seeds a producer id has only a few epochs.
 pub(super) fn with_transactions() -> ClusterSpec {
@@ -68,6 +71,13 @@ pub(super) fn with_transactions() -> ClusterSpec {
         .with(format!("transaction.abort.timed.out.transaction.cleanup.interval.ms={sweep}"))
         .with(format!("ottla.transaction.producer.epoch.max={epoch_max}"))
         .with("ottla.transaction.hanging.check.interval.ms=5000")
+}
+
+/// Like [`with_transactions`]. In a quarter of the seeds idle transactional ids expire.
+pub(super) fn with_expiring_ids() -> ClusterSpec {
+    let spec =
+        with_transactions().with("transaction.remove.expired.transaction.cleanup.interval.ms=500");
+    if thread_rng().gen_bool(0.25) { spec.with(SHORT_ID_EXPIRATION) } else { spec }
 }
 
 /// Transactions across partitions are atomic, also in topics with compaction or retention.
@@ -118,12 +128,14 @@ pub(super) async fn pipeline_swarm_all_faults(world: World) -> Result<()> {
     let swarm = Swarm::start(&world).await?;
     let rebalancing =
         [Eager, Cooperative, Assigned, Assigned, Changing].choose(&mut thread_rng()).copied();
+    // An id that has expired fences no zombie, so processes must not share one.
+    let ids_expire = world.spec().settings.iter().any(|setting| setting == SHORT_ID_EXPIRATION);
     let pipeline = Pipeline {
         input: swarm.create("input", thread_rng().gen_range(2..=3), &[]).await?,
         output: swarm.create("output", 2, &[]).await?,
         protocols: swarm.protocols,
         rebalancing: rebalancing.expect("the list is not empty"),
-        has_id_per_process: thread_rng().gen_bool(0.5),
+        has_id_per_process: ids_expire || thread_rng().gen_bool(0.3),
     };
     let readers = Readers::start(&world, &swarm.cluster, &pipeline.output, &[]);
     let stop_input = StopSignal::default();

@@ -158,14 +158,12 @@ impl Pipeline {
             false => format!("copier-{slot}"),
         };
         let (cluster, options) = (world.client().await?, self.protocols.options(&id));
-        let mut producer = RecordedProducer::init(&world.history, cluster.clone(), options).await?;
-        let mut consumer = GroupConsumer::new(cluster, self.group_options());
+        let mut consumer = GroupConsumer::new(cluster.clone(), self.group_options());
         consumer.subscribe([self.input[0].topic.clone()]);
-        while !stop.is_stopped() {
-            let records = consumer.poll(POLL_TIME_MAX).await?;
-            if records.is_empty() {
-                continue;
-            }
+        let mut records = next_records(&mut consumer, &stop).await?;
+        // Only now, because an idle id may expire in less time than it takes to join the group.
+        let mut producer = RecordedProducer::init(&world.history, cluster, options).await?;
+        while !records.is_empty() {
             let mut transaction = producer.begin()?;
             for record in &records {
                 self.transform(&world.history, record, &mut transaction).await;
@@ -182,6 +180,7 @@ impl Pipeline {
             if !has_committed {
                 consumer.rewind_to_committed().await?;
             }
+            records = next_records(&mut consumer, &stop).await?;
         }
         Ok(consumer.close().await?)
     }
@@ -216,6 +215,18 @@ impl Pipeline {
             ..GroupOptions::new(GROUP_ID)
         })
     }
+}
+
+/// Polls until there are records. Returns none once `stop` is signalled.
+async fn next_records(
+    consumer: &mut GroupConsumer,
+    stop: &StopSignal,
+) -> Result<Vec<ConsumerRecord>> {
+    let mut records = Vec::new();
+    while records.is_empty() && !stop.is_stopped() {
+        records = consumer.poll(POLL_TIME_MAX).await?;
+    }
+    Ok(records)
 }
 
 async fn committed_offsets(cluster: &Cluster) -> Result<Offsets> {
