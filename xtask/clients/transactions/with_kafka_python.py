@@ -27,6 +27,9 @@ class Client:
                 auto_offset_reset="earliest",
                 enable_auto_commit=False,
             )
+            # A member that joins before it has the topic's metadata must rejoin, and kafka-python
+            # loses the assignment of a rejoin that outlasts one poll.
+            self.consumer.partitions_for_topic(topic)
 
     def begin(self):
         self.producer.begin_transaction()
