@@ -81,7 +81,10 @@ def check_markers(lines, decisions):
             transactions[producer_id].append((offset, record["payload"]))
             continue
         assert marker_decision(record) in decisions, f"no coordinator decided on {record}"
-        ended = transactions.pop(producer_id)
+        ended = transactions.pop(producer_id, None)
+        if ended is None:
+            # The coordinator has sent the marker again.
+            continue
         intended = {value.split("-")[0].upper() for _, value in ended}
         assert_equal({record["endTxnMarker"]}, intended)
         if record["endTxnMarker"] == "ABORT":
