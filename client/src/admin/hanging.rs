@@ -147,3 +147,52 @@ impl Admin {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use protocol::{ApiKey, PartitionIndex};
+
+    use super::*;
+    use crate::fake::FakeBroker;
+
+    fn first(topic: &str) -> TopicPartition {
+        TopicPartition { topic: topic.into(), partition: PartitionIndex(0) }
+    }
+
+    /// A broker whose successive DescribeProducers responses have these first offsets.
+    fn broker(first_offsets: &[i64]) -> FakeBroker {
+        let broker = FakeBroker::with_topic("orders", 1);
+        broker.create(&TRANSACTION_STATE_TOPIC.into(), 1);
+        broker.report_open_transactions(first_offsets);
+        broker
+    }
+
+    async fn hanging(broker: &FakeBroker) -> Result<Vec<i64>, Error> {
+        let admin = Admin::new(broker.cluster().await);
+        let search = admin.find_hanging_transactions(&[first("orders")].into()).await?;
+        Ok(search.hanging.iter().map(|open| open.first_offset.0).collect())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_transaction_that_stays_open_hangs() {
+        assert_eq!(hanging(&broker(&[5, 5, 5])).await.unwrap(), [5]);
+        for ended_meanwhile in [&[5, -1][..], &[5, 9], &[5, 5, -1]] {
+            assert!(hanging(&broker(ended_meanwhile)).await.unwrap().is_empty());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn coordinators_are_not_asked_without_an_open_transaction() {
+        let broker = broker(&[-1]);
+        assert!(hanging(&broker).await.unwrap().is_empty());
+        assert_eq!(broker.take_producer_requests(), [(ApiKey::DescribeProducers, 0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn offline_coordinator_fails_the_search() {
+        let broker = broker(&[5, 5, 5]);
+        broker.set_leaderless(&first(TRANSACTION_STATE_TOPIC), true);
+        let error = hanging(&broker).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::CoordinatorNotAvailable));
+    }
+}

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use coordinator::{
-    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, RequestId, Response, Topic,
-    Write,
+    ClientContext, CommittedOffsets, Effects, GroupConfig, Groups, Now, PendingOffsets, RequestId,
+    Response, Topic, Write,
 };
 use protocol::{
     ApiKey, BrokerId, GroupId, Offset, Reader, RequestHeader, Timestamp, TopicPartition, Uuid,
@@ -45,19 +45,27 @@ pub(super) struct GroupCoordinator {
 }
 
 #[derive(Debug, Default)]
-struct Offsets(BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>);
+struct Offsets {
+    committed: BTreeMap<(GroupId, TopicPartition), OffsetCommitValue>,
+    /// Always empty: transactional commits do not reach the coordinator.
+    pending: PendingOffsets,
+}
 
 impl CommittedOffsets for Offsets {
     fn group_offsets(
         &self,
         group_id: &GroupId,
     ) -> impl Iterator<Item = (TopicPartition, OffsetCommitValue)> {
-        let of_group = self.0.iter().filter(move |((group, _), _)| group == group_id);
+        let of_group = self.committed.iter().filter(move |((group, _), _)| group == group_id);
         of_group.map(|((_, at), value)| (at.clone(), value.clone()))
     }
 
     fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool {
-        self.0.contains_key(&(group_id.clone(), partition.clone()))
+        self.committed.contains_key(&(group_id.clone(), partition.clone()))
+    }
+
+    fn pending(&self) -> &PendingOffsets {
+        &self.pending
     }
 }
 
@@ -124,8 +132,8 @@ impl GroupCoordinator {
             let partition = TopicPartition { topic: key.topic.clone(), partition: key.partition };
             let key = (key.group.clone(), partition);
             match value {
-                Some(value) => _ = self.offsets.0.insert(key, value.clone()),
-                None => _ = self.offsets.0.remove(&key),
+                Some(value) => _ = self.offsets.committed.insert(key, value.clone()),
+                None => _ = self.offsets.committed.remove(&key),
             }
         }
         self.groups.appended(&write);
@@ -141,7 +149,7 @@ impl GroupCoordinator {
     fn drop_members(&mut self) {
         let groups = std::mem::replace(&mut self.groups, Groups::new(config()));
         self.responses.extend(groups.resign([]).into_iter().map(|it| (it.request_id, it.response)));
-        for ((group, at), value) in &self.offsets.0 {
+        for ((group, at), value) in &self.offsets.committed {
             let TopicPartition { topic, partition } = at.clone();
             let key = OffsetCommitKey { group: group.clone(), topic, partition };
             self.groups.replay(&GroupRecord::OffsetCommit(key, Some(value.clone())));
@@ -167,7 +175,7 @@ impl GroupCoordinator {
             }
         };
         let topics = partitions.into_iter().map(|at| {
-            let committed = self.offsets.0.get(&(group_id.clone(), at.clone()));
+            let committed = self.offsets.committed.get(&(group_id.clone(), at.clone()));
             let partition = OffsetFetchResponsePartition {
                 partition_index: at.partition,
                 committed_offset: committed.map_or(Offset(-1), |committed| committed.offset),
@@ -199,7 +207,7 @@ impl FakeBroker {
 
     pub(crate) fn committed(&self, group: &str, at: &TopicPartition) -> Option<i64> {
         let state = self.state();
-        Some(state.coordinator.offsets.0.get(&(group.into(), at.clone()))?.offset.0)
+        Some(state.coordinator.offsets.committed.get(&(group.into(), at.clone()))?.offset.0)
     }
 
     pub(super) async fn handle_group_request(
@@ -309,6 +317,9 @@ impl FakeBroker {
             Response::DeleteGroups(it) => respond(header, from, |_: DeleteGroupsRequest| it),
             Response::ConsumerGroupHeartbeat(it) => {
                 respond(header, from, |_: ConsumerGroupHeartbeatRequest| it)
+            }
+            other @ (Response::TxnOffsetCommit(_) | Response::WriteTxnMarker(_)) => {
+                unreachable!("{other:?} has no request here")
             }
         }
     }

@@ -17,7 +17,7 @@ impl FakeBroker {
     pub(super) fn versions(&self, _: ApiVersionsRequest) -> ApiVersionsResponse {
         let state = self.state();
         let keys = (0..=3).chain(8..=16).chain([
-            18, 19, 20, 22, 23, 24, 25, 26, 28, 32, 37, 42, 43, 44, 47, 55, 57, 60, 68, 69,
+            18, 19, 20, 22, 23, 24, 25, 26, 28, 32, 37, 42, 43, 44, 47, 55, 57, 60, 61, 66, 68, 69,
         ]);
         let keys = keys.map(|api_key| ApiVersion {
             api_key,

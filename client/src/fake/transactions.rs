@@ -5,14 +5,19 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use protocol::{
-    ApiKey, ErrorCode, ProducerEpoch, Reader, RequestHeader,
+    ApiKey, ErrorCode, Offset, ProducerEpoch, Reader, RequestHeader,
     api::{
         add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
         add_partitions_to_txn::{
             AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest,
             AddPartitionsToTxnResponse, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
         },
+        describe_producers::{
+            DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
+            TopicResponse,
+        },
         end_txn::{EndTxnRequest, EndTxnResponse},
+        list_transactions::{ListTransactionsRequest, ListTransactionsResponse},
         txn_offset_commit::{
             TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
             TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
@@ -28,6 +33,7 @@ pub(super) struct Transactions {
     pub(super) level: Option<i16>,
     requests: Vec<(ApiKey, i16)>,
     errors: VecDeque<(ApiKey, ErrorCode)>,
+    first_offsets: VecDeque<i64>,
 }
 
 impl FakeBroker {
@@ -43,7 +49,13 @@ impl FakeBroker {
         self.state().transactions.errors.extend(errors);
     }
 
-    /// The API and version of each request that a producer has sent since the last call.
+    /// Makes each DescribeProducers report an open transaction at the next of these offsets, or none
+    /// for -1. No coordinator has the transaction.
+    pub(crate) fn report_open_transactions(&self, first_offsets: &[i64]) {
+        self.state().transactions.first_offsets.extend(first_offsets);
+    }
+
+    /// The API and version of each Produce, InitProducerId and transaction request since the last call.
     pub(crate) fn take_producer_requests(&self) -> Vec<(ApiKey, i16)> {
         std::mem::take(&mut self.state().transactions.requests)
     }
@@ -59,7 +71,7 @@ impl FakeBroker {
         from: Reader,
     ) -> Vec<Bytes> {
         self.record_producer_request(api, header);
-        let errors = &mut self.state().transactions.errors;
+        let Transactions { errors, first_offsets, .. } = &mut self.state().transactions;
         let is_next = errors.front().is_some_and(|(failing, _)| *failing == api);
         let error = if is_next { errors.pop_front() } else { None };
         let error_code = error.map_or(ErrorCode::None, |(_, code)| code);
@@ -69,6 +81,13 @@ impl FakeBroker {
                 AddOffsetsToTxnResponse { error_code, ..Default::default() }
             }),
             ApiKey::TxnOffsetCommit => respond(header, from, |r| commit_offsets(r, error_code)),
+            ApiKey::DescribeProducers => {
+                let first_offset = Offset(first_offsets.pop_front().unwrap());
+                respond(header, from, |r| describe_producers(r, first_offset))
+            }
+            ApiKey::ListTransactions => respond(header, from, |_: ListTransactionsRequest| {
+                ListTransactionsResponse { error_code, ..Default::default() }
+            }),
             // Versions below 5 do not encode the bumped epoch.
             _ => respond(header, from, |request: EndTxnRequest| EndTxnResponse {
                 error_code,
@@ -108,4 +127,19 @@ fn commit_offsets(
     };
     let topics = request.topics.into_iter().map(topic).collect();
     TxnOffsetCommitResponse { topics, ..Default::default() }
+}
+
+/// Describes one producer in the request's first partition.
+fn describe_producers(
+    mut request: DescribeProducersRequest,
+    current_txn_start_offset: Offset,
+) -> DescribeProducersResponse {
+    let topic = request.topics.remove(0);
+    let partition = PartitionResponse {
+        partition_index: topic.partition_indexes[0],
+        active_producers: vec![ProducerState { current_txn_start_offset, ..Default::default() }],
+        ..Default::default()
+    };
+    let topics = vec![TopicResponse { name: topic.name, partitions: vec![partition] }];
+    DescribeProducersResponse { topics, ..Default::default() }
 }

@@ -56,6 +56,8 @@ impl FakeBroker {
                 api @ (ApiKey::AddPartitionsToTxn
                 | ApiKey::AddOffsetsToTxn
                 | ApiKey::TxnOffsetCommit
+                | ApiKey::DescribeProducers
+                | ApiKey::ListTransactions
                 | ApiKey::EndTxn) => self.handle_transaction_request(api, &header, from),
                 ApiKey::ListOffsets => respond(&header, from, |r| self.list_offsets(r)),
                 ApiKey::Fetch => {
