@@ -23,3 +23,4 @@ mod help;
 mod perf;
 mod produce;
 mod topics;
+mod transactions;

@@ -165,7 +165,7 @@ fn without_times(text: &str) -> String {
     };
     let line = |line: &str| {
         let words = line.split_inclusive([' ', '"']).map(|word| {
-            let bare = word.trim_end_matches([' ', '"']);
+            let bare = word.trim_end_matches([' ', '"', '\n']);
             if is_time(bare) { word.replace(bare, TIME) } else { word.to_owned() }
         });
         let line = words.collect::<String>();

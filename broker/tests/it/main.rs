@@ -53,6 +53,7 @@ mod stalled_partition;
 mod start_faults;
 mod synced_acks;
 mod topics;
+mod transactional_client;
 mod transactions;
 mod versions;
 mod wiped_disks;
