@@ -25,7 +25,7 @@ use crate::{
     warnings::Warnings,
 };
 
-/// What a coordinator is responsible for.
+/// The key by which a coordinator is found.
 #[derive(Debug)]
 enum Key {
     Group(GroupId),

@@ -181,7 +181,7 @@ pub enum Error {
     InvalidOption {
         /// The option's field name.
         name: &'static str,
-        /// What is wrong with its value.
+        /// The reason why its value is invalid.
         reason: String,
     },
 

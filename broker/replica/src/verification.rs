@@ -33,7 +33,7 @@ impl VerificationGuard {
     }
 }
 
-/// What has become of a guard.
+/// The state of a guard at the time of its append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GuardStatus {
     Valid,

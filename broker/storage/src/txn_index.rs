@@ -45,7 +45,7 @@ pub(crate) struct TxnIndex {
     unwritten: Vec<AbortedTxn>,
 }
 
-/// What is kept in memory of a file's entries, so that most lookups need not read it.
+/// An in-memory summary of a file's entries, so that most lookups need not read it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Summary {
     count: u64,

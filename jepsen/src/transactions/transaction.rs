@@ -1,4 +1,4 @@
-//! What a history says about one transaction, and which violations a late EndTxn explains.
+//! One transaction of a history, and the violations that a late EndTxn explains.
 //!
 //! A late EndTxn splits a transaction in two. It decides the part that was sent before it arrived.
 //! The coordinator takes the rest for a new transaction, which the producer's own EndTxn or the

@@ -1,4 +1,4 @@
-//! What the state machine asks of its caller.
+//! The effects that the state machine returns: responses, a write and markers.
 
 use std::collections::BTreeSet;
 

@@ -38,7 +38,7 @@ protocol::stored! {
         records: i64 { 0.. },
     }
 
-    /// What has happened to a key since the first of its pending records. Positions are log offsets.
+    /// The writes to a key since the first of its pending records. Positions are log offsets.
     type 3, versions 0..=0;
     PendingKey {
         /// The number of its [`PendingRecord`]s.

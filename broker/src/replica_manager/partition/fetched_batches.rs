@@ -29,9 +29,9 @@ pub(super) fn first_base_offset(batches: &[u8]) -> Option<Offset> {
 }
 
 impl FetchedBatches {
-    /// Checks that each batch passes `validate`, including its CRC, and any marker is well-formed; that offsets ascend from the
-    /// fetch offset; and that no batch has a leader epoch above that of the fetch. A partial last
-    /// batch is dropped.
+    /// Checks that each batch passes `validate`, including its CRC, and any marker is well-formed;
+    /// that offsets ascend from the fetch offset; and that no batch has a leader epoch above that of
+    /// the fetch. A partial last batch is dropped.
     pub(crate) fn check(
         bytes: Bytes,
         position: &FetchPosition,

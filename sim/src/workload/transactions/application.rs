@@ -32,7 +32,7 @@ const ZOMBIE_TIME_MAX: Duration = Duration::from_secs(3);
 /// The time limit for a clean exit, after which the process is killed.
 const EXIT_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// What the main function of an instance gets.
+/// The arguments of an instance's main function.
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
     pub(crate) world: World,

@@ -135,7 +135,7 @@ fn indexes<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> BTre
     partitions.into_iter().map(|at| at.partition.0).collect()
 }
 
-/// What happens after an entry is appended.
+/// The step that follows the append of an entry.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     None,
