@@ -5,7 +5,9 @@ mod catalog;
 mod collectors;
 mod exposition;
 pub(crate) mod hanging_transactions;
+mod http;
 mod own_cluster;
+mod routes;
 mod server;
 
 #[cfg(test)]

@@ -1,0 +1,39 @@
+//! Maps the paths of the admin port to their handlers.
+
+use std::sync::Arc;
+
+use hyper::{Method, StatusCode, header::ACCEPT};
+
+use super::{
+    collectors::{EndOffsetClient, scrape},
+    exposition::Format,
+    http::{self, Request, Response},
+};
+use crate::api::Broker;
+
+/// The state that the routes share between requests.
+pub(super) struct Routes {
+    broker: Arc<Broker>,
+    end_offsets: EndOffsetClient,
+}
+
+impl Routes {
+    pub(super) fn new(broker: Arc<Broker>) -> Self {
+        Self { broker, end_offsets: EndOffsetClient::default() }
+    }
+
+    pub(super) async fn respond(&self, request: Request) -> Response {
+        let is_read = matches!(request.head.method, Method::GET | Method::HEAD);
+        match request.head.uri.path() {
+            "/metrics" if is_read => self.metrics(&request).await,
+            "/metrics" => http::method_not_allowed("GET, HEAD"),
+            _ => http::text(StatusCode::NOT_FOUND, "404 Not Found"),
+        }
+    }
+
+    async fn metrics(&self, request: &Request) -> Response {
+        let format = Format::negotiate(request.header(&ACCEPT).unwrap_or_default());
+        let page = scrape(&self.broker, &self.end_offsets, format).await;
+        http::response(StatusCode::OK, format.content_type(), page)
+    }
+}
