@@ -33,6 +33,10 @@ crate::api! {
         /// Valid only if `finalized_features_epoch` is known.
         finalized_features: Vec<FinalizedFeatureKey> { 3.., tag 2 },
         zk_migration_ready: bool { 3.., tag 3 },
+        /// Ottla's extension: the node's version. Empty from Kafka and from 69bfdfb.
+        software_version: String { 3.., tag 10000 },
+        /// Ottla's extension: the commit that the node was built from.
+        software_commit: String { 3.., tag 10001 },
     }
 
     struct ApiVersion {
