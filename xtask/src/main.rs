@@ -17,6 +17,8 @@ mod lint;
 mod maven;
 mod node;
 mod npm;
+#[allow(dead_code)]
+mod programs;
 mod project;
 mod purity;
 mod python;

@@ -1,0 +1,91 @@
+//! Installs the programs that some steps need, such as Prometheus, Helm and Chromium. A program on
+//! the `PATH` is preferred. One that cannot be installed is [`Missing`], which skips the step.
+
+use crate::project::{Missing, installed, require};
+use crate::step::StepContext;
+use anyhow::{Context, Result, bail};
+use std::path::PathBuf;
+use std::process::Command;
+
+/// A self-contained program of a Debian package, unpacked into the target directory. That needs no
+/// root, and starts none of the package's services.
+pub(crate) fn unpack_debian(
+    context: &mut StepContext<'_>,
+    package: &str,
+    program: &str,
+) -> Result<PathBuf> {
+    if installed(program) {
+        return Ok(program.into());
+    }
+    let directory = context.project.target.join("programs").join(package);
+    let path = directory.join("usr/bin").join(program);
+    if path.is_file() {
+        return Ok(path);
+    }
+    require(&["apt-get", "dpkg-deb"])?;
+    std::fs::create_dir_all(&directory)
+        .with_context(|| format!("creating {}", directory.display()))?;
+    if may_change_system() {
+        context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
+    }
+    let mut download = Command::new("apt-get");
+    if context.build(download.current_dir(&directory).args(["download", package])).is_err() {
+        bail!(Missing(format!("{program} is missing, and `apt-get download {package}` failed")));
+    }
+    for entry in std::fs::read_dir(&directory).context("listing the download")? {
+        let archive = entry?.path();
+        if archive.extension().is_some_and(|extension| extension == "deb") {
+            context
+                .build(Command::new("dpkg-deb").arg("--extract").arg(&archive).arg(&directory))?;
+            std::fs::remove_file(&archive).context("removing the download")?;
+        }
+    }
+    Ok(path)
+}
+
+/// A program of a Debian package that needs other packages. Only CI installs it: a test must not
+/// change a developer's system.
+pub(crate) fn install_debian(
+    context: &mut StepContext<'_>,
+    package: &str,
+    program: &str,
+) -> Result<PathBuf> {
+    if !installed(program) {
+        if !may_change_system() || !installed("apt-get") {
+            bail!(Missing(format!("{program} is missing: apt-get install {package}")));
+        }
+        context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
+        let mut install = Command::new("apt-get");
+        install.env("DEBIAN_FRONTEND", "noninteractive");
+        context.build(install.args(["install", "--yes", "--no-install-recommends", package]))?;
+    }
+    Ok(program.into())
+}
+
+/// A program of a conda-forge package, installed into the target directory with micromamba.
+pub(crate) fn install_conda(
+    context: &mut StepContext<'_>,
+    package: &str,
+    program: &str,
+) -> Result<PathBuf> {
+    if installed(program) {
+        return Ok(program.into());
+    }
+    let prefix = context.project.target.join("programs").join(package);
+    let path = prefix.join("bin").join(program);
+    if !path.is_file() {
+        if !installed("micromamba") {
+            bail!(Missing(format!("{program} is missing, and so is micromamba to install it")));
+        }
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
+        context.build(create.arg(&prefix).arg(package))?;
+    }
+    Ok(path)
+}
+
+/// Whether this is a CI machine on which the tests run as root.
+fn may_change_system() -> bool {
+    let user = Command::new("id").arg("-u").output();
+    std::env::var_os("CI").is_some() && user.is_ok_and(|user| user.stdout.trim_ascii() == b"0")
+}
