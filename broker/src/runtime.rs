@@ -2,6 +2,7 @@
 //! observer hooks. It is independent of the Kafka APIs.
 
 pub(crate) mod blocking;
+pub mod build_info;
 pub mod descriptors;
 mod env;
 pub mod log_bursts;
