@@ -11,6 +11,8 @@ mod clients;
 mod cluster;
 mod fix;
 mod go;
+#[allow(dead_code)]
+mod kafka;
 mod layers;
 mod libclang;
 mod lint;
