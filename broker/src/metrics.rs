@@ -1,15 +1,23 @@
 //! Metric instruments: counters that are updated as events happen. The `admin` layer collects them,
 //! together with gauges that it computes at scrape time.
 
+#![allow(dead_code, unused_imports)]
+
+mod histogram;
+mod requests;
+
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{
         Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use protocol::{ApiKey, PartitionIndex, TopicId};
+use protocol::{PartitionIndex, TopicId};
+
+pub(crate) use histogram::{BUCKET_BOUNDS, Histogram, HistogramSnapshot};
+pub(crate) use requests::{Phase, RequestKind, RequestTimes, Requests};
 
 /// Event counts since the process started.
 #[derive(Debug, Default)]
@@ -71,27 +79,6 @@ impl Counter {
 
     pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// Request counters, one per API.
-#[derive(Debug)]
-pub(crate) struct Requests {
-    pub(crate) by_api: BTreeMap<ApiKey, Counter>,
-}
-
-impl Default for Requests {
-    fn default() -> Self {
-        Self { by_api: ApiKey::ALL.iter().map(|key| (*key, Counter::default())).collect() }
-    }
-}
-
-impl Requests {
-    /// Counts a received request.
-    pub(crate) fn record(&self, key: ApiKey) {
-        if let Some(counter) = self.by_api.get(&key) {
-            counter.increment();
-        }
     }
 }
 

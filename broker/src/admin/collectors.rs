@@ -7,7 +7,7 @@ mod groups;
 mod replicas;
 mod transactions;
 
-use protocol::BrokerId;
+use protocol::{ApiKey, BrokerId};
 
 use super::{
     catalog,
@@ -36,8 +36,8 @@ pub(super) async fn scrape(
         controllers::write(controller, &mut page);
     }
     let mut requests = page.family(&catalog::REQUESTS);
-    for (key, counter) in &broker.metrics.requests.by_api {
-        requests.sample(&[key.name()], counter.get());
+    for key in ApiKey::ALL {
+        requests.sample(&[key.name()], broker.metrics.requests.received(*key));
     }
     page.finish()
 }
