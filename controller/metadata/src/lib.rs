@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod can_stop;
 pub mod config;
 mod decide;
 mod delta;
@@ -7,6 +8,7 @@ mod election;
 mod event;
 mod feature;
 mod image;
+mod isr_rejoin;
 mod leader_change;
 pub mod near_miss;
 pub mod placement;
@@ -31,6 +33,7 @@ pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Partition,
     ResourceType, Topic, Topics,
 };
+pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;
