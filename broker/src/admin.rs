@@ -5,6 +5,7 @@ mod catalog;
 mod collectors;
 mod exposition;
 pub(crate) mod hanging_transactions;
+mod health;
 mod http;
 mod own_cluster;
 mod routes;
@@ -13,4 +14,5 @@ mod server;
 #[cfg(test)]
 mod docs;
 
-pub(crate) use server::AdminListener;
+pub(crate) use health::{NodePhase, Phase};
+pub(crate) use server::AdminPort;

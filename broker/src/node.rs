@@ -2,54 +2,48 @@
 
 #[cfg(feature = "cli")]
 pub(crate) mod advertised_check;
+mod assembly;
 mod background_tasks;
+mod critical_tasks;
 pub(crate) mod identity;
 mod initial_controllers;
 mod lifecycle;
+mod listeners;
 mod metadata_publisher;
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use client::net::Listener as Bound;
-use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
-use metadata::Settings;
+use controller::Controller;
 use tokio::{
-    sync::Notify,
     task::JoinHandle,
     time::{sleep, timeout},
 };
 use tracing::{error, info, warn};
 
 use crate::{
-    admin::AdminListener,
-    api::{Broker, RequestHandler},
-    cluster::{ClusterView, Forwarder, MetadataFollower, ProducerIds, ReadBarrier},
-    config::{self, Address, BrokerConfig, Listener, Voter, topic_config},
-    coordinators::{
-        group::GroupCoordinator,
-        markers::{MarkerSender, MarkerWriter},
-        transaction::TransactionCoordinator,
-        verification::TransactionVerifier,
-    },
+    admin::{AdminPort, NodePhase, Phase},
+    api::Broker,
+    cluster::MetadataFollower,
+    config::{BrokerConfig, topic_config},
     error::Error,
     metrics::Metrics,
-    network::{Acceptor, ListenerKind, SocketServer},
-    replica_manager::{ReplicaManager, log_dirs::LogManager},
-    runtime::{Env, Shutdown, ShutdownPhases, Supervisor, blocking},
-    security::Authorizer,
+    network::Acceptor,
+    replica_manager::log_dirs::LogManager,
+    runtime::{Env, Shutdown, blocking},
 };
+use assembly::{assemble, start_controller, supervisor};
+use critical_tasks::CriticalTasks;
 use identity::Identity;
 pub use identity::{DirectoryFormatted, FormatMode, format_node};
 pub use initial_controllers::{InitialController, InitialControllers};
 use lifecycle::{Lifecycle, RegistrationInfo};
+use listeners::{Acceptors, Listeners, bind_admin, join_acceptors, serve};
 use metadata_publisher::BrokerMetadataPublisher;
 
 /// How often a running node checks whether all its log directories have failed.
 const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+const WAITING_FOR_VOTERS: Phase = Phase::Starting("waiting for the other voters of the quorum");
 
 /// A running node. Dropping it stops nothing: call [`Node::shutdown`].
 #[derive(Debug)]
@@ -63,46 +57,8 @@ pub struct Node {
     critical_tasks: CriticalTasks,
     /// Requested when another process has registered with this broker's id.
     replaced: Shutdown,
-}
-
-/// Tasks that the node cannot run without. An error or a panic in one of them stops the process,
-/// rather than leave a broker that only looks healthy.
-#[derive(Clone, Debug, Default)]
-struct CriticalTasks {
-    failure: Arc<Mutex<Option<Error>>>,
-    wake: Arc<Notify>,
-}
-
-impl CriticalTasks {
-    fn spawn(
-        &self,
-        task: &'static str,
-        future: impl Future<Output = Result<(), Error>> + Send + 'static,
-    ) -> JoinHandle<()> {
-        let critical_tasks = self.clone();
-        let running = tokio::spawn(future);
-        tokio::spawn(async move {
-            if let Err(error) = running.await.unwrap_or(Err(Error::Bug(task))) {
-                critical_tasks
-                    .failure
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .get_or_insert(error);
-                critical_tasks.wake.notify_one();
-            }
-        })
-    }
-
-    /// Waits for the first failure, and returns it to one caller.
-    async fn failed(&self) -> Error {
-        loop {
-            if let Some(error) = self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
-            {
-                return error;
-            }
-            self.wake.notified().await;
-        }
-    }
+    phase: NodePhase,
+    admin: Option<AdminPort>,
 }
 
 impl Node {
@@ -112,20 +68,41 @@ impl Node {
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
-        match Box::pin(Self::start_once(config.clone(), env.clone())).await {
-            // The store now has a new voter key, and a running Raft node cannot change its key.
-            Err(Error::Controller(controller::Error::Rejoining)) => {
-                info!(
-                    "the quorum already has a voter with this node id; restarting the \
-                     controller to rejoin it with an empty store"
-                );
-                Box::pin(Self::start_once(config, env)).await
+        // The admin port comes first, so that the probes respond during every step of startup.
+        let phase = NodePhase::new(config.node_id);
+        let admin = bind_admin(&config, &env).await?;
+        let admin = admin.map(|listener| AdminPort::serve(listener, phase.clone()));
+        let start = || Self::start_once(config.clone(), env.clone(), &phase, admin.as_ref());
+        let mut started = Box::pin(start()).await;
+        // The store now has a new voter key, and a running Raft node cannot change its key.
+        if matches!(started, Err(Error::Controller(controller::Error::Rejoining))) {
+            info!(
+                "the quorum already has a voter with this node id; restarting the controller to \
+                 rejoin it with an empty store"
+            );
+            started = Box::pin(start()).await;
+        }
+        match started {
+            Ok(node) => {
+                phase.set(Phase::Serving);
+                Ok(Self { admin, ..node })
             }
-            started => started,
+            Err(error) => {
+                if let Some(admin) = admin {
+                    admin.close().await;
+                }
+                Err(error)
+            }
         }
     }
 
-    async fn start_once(config: BrokerConfig, env: Env) -> Result<Self, Error> {
+    async fn start_once(
+        config: BrokerConfig,
+        env: Env,
+        phase: &NodePhase,
+        admin: Option<&AdminPort>,
+    ) -> Result<Self, Error> {
+        phase.set(Phase::Starting("opening its directories"));
         let identity = {
             let (config, env) = (config.clone(), env.clone());
             let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
@@ -141,7 +118,10 @@ impl Node {
         };
         let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
         let controller = match config.roles.controller {
-            true => Some(start_controller(&config, &env, &identity.cluster_id).await?),
+            true => {
+                phase.set(Phase::Starting("opening or repairing the controller's store"));
+                Some(start_controller(&config, &env, &identity.cluster_id).await?)
+            }
             false => None,
         };
         let broker =
@@ -155,15 +135,12 @@ impl Node {
             lifecycle: None,
             critical_tasks: CriticalTasks::default(),
             replaced: Shutdown::default(),
+            phase: phase.clone(),
+            admin: None,
             broker,
             controller,
         };
-        if let Some(admin) = bound.admin {
-            // The admin port serves from the beginning of startup until all connections have
-            // closed.
-            let running = admin.run(Arc::clone(&node.broker), node.broker.shutdown.closing.clone());
-            node.background_tasks.push(tokio::spawn(running));
-        }
+        node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
         for acceptor in bound.controllers {
             let running = serve(acceptor, &node.broker);
             node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));
@@ -175,6 +152,7 @@ impl Node {
             }
             if let Some(controller) = node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
             {
+                phase.set(WAITING_FOR_VOTERS);
                 controller.wait_for_bootstrap().await;
             }
             Ok(())
@@ -228,8 +206,10 @@ impl Node {
         let unfenced = lifecycle.unfenced();
         if let Some(controller) = &self.controller {
             // Wait without a timeout: the other initial voters may start much later.
+            self.phase.set(WAITING_FOR_VOTERS);
             controller.wait_for_bootstrap().await;
         }
+        self.phase.set(Phase::Starting("registering with the active controller"));
         let registered = broker.env.quorum_runtime.spawn(async move {
             let registered = lifecycle.register().await;
             (lifecycle, registered)
@@ -238,6 +218,7 @@ impl Node {
         registered?;
         self.lifecycle = Some(broker.env.quorum_runtime.spawn(lifecycle.run()));
 
+        self.phase.set(Phase::Starting("catching up with the metadata, and recovering its logs"));
         let start_time_max = broker.config.startup_time_max;
         if timeout(start_time_max, unfenced.notified()).await.is_err() {
             return Err(Error::NotInService(start_time_max));
@@ -270,6 +251,12 @@ impl Node {
         &self.addresses
     }
 
+    /// The bound address of the admin port, if `ottla.admin.listener` is set.
+    #[must_use]
+    pub fn admin_address(&self) -> Option<SocketAddr> {
+        self.admin.as_ref().map(AdminPort::address)
+    }
+
     /// Waits for a fatal error, such as a stopped controller or the failure of all log directories.
     /// The caller should then shut the node down, and exit with this error.
     pub async fn failed(&self) -> Error {
@@ -296,6 +283,7 @@ impl Node {
     /// Stops the node: hands over its leaderships, completes the requests in progress, syncs and
     /// closes its logs, and writes the clean-shutdown markers.
     pub async fn shutdown(self) {
+        self.phase.set(Phase::Stopping);
         self.broker.shutdown.controlled.request();
         if let Some(lifecycle) = self.lifecycle
             && lifecycle.await.is_err()
@@ -328,99 +316,10 @@ impl Node {
         if self.broker.config.roles.broker {
             self.broker.replicas.close().await;
         }
-        info!("node stopped");
-    }
-}
-
-/// Creates the broker's components, lowest layer first.
-fn assemble(
-    config: Arc<BrokerConfig>,
-    env: Env,
-    metrics: Arc<Metrics>,
-    cluster_id: String,
-    log_dirs: LogManager,
-    controller: Option<Arc<Controller>>,
-) -> Broker {
-    let shutdown = ShutdownPhases::default();
-    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
-    let supervisor = supervisor(&config, &shutdown);
-    let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
-    let replicas =
-        ReplicaManager::new(Arc::clone(&config), &env, Arc::clone(&cluster), log_dirs, supervisor);
-    let groups =
-        Arc::new(GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)));
-    let marker_writer = Arc::new(MarkerWriter::new(
-        Arc::clone(&cluster),
-        Arc::clone(&replicas.partitions),
-        Arc::clone(&groups),
-        Arc::clone(&env.clock),
-    ));
-    let marker_sender =
-        MarkerSender::new(&config, &env, Arc::clone(&cluster), Arc::clone(&marker_writer));
-    let transactions = Arc::new(TransactionCoordinator::new(
-        &config,
-        &env,
-        Arc::clone(&cluster),
-        Arc::clone(&producer_ids),
-        Arc::new(marker_sender),
-    ));
-    Broker {
-        authorizer: Authorizer,
-        socket_server: SocketServer::new(Arc::clone(&config), env.connections_max),
-        forwarder: Forwarder::new(
-            Arc::clone(&cluster),
-            config.request_timeout,
-            shutdown.draining.clone(),
-        ),
-        read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
-        verifier: TransactionVerifier::new(
-            &config,
-            Arc::clone(&env.net),
-            Arc::clone(&cluster),
-            Arc::clone(&transactions),
-        ),
-        producer_ids,
-        replicas,
-        groups,
-        transactions,
-        marker_writer,
-        config,
-        env,
-        shutdown,
-        metrics,
-        cluster,
-        controller,
-    }
-}
-
-/// Supervised tasks outlive the connections, whose last requests may need them.
-fn supervisor(config: &BrokerConfig, shutdown: &ShutdownPhases) -> Supervisor {
-    Supervisor { until: shutdown.closing.clone(), restart_backoff: config.replica_fetch_backoff }
-}
-
-/// Serves the broker's APIs on a listener until shutdown.
-fn serve(acceptor: Acceptor, broker: &Arc<Broker>) -> impl Future<Output = ()> + use<> {
-    let (server, shutdown) = (broker.socket_server.clone(), broker.shutdown.draining.clone());
-    let broker = Arc::clone(broker);
-    let new_handler = move |connection| RequestHandler::new(Arc::clone(&broker), connection);
-    acceptor.run(server, new_handler, shutdown)
-}
-
-/// The tasks that accept connections.
-#[derive(Debug, Default)]
-struct Acceptors {
-    /// The acceptors of the controller listeners.
-    controller_listeners: Vec<JoinHandle<()>>,
-    broker_listeners: Vec<JoinHandle<()>>,
-}
-
-/// Waits for acceptors to finish after shutdown was requested. Each limits the wait for its
-/// connections.
-async fn join_acceptors(acceptors: Vec<JoinHandle<()>>) {
-    for acceptor in acceptors {
-        if acceptor.await.is_err() {
-            error!("a listener task panicked");
+        if let Some(admin) = self.admin {
+            admin.close().await;
         }
+        info!("node stopped");
     }
 }
 
@@ -430,114 +329,6 @@ async fn controller_failure(controller: Option<Arc<Controller>>) -> Error {
         Some(controller) => Error::Controller(controller.stopped().await),
         None => std::future::pending().await,
     }
-}
-
-async fn start_controller(
-    config: &BrokerConfig,
-    env: &Env,
-    cluster_id: &str,
-) -> Result<Arc<Controller>, Error> {
-    let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
-    let listed = config.listed_voters().iter();
-    let config = ControllerConfig {
-        listed_voters: listed
-            .map(|Voter { id, address: Address { host, port } }| {
-                (*id, VoterEndpoint { host: host.clone(), port: *port })
-            })
-            .collect(),
-        other_controllers: match config.is_quorum_of_one {
-            true => Vec::new(),
-            false => {
-                let endpoint = |(host, port)| VoterEndpoint { host, port };
-                config.controllers().into_iter().map(endpoint).collect()
-            }
-        },
-        settings: Settings {
-            num_partitions: config.num_partitions,
-            default_replication_factor: config.default_replication_factor,
-            delete_topic_enable: config.delete_topic_enable,
-            static_config: config.static_overrides.clone(),
-            broker_key: config::broker_key,
-        },
-        broker_heartbeat_interval: config.broker_heartbeat_interval,
-        broker_session_timeout: config.broker_session_timeout,
-        quorum_heartbeat_interval: config.quorum_heartbeat_interval,
-        quorum_election_timeout: config.quorum_election_timeout,
-        leader_balance_interval: config
-            .auto_leader_rebalance_enable
-            .then_some(config.leader_imbalance_check_interval),
-        snapshot_entries: config.metadata_snapshot_entries,
-        snapshot_entries_kept: config.metadata_log_entries_kept,
-        ..defaults
-    };
-    let controller_env = ControllerEnv {
-        stores: Arc::clone(&env.stores),
-        net: Arc::clone(&env.net),
-        clock: Arc::clone(&env.clock),
-        entropy: Arc::clone(&env.entropy),
-        observer: Arc::clone(&env.witness) as _,
-    };
-    let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
-    Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
-}
-
-/// The node's listeners. They are bound early, so that a port conflict is reported before the logs
-/// and the controller start.
-struct Listeners {
-    controllers: Vec<Acceptor>,
-    brokers: Vec<Acceptor>,
-    admin: Option<AdminListener>,
-}
-
-impl Listeners {
-    async fn bind(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
-        let mut listeners = Self { controllers: Vec::new(), brokers: Vec::new(), admin: None };
-        for listener in &config.listeners {
-            let name = listener.name.clone();
-            if config.is_controller_listener(&listener.name) {
-                let net = Arc::clone(&env.net);
-                let (host, port) = (listener.host.clone(), listener.port);
-                let bound = env.quorum_runtime.spawn(async move { net.listen(&host, port).await });
-                let bound = bound.await.expect("listening doesn't panic");
-                let bound = with_listen_context(bound, listener)?;
-                let kind = ListenerKind::Controller;
-                listeners.controllers.push(Acceptor { listener: bound, name, kind });
-            } else {
-                let bound = env.net.listen(&listener.host, listener.port).await;
-                let bound = with_listen_context(bound, listener)?;
-                let kind = ListenerKind::Broker;
-                listeners.brokers.push(Acceptor { listener: bound, name, kind });
-            }
-        }
-        if let Some(Address { host, port }) = &config.admin_listener {
-            let bound = env.net.listen(host, *port).await;
-            let bound = bound.map_err(|source| Error::Listen {
-                listener: "ottla.admin.listener".to_owned(),
-                host: host.clone(),
-                port: *port,
-                source,
-            })?;
-            listeners.admin = Some(AdminListener(bound));
-        }
-        Ok(listeners)
-    }
-
-    fn addresses(&self) -> Vec<(String, SocketAddr)> {
-        let all = self.brokers.iter().chain(&self.controllers);
-        all.map(|acceptor| (acceptor.name.clone(), acceptor.listener.local_addr())).collect()
-    }
-}
-
-fn with_listen_context(
-    bound: std::io::Result<Box<dyn Bound>>,
-    listener: &Listener,
-) -> Result<Box<dyn Bound>, Error> {
-    bound.map_err(|source| Error::Listen {
-        listener: listener.name.clone(),
-        host: listener.host.clone(),
-        port: listener.port,
-        source,
-    })
 }
 
 #[cfg(test)]

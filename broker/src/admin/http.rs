@@ -1,5 +1,7 @@
 //! The requests and responses of the admin port, as its routes see them.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{
@@ -14,6 +16,7 @@ const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) head: Parts,
+    pub(super) peer: SocketAddr,
 }
 
 impl Request {

@@ -1,20 +1,33 @@
 //! The admin port's HTTP/1.1 server: hyper on the injected network.
 //!
 //! Connections, request size and time are all bounded. Each connection gets one response and is then
-//! closed, so that idle browsers hold no connection that a probe needs.
+//! closed, so that idle browsers hold no connection that a probe needs. While the port is crowded,
+//! the time limits are shorter, so that slow clients delay a probe only briefly.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use client::net::{Listener, Stream};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::{
     sync::Semaphore,
-    time::{sleep, timeout},
+    task::JoinHandle,
+    time::{Instant, sleep},
 };
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
-use super::{http::Request, routes::Routes};
+use super::{
+    health::{NodePhase, Probes},
+    http::Request,
+};
 use crate::{api::Broker, runtime::Shutdown};
 
 /// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
@@ -22,6 +35,16 @@ const CONNECTIONS_MAX: usize = 64;
 
 /// The timeout for a whole connection: reading the request and writing the response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// With more connections than this, the port is crowded.
+const CROWDED_ABOVE: usize = CONNECTIONS_MAX / 2;
+
+/// The timeout for a whole connection while the port is crowded.
+const CROWDED_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The timeout for the request while the port is crowded, and the interval at which each connection
+/// checks its timeouts. A client sends its request right after it has connected.
+const CROWDED_REQUEST_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The size limit of the request line and headers, with space for the cookies that a browser
 /// holds for other ports of the host. A request body is never read.
@@ -33,54 +56,116 @@ const HEADERS_MAX: usize = 64;
 /// The backoff after a failed accept, which prevents a busy loop.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// The admin port, bound but not yet serving.
-pub(crate) struct AdminListener(pub(crate) Box<dyn Listener>);
+/// The admin port. It serves the probes from before the node's components exist until after they
+/// have stopped, and its other routes in between.
+pub(crate) struct AdminPort {
+    address: SocketAddr,
+    probes: Arc<Probes>,
+    closing: Shutdown,
+    accepting: JoinHandle<()>,
+}
 
-impl AdminListener {
-    /// Serves requests until shutdown is requested.
-    pub(crate) async fn run(mut self, broker: Arc<Broker>, shutdown: Shutdown) {
-        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        let routes = Arc::new(Routes::new(broker));
-        info!("metrics are on http://{}/metrics", self.0.local_addr());
-        loop {
-            let permit = tokio::select! {
-                biased;
-                () = shutdown.requested() => return,
-                permit = Arc::clone(&permits).acquire_owned() => permit.expect("the semaphore is never closed"),
-            };
-            let accepted = tokio::select! {
-                biased;
-                () = shutdown.requested() => return,
-                accepted = self.0.accept() => accepted,
-            };
-            let (stream, peer) = match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    warn!(%error, "accept failed on the admin port");
-                    sleep(ACCEPT_BACKOFF).await;
-                    continue;
-                }
-            };
-            let (routes, shutdown) = (Arc::clone(&routes), shutdown.clone());
-            tokio::spawn(async move {
-                let serving = timeout(CONNECTION_TIMEOUT, serve(stream, &routes));
-                tokio::select! {
-                    biased;
-                    () = shutdown.requested() => {}
-                    served = serving => if !matches!(served, Ok(Ok(()))) {
-                        debug!(%peer, "admin request failed or timed out");
-                    },
-                }
-                drop(permit);
-            });
+impl AdminPort {
+    pub(crate) fn serve(listener: Box<dyn Listener>, phase: NodePhase) -> Self {
+        let address = listener.local_addr();
+        info!("metrics are on http://{address}/metrics");
+        let (probes, closing) = (Arc::new(Probes::new(phase)), Shutdown::default());
+        let accepting = tokio::spawn(accept(listener, Arc::clone(&probes), closing.clone()));
+        Self { address, probes, closing, accepting }
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Serves the routes that need the node's components. The task ends when these close.
+    pub(crate) fn attach(&self, broker: Arc<Broker>) -> JoinHandle<()> {
+        tokio::spawn(Arc::clone(&self.probes).attach(broker))
+    }
+
+    /// Closes all connections, and frees the port.
+    pub(crate) async fn close(self) {
+        self.closing.request();
+        if self.accepting.await.is_err() {
+            error!("the admin port's task panicked");
         }
     }
 }
 
-async fn serve(stream: Stream, routes: &Routes) -> hyper::Result<()> {
+impl std::fmt::Debug for AdminPort {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AdminPort").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+async fn accept(mut listener: Box<dyn Listener>, probes: Arc<Probes>, closing: Shutdown) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    loop {
+        let next = async {
+            let permit = Arc::clone(&permits).acquire_owned().await;
+            (permit.expect("the semaphore is never closed"), listener.accept().await)
+        };
+        let (permit, accepted) = tokio::select! {
+            biased;
+            () = closing.requested() => return,
+            next = next => next,
+        };
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                warn!(%error, "accept failed on the admin port");
+                sleep(ACCEPT_BACKOFF).await;
+                continue;
+            }
+        };
+        let (probes, permits, closing) =
+            (Arc::clone(&probes), Arc::clone(&permits), closing.clone());
+        tokio::spawn(async move {
+            let has_request = AtomicBool::new(false);
+            tokio::select! {
+                biased;
+                () = closing.requested() => {}
+                served = Box::pin(serve(stream, peer, &probes, &has_request)) => {
+                    if let Err(error) = served {
+                        debug!(%peer, %error, "admin request failed");
+                    }
+                }
+                () = wait_for_timeout(&permits, &has_request) => {
+                    debug!(%peer, "admin request timed out");
+                }
+            }
+            drop(permit);
+        });
+    }
+}
+
+/// Returns when a connection that was accepted just now has had its time.
+async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool) {
+    let accepted_at = Instant::now();
+    loop {
+        sleep(CROWDED_REQUEST_TIMEOUT).await;
+        let is_crowded = CONNECTIONS_MAX - permits.available_permits() > CROWDED_ABOVE;
+        let time_max = match (is_crowded, has_request.load(Ordering::Relaxed)) {
+            (false, _) => CONNECTION_TIMEOUT,
+            (true, true) => CROWDED_CONNECTION_TIMEOUT,
+            (true, false) => CROWDED_REQUEST_TIMEOUT,
+        };
+        if accepted_at.elapsed() >= time_max {
+            return;
+        }
+    }
+}
+
+async fn serve(
+    stream: Stream,
+    peer: SocketAddr,
+    probes: &Probes,
+    has_request: &AtomicBool,
+) -> hyper::Result<()> {
     let service = service_fn(|request: hyper::Request<Incoming>| async move {
+        has_request.store(true, Ordering::Relaxed);
         let (head, _body) = request.into_parts();
-        Ok::<_, Infallible>(routes.respond(Request { head }).await)
+        Ok::<_, Infallible>(probes.respond(Request { head, peer }).await)
     });
     http1::Builder::new()
         .keep_alive(false)

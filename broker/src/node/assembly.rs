@@ -1,0 +1,140 @@
+//! Creates a node's components from its configuration.
+
+use std::sync::Arc;
+
+use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
+use metadata::Settings;
+
+use super::identity;
+use crate::{
+    api::Broker,
+    cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
+    config::{self, Address, BrokerConfig, Voter},
+    coordinators::{
+        group::GroupCoordinator,
+        markers::{MarkerSender, MarkerWriter},
+        transaction::TransactionCoordinator,
+        verification::TransactionVerifier,
+    },
+    error::Error,
+    metrics::Metrics,
+    network::SocketServer,
+    replica_manager::{ReplicaManager, log_dirs::LogManager},
+    runtime::{Env, ShutdownPhases, Supervisor},
+    security::Authorizer,
+};
+
+/// Creates the broker's components, lowest layer first.
+pub(super) fn assemble(
+    config: Arc<BrokerConfig>,
+    env: Env,
+    metrics: Arc<Metrics>,
+    cluster_id: String,
+    log_dirs: LogManager,
+    controller: Option<Arc<Controller>>,
+) -> Broker {
+    let shutdown = ShutdownPhases::default();
+    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
+    let supervisor = supervisor(&config, &shutdown);
+    let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
+    let replicas =
+        ReplicaManager::new(Arc::clone(&config), &env, Arc::clone(&cluster), log_dirs, supervisor);
+    let groups =
+        Arc::new(GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)));
+    let marker_writer = Arc::new(MarkerWriter::new(
+        Arc::clone(&cluster),
+        Arc::clone(&replicas.partitions),
+        Arc::clone(&groups),
+        Arc::clone(&env.clock),
+    ));
+    let marker_sender =
+        MarkerSender::new(&config, &env, Arc::clone(&cluster), Arc::clone(&marker_writer));
+    let transactions = Arc::new(TransactionCoordinator::new(
+        &config,
+        &env,
+        Arc::clone(&cluster),
+        Arc::clone(&producer_ids),
+        Arc::new(marker_sender),
+    ));
+    Broker {
+        authorizer: Authorizer,
+        socket_server: SocketServer::new(Arc::clone(&config), env.connections_max),
+        forwarder: Forwarder::new(
+            Arc::clone(&cluster),
+            config.request_timeout,
+            shutdown.draining.clone(),
+        ),
+        read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
+        verifier: TransactionVerifier::new(
+            &config,
+            Arc::clone(&env.net),
+            Arc::clone(&cluster),
+            Arc::clone(&transactions),
+        ),
+        producer_ids,
+        replicas,
+        groups,
+        transactions,
+        marker_writer,
+        config,
+        env,
+        shutdown,
+        metrics,
+        cluster,
+        controller,
+    }
+}
+
+/// Supervised tasks outlive the connections, whose last requests may need them.
+pub(super) fn supervisor(config: &BrokerConfig, shutdown: &ShutdownPhases) -> Supervisor {
+    Supervisor { until: shutdown.closing.clone(), restart_backoff: config.replica_fetch_backoff }
+}
+
+pub(super) async fn start_controller(
+    config: &BrokerConfig,
+    env: &Env,
+    cluster_id: &str,
+) -> Result<Arc<Controller>, Error> {
+    let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
+    let listed = config.listed_voters().iter();
+    let config = ControllerConfig {
+        listed_voters: listed
+            .map(|Voter { id, address: Address { host, port } }| {
+                (*id, VoterEndpoint { host: host.clone(), port: *port })
+            })
+            .collect(),
+        other_controllers: match config.is_quorum_of_one {
+            true => Vec::new(),
+            false => {
+                let endpoint = |(host, port)| VoterEndpoint { host, port };
+                config.controllers().into_iter().map(endpoint).collect()
+            }
+        },
+        settings: Settings {
+            num_partitions: config.num_partitions,
+            default_replication_factor: config.default_replication_factor,
+            delete_topic_enable: config.delete_topic_enable,
+            static_config: config.static_overrides.clone(),
+            broker_key: config::broker_key,
+        },
+        broker_heartbeat_interval: config.broker_heartbeat_interval,
+        broker_session_timeout: config.broker_session_timeout,
+        quorum_heartbeat_interval: config.quorum_heartbeat_interval,
+        quorum_election_timeout: config.quorum_election_timeout,
+        leader_balance_interval: config
+            .auto_leader_rebalance_enable
+            .then_some(config.leader_imbalance_check_interval),
+        snapshot_entries: config.metadata_snapshot_entries,
+        snapshot_entries_kept: config.metadata_log_entries_kept,
+        ..defaults
+    };
+    let controller_env = ControllerEnv {
+        stores: Arc::clone(&env.stores),
+        net: Arc::clone(&env.net),
+        clock: Arc::clone(&env.clock),
+        entropy: Arc::clone(&env.entropy),
+        observer: Arc::clone(&env.witness) as _,
+    };
+    let started = env.quorum_runtime.spawn(Controller::start(config, controller_env)).await;
+    Ok(Arc::new(started.expect("starting the controller doesn't panic")?))
+}
