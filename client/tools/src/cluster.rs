@@ -1,5 +1,6 @@
 //! `ottla cluster`: shows the cluster id, the brokers and the finalized features.
 
+mod can_stop;
 mod current;
 mod events;
 mod liveness;
@@ -52,6 +53,8 @@ enum Action {
     Events(events::Events),
     /// Show the controller quorum: leader, voters, observers and their lag.
     Quorum(quorum::Quorum),
+    /// Check that a node can stop without losing the quorum or going below a minimum ISR.
+    CanStop(can_stop::CanStop),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
     /// Enable the features of a new release, once every node runs it.
@@ -97,6 +100,7 @@ impl Cluster {
             Some(Action::Status(status)) => {
                 status.connect.clone().within(status.run(context)).await
             }
+            Some(Action::CanStop(can_stop)) => Box::pin(can_stop.run(context)).await,
             Some(Action::Unregister(unregister)) => {
                 unregister.connect.clone().within(unregister.run(context)).await
             }

@@ -4,7 +4,7 @@ use std::{future, mem};
 
 use clap::Subcommand;
 
-use crate::{Context, Error, cluster, config, consume, group, perf, produce, topic, txn};
+use crate::{Context, Error, cluster, config, consume, group, perf, probe, produce, topic, txn};
 
 /// A parsed client command.
 #[derive(Debug, Subcommand)]
@@ -26,6 +26,8 @@ pub enum Command {
     Config(config::Config),
     /// Show the cluster's id, brokers, features, health and quorum.
     Cluster(cluster::Cluster),
+    /// Check on its admin port that a node is alive, is ready, or can be stopped.
+    Probe(probe::Probe),
 }
 
 impl Command {
@@ -46,6 +48,7 @@ impl Command {
                     result => result,
                 }
             }
+            Self::Probe(probe) => cancel_on_stop(context, |context| probe.run(context)).await,
             Self::Produce(produce) => Box::pin(produce.run(context)).await,
             Self::Consume(consume) => Box::pin(consume.run(context)).await,
             Self::Perf(perf) => Box::pin(perf.run(context)).await,

@@ -15,6 +15,7 @@ mod offset_lookup;
 mod outcomes;
 mod output;
 mod perf;
+mod probe;
 mod produce;
 mod producer_flags;
 mod progress;
@@ -23,6 +24,7 @@ mod time;
 mod timeout;
 mod topic;
 mod txn;
+mod wait;
 
 pub use command::Command;
 pub use context::Context;

@@ -193,7 +193,7 @@ impl Status {
 }
 
 /// `min.insync.replicas` of each topic.
-async fn min_isr_by_topic(
+pub(super) async fn min_isr_by_topic(
     cluster: &Cluster,
     topics: &[std::sync::Arc<client::metadata_cache::Topic>],
 ) -> Result<health::MinIsrByTopic, Error> {
