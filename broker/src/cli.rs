@@ -11,7 +11,9 @@ mod dev;
 mod error;
 mod exit;
 mod format;
+mod man_pages;
 mod start;
+mod systemd;
 
 use std::{fmt, future, io};
 
@@ -51,6 +53,8 @@ enum Command {
     Tool(Box<tools::Command>),
     /// Print a shell completion script.
     Completions(completions::Completions),
+    /// Write the manual pages to a directory.
+    ManPages(man_pages::ManPages),
 }
 
 /// The resources that the process passes to a command.
@@ -106,6 +110,18 @@ impl Cli {
         self.log.as_deref().unwrap_or(default)
     }
 
+    /// Whether the command runs a node in this process.
+    #[must_use]
+    pub fn runs_node(&self) -> bool {
+        matches!(self.command, Command::Start(_))
+    }
+
+    /// Whether the command runs nodes as child processes.
+    #[must_use]
+    pub fn runs_dev_cluster(&self) -> bool {
+        matches!(self.command, Command::Dev(_))
+    }
+
     /// Runs the command to completion.
     ///
     /// # Errors
@@ -120,6 +136,7 @@ impl Cli {
             Command::Format(format) => format.run(process),
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
+            Command::ManPages(pages) => pages.run(process),
             Command::Tool(tool) => Ok(tool.run(process.into_tool_context()).await?),
         }
     }

@@ -4,21 +4,27 @@
 use std::{
     env,
     io::{self, IsTerminal as _, Write as _},
+    pin::pin,
     process::ExitCode,
     time::Duration,
 };
 
 use broker::{
+    build_info,
     cli::{Cli, Error, Exit, Process},
     descriptors,
     log_bursts::LogBursts,
 };
-use clap::{CommandFactory as _, Parser as _};
+use clap::{CommandFactory as _, FromArgMatches as _};
+use futures_util::future::select;
+use rustix::process::{WaitOptions, getpid, wait};
 use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{Signal, SignalKind, signal},
     sync::oneshot,
+    time::sleep,
 };
+use tracing::info;
 use tracing_subscriber::{
     EnvFilter, filter::LevelFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _,
 };
@@ -33,8 +39,22 @@ const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// them. The quorum blocks on its disk, so the heartbeats need a second thread.
 const QUORUM_THREADS: usize = 2;
 
+/// How often `ottla dev` checks, after a SIGHUP, whether its terminal has closed.
+const TERMINAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The commit of this build: `OTTLA_COMMIT` if it is set at build time, and otherwise git's `HEAD`.
+/// It is read here, so that a new commit recompiles only this file.
+const COMMIT: &str = match option_env!("OTTLA_COMMIT") {
+    Some(commit) if !commit.is_empty() => commit,
+    _ => git_version::git_version!(
+        args = ["--always", "--abbrev=12", "--exclude=*", "--dirty=-modified"],
+        fallback = "unknown"
+    ),
+};
+
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    build_info::set_commit(abbreviated(COMMIT));
+    let cli = parse_command_line();
     match log_to_stderr(cli.log_filter()).and_then(|bursts| run(cli, &bursts)) {
         Ok(()) => Exit::Done.into(),
         Err(error) => {
@@ -43,6 +63,20 @@ fn main() -> ExitCode {
             error.exit().into()
         }
     }
+}
+
+/// Shortens a full hash as git does above, so that all builds of a commit report the same text.
+fn abbreviated(commit: &str) -> &str {
+    let is_full_hash = commit.len() >= 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_full_hash { &commit[..12] } else { commit }
+}
+
+/// Like `Cli::parse`, with the commit in `--version`.
+fn parse_command_line() -> Cli {
+    let version: &str = format!("{} ({})", build_info::VERSION, build_info::commit()).leak();
+    let mut command = Cli::command().version(version);
+    let parsed = Cli::from_arg_matches_mut(&mut command.get_matches_mut());
+    parsed.unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
 /// Prints an error in clap's format and colours.
@@ -67,13 +101,15 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
         .thread_name("ottla")
         .build()
         .map_err(Error::Process)?;
+    // The handlers come first: PID 1 loses a signal that it has no handler for.
+    let (stop, stop_at_once) = stop_signals(&runtime).map_err(Error::Process)?;
+    let hangup = handle_node_signals(&runtime, &cli).map_err(Error::Process)?;
     let quorum: Runtime = Builder::new_multi_thread()
         .enable_all()
         .worker_threads(QUORUM_THREADS)
         .thread_name("ottla-quorum")
         .build()
         .map_err(Error::Process)?;
-    let (stop, stop_at_once) = stop_signals(&runtime).map_err(Error::Process)?;
     let process = Process {
         quorum_runtime: quorum.handle().clone(),
         environment: env::vars_os()
@@ -81,7 +117,9 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
             .collect(),
         hostname: rustix::system::uname().nodename().to_string_lossy().into_owned(),
         program: env::args().next().unwrap_or_else(|| "ottla".to_owned()),
-        stop: Box::pin(stop),
+        stop: Box::pin(async {
+            select(pin!(stop), pin!(hangup)).await;
+        }),
         stop_at_once: Box::pin(stop_at_once),
         output: Box::new(io::stdout()),
         output_is_terminal: io::stdout().is_terminal(),
@@ -120,6 +158,61 @@ fn stop_signals(
         let _ = second_signal.await;
     };
     Ok((first_signal, second_signal))
+}
+
+/// Keeps SIGHUP from ending `start` and `dev`, and makes `start` reap orphans if it is PID 1. Other
+/// commands keep the default actions.
+///
+/// The future completes if `dev` must stop because its terminal has closed. Its nodes would
+/// otherwise hold their ports, with no place for their logs or for a Ctrl-C.
+fn handle_node_signals(
+    runtime: &Runtime,
+    cli: &Cli,
+) -> io::Result<impl Future<Output = ()> + use<>> {
+    let _entered = runtime.enter();
+    let (closed, terminal_closed) = oneshot::channel();
+    if cli.runs_node() || cli.runs_dev_cluster() {
+        let mut hangups = signal(SignalKind::hangup())?;
+        let needs_terminal = cli.runs_dev_cluster() && has_terminal();
+        runtime.spawn(async move {
+            while hangups.recv().await.is_some() {
+                if needs_terminal {
+                    // A shell may forward SIGHUP before the terminal has closed.
+                    while has_terminal() {
+                        sleep(TERMINAL_POLL_INTERVAL).await;
+                    }
+                    let _ = closed.send(());
+                    return;
+                }
+                info!("SIGHUP ignored: the configuration file is read only at startup");
+            }
+        });
+    }
+    // Not for `dev`, which needs the exit status of its children.
+    if cli.runs_node() && getpid().is_init() {
+        runtime.spawn(reap_orphans(signal(SignalKind::child())?));
+    }
+    Ok(async move {
+        if terminal_closed.await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    })
+}
+
+/// Whether a standard stream is a terminal. A terminal that has closed no longer counts as one.
+fn has_terminal() -> bool {
+    io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal()
+}
+
+/// PID 1 inherits each process whose parent exits, such as the child of a probe that timed out.
+/// Each would remain as a zombie.
+async fn reap_orphans(mut exits: Signal) {
+    loop {
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        if exits.recv().await.is_none() {
+            return;
+        }
+    }
 }
 
 async fn next_signal(interrupt: &mut Signal, terminate: &mut Signal) {

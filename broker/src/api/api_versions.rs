@@ -11,7 +11,13 @@ use protocol::{
     },
 };
 
-use crate::api::{Broker, RequestContext, table::Api};
+use crate::{
+    api::{Broker, RequestContext, table::Api},
+    build_info,
+};
+
+/// The `client_software_name` of Ottla's client library.
+const OWN_CLIENT: &str = "ottla";
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -43,12 +49,19 @@ pub(super) async fn handle(
             min_version_level: level,
         })
         .collect();
+    // Other clients get no extra tagged fields: one that fails to skip them could not connect.
+    let (version, commit) = match request.client_software_name.as_str() {
+        OWN_CLIENT => (build_info::VERSION, build_info::commit()),
+        _ => ("", ""),
+    };
     ApiVersionsResponse {
         error_code: ErrorCode::None,
         api_keys: Api::on(context.connection.kind).map(advertised).collect(),
         supported_features,
         finalized_features_epoch: broker.cluster.metadata.index(),
         finalized_features,
+        software_version: version.to_owned(),
+        software_commit: commit.to_owned(),
         ..ApiVersionsResponse::default()
     }
 }

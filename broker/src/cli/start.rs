@@ -6,12 +6,12 @@ use clap::Args;
 use tracing::{info, warn};
 
 use crate::{
-    Env, Node,
+    Env, Node, build_info,
     config::{Address, BrokerConfig, Loaded},
     node::advertised_check,
 };
 
-use super::{Error, Process, attached, configuration::Configuration};
+use super::{Error, Process, attached, configuration::Configuration, systemd::Systemd};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,7 +34,17 @@ pub(super) struct Start {
 }
 
 impl Start {
-    pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
+    pub(super) async fn run(self, process: Process) -> Result<(), Error> {
+        // An attached node inherits NOTIFY_SOCKET, but is not the service's main process.
+        let systemd = Systemd { is_main_process: !self.attached };
+        let result = self.run_node(process, systemd).await;
+        if let Err(error) = &result {
+            systemd.failed(error);
+        }
+        result
+    }
+
+    async fn run_node(self, mut process: Process, systemd: Systemd) -> Result<(), Error> {
         let Loaded { config, warnings } = self.configuration.load(&process)?;
         for warning in warnings {
             warn!("{warning}");
@@ -47,25 +57,30 @@ impl Start {
         let shows_welcome =
             !self.attached && (self.configuration.config.is_none() || process.output_is_terminal);
 
+        let (version, commit) = (build_info::VERSION, build_info::commit());
+        info!(node_id = config.node_id.0, %version, %commit, "starting");
+        systemd.starting();
         let env = Env::production(process.quorum_runtime.clone());
         let net = Arc::clone(&env.net);
         let node = tokio::select! {
             biased;
             () = &mut process.stop => {
+                systemd.stopping();
                 info!("stopped before the node was up");
                 return Ok(());
             }
             started = Box::pin(Node::start(config.clone(), env)) => started?,
         };
+        systemd.ready(config.node_id, node.cluster_id());
+        // A failed write must not end the node: the terminal may have closed during startup.
         if shows_welcome && let Some(welcome) = welcome(&config, node.addresses(), &process.program)
         {
-            writeln!(process.output, "{welcome}")?;
-            process.output.flush()?;
+            let _ = writeln!(process.output, "{welcome}");
         }
         if self.attached {
-            writeln!(process.output, "{}", attached::SERVING)?;
-            process.output.flush()?;
+            let _ = writeln!(process.output, "{}", attached::SERVING);
         }
+        let _ = process.output.flush();
         // The check of `advertised.listeners` runs in the background, and delays nothing.
         let check = async {
             advertised_check::run(&config, &node, &*net).await;
@@ -77,6 +92,7 @@ impl Start {
             error = node.failed() => Some(error),
             never = Box::pin(check) => never,
         };
+        systemd.stopping();
         info!("shutting down");
         Box::pin(node.shutdown()).await;
         failed.map_or(Ok(()), |error| Err(error.into()))

@@ -157,6 +157,17 @@ impl Drop for Dev {
 }
 
 #[test]
+fn sighup_ends_neither_the_cluster_nor_a_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let dev = Dev::start(directory.path(), &["--log", "warn,ottla=info"]);
+    Dev::signal("-HUP", &dev.pids[0]);
+    dev.wait_for_log("SIGHUP ignored");
+    Dev::signal("-HUP", &dev.child.id().to_string());
+    dev.run("topic create orders --replication-factor 3");
+    dev.stop();
+}
+
+#[test]
 fn cluster_survives_a_killed_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &[]);

@@ -39,6 +39,7 @@ fn every_command_shows_examples() {
         "cluster unregister",
         "cluster upgrade",
         "completions",
+        "man-pages",
     ] {
         session.run(&format!("{command} -h"));
     }

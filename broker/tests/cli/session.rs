@@ -33,23 +33,35 @@ impl Session {
 
     /// A session for commands that need no cluster.
     pub(crate) fn alone() -> Self {
-        Self {
+        let mut session = Self {
             bootstrap: "127.0.0.1:9092".to_owned(),
             replaced: Vec::new(),
             transcript: String::new(),
-        }
+        };
+        session.hide_build();
+        session
     }
 
     /// A session whose commands use this bootstrap address.
     pub(crate) fn at(bootstrap: &str) -> Self {
         let port = bootstrap.rsplit(':').next().unwrap();
-        let replaced = vec![(port.to_owned(), PORT.to_owned())];
-        Self { bootstrap: bootstrap.to_owned(), replaced, transcript: String::new() }
+        let mut session = Self { bootstrap: bootstrap.to_owned(), ..Self::alone() };
+        // After the commit, whose digits may contain the port.
+        session.replace(port, PORT);
+        session
     }
 
     /// Registers a text that varies between runs, and its placeholder.
     pub(crate) fn replace(&mut self, actual: &str, placeholder: &str) {
         self.replaced.push((actual.to_owned(), placeholder.to_owned()));
+    }
+
+    /// Registers placeholders for the version and the commit of the binary.
+    fn hide_build(&mut self) {
+        let (version, commit) = crate::versions::build();
+        self.replace(&format!("{version} ({commit})"), "<version> (<commit>)");
+        self.replace(&format!("\"version\": \"{version}\""), "\"version\": \"<version>\"");
+        self.replace(&format!("\"commit\": \"{commit}\""), "\"commit\": \"<commit>\"");
     }
 
     /// Runs `ottla` with these arguments. Single quotes group words into one argument.

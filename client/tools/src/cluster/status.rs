@@ -1,16 +1,18 @@
 //! `ottla cluster status`: the cluster's health on one screen.
 //!
-//! It uses only standard Kafka APIs, so it also works against Apache Kafka.
+//! It uses only standard Kafka APIs, so it also works against Apache Kafka, whose nodes report no
+//! version.
 
 mod health;
 mod probe;
 mod transactions;
+mod versions;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster};
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join_all, join4};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
@@ -18,6 +20,7 @@ use tokio::time::{Instant, timeout};
 use self::{
     health::{DegradedPartition, Health},
     probe::{LogDir, Probe},
+    versions::{NodeVersion, Versions},
 };
 use super::{
     super::{
@@ -81,6 +84,9 @@ struct StatusView {
     stale: bool,
     /// A description of each problem. Empty for a healthy cluster.
     problems: Vec<String>,
+    /// The nodes that responded run different builds. This is normal during an upgrade, and so is
+    /// not among the problems.
+    mixed_versions: bool,
 }
 
 #[derive(Serialize)]
@@ -96,6 +102,8 @@ struct VoterView {
     /// The number of metadata log entries by which the voter trails the leader, if known.
     lag: Option<i64>,
     state: State,
+    #[serde(flatten)]
+    version: NodeVersion,
 }
 
 #[derive(Serialize)]
@@ -112,6 +120,8 @@ struct BrokerStatus {
     out_of_sync: usize,
     /// None if the broker did not describe them.
     log_dirs: Option<Vec<LogDir>>,
+    #[serde(flatten)]
+    version: NodeVersion,
 }
 
 impl Status {
@@ -164,8 +174,10 @@ impl Status {
             }
         };
         let hanging = Box::pin(transactions::find_hanging(&cluster, &topics, limit));
-        let (probes, min_isr_by_topic, hanging) =
-            join3(join_all(probes), min_isr_by_topic, hanging).await;
+        let voters = quorum.as_ref().map(|liveness| &liveness.quorum);
+        let versions = Box::pin(Versions::fetch(&described.brokers, voters, limit));
+        let (probes, min_isr_by_topic, hanging, versions) =
+            join4(join_all(probes), min_isr_by_topic, hanging, versions).await;
         let hanging_transactions = hanging.unwrap_or_else(|cause| {
             context.warn(format!("the search for hanging transactions failed: {cause}"));
             None
@@ -175,17 +187,18 @@ impl Status {
         let mut view = StatusView {
             cluster_id: described.cluster_id,
             features,
-            controller: quorum.as_ref().map(ControllerView::of),
+            controller: quorum.as_ref().map(|quorum| ControllerView::of(quorum, &versions)),
             topics: topics.len(),
             partitions: health.partitions,
             under_replicated_partitions: health.under_replicated,
             under_min_isr_partitions: health.under_min_isr,
             offline_partitions: health.offline,
-            brokers: brokers(&described.brokers, &probes, &health),
+            brokers: brokers(&described.brokers, &probes, &health, &versions),
             worst: health.worst(self.limit),
             hanging_transactions,
             stale,
             problems: Vec::new(),
+            mixed_versions: versions.are_mixed(),
         };
         view.problems = view.find_problems(&probes);
         Ok((view, health.degraded.len()))
@@ -215,6 +228,7 @@ fn brokers(
     described: &[DescribeClusterBroker],
     probes: &BTreeMap<BrokerId, Probe>,
     health: &Health,
+    versions: &Versions,
 ) -> Vec<BrokerStatus> {
     let mut ids: Vec<BrokerId> = described.iter().map(|broker| broker.broker_id).collect();
     ids.extend(health.by_broker.keys());
@@ -242,18 +256,19 @@ fn brokers(
                 Some(Probe::LogDirs(dirs)) => Some(dirs.clone()),
                 _ => None,
             },
+            version: versions.of(id),
         }
     });
     view.collect()
 }
 
 impl ControllerView {
-    fn of(liveness: &Liveness) -> Self {
+    fn of(liveness: &Liveness, versions: &Versions) -> Self {
         let quorum = &liveness.quorum;
         let voters = quorum.voters.iter().map(|voter| {
             let state = liveness.voter_state(voter);
             let lag = quorum.lag(voter).filter(|_| state != State::NeverSeen);
-            VoterView { id: voter.replica_id.0, lag, state }
+            VoterView { id: voter.replica_id.0, lag, state, version: versions.of(voter.replica_id) }
         });
         Self { id: quorum.leader.0, epoch: quorum.leader_epoch.0, voters: voters.collect() }
     }
@@ -328,6 +343,12 @@ impl StatusView {
             self.offline_partitions
         ));
         text.push_str(&self.brokers_table().to_string());
+        if let Some(table) = self.controllers_table() {
+            text.push_str(&format!("\n{table}"));
+        }
+        if self.mixed_versions {
+            text.push_str("\nmixed versions: the nodes do not all run the same build\n");
+        }
         if !self.worst.is_empty() {
             text.push_str(&format!("\n{}", health::table(&self.worst)));
         }
@@ -345,7 +366,8 @@ impl StatusView {
     }
 
     fn brokers_table(&self) -> Table {
-        let headings = ["BROKER", "STATE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "OUT OF SYNC"];
+        let headings =
+            ["BROKER", "STATE", "ADDRESS", "RACK", "LEADS", "REPLICAS", "OUT OF SYNC", "VERSION"];
         let mut table = Table::new(headings);
         for broker in &self.brokers {
             let address = broker.host.as_ref().zip(broker.port);
@@ -357,8 +379,22 @@ impl StatusView {
                 broker.leaders.to_string(),
                 broker.replicas.to_string(),
                 broker.out_of_sync.to_string(),
+                broker.version.to_string(),
             ]);
         }
         table
+    }
+
+    /// The controllers that are not brokers. `None` if there are none.
+    fn controllers_table(&self) -> Option<Table> {
+        let is_broker = |id| self.brokers.iter().any(|broker| broker.id == id);
+        let voters = self.controller.as_ref()?.voters.iter();
+        let mut voters = voters.filter(|voter| !is_broker(voter.id)).peekable();
+        voters.peek()?;
+        let mut table = Table::new(["CONTROLLER", "STATE", "VERSION"]);
+        for VoterView { id, state, version, .. } in voters {
+            table.row([id.to_string(), state.to_string(), version.to_string()]);
+        }
+        Some(table)
     }
 }
