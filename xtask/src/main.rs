@@ -9,6 +9,7 @@ mod applications;
 mod bench;
 mod clients;
 mod cluster;
+mod dist;
 mod fix;
 mod go;
 #[allow(dead_code)]
@@ -64,6 +65,8 @@ cargo xtask COMMAND
   soak [--minutes N] [--seed N] [--ottla FILE] [--base-port PORT]
                            run real clients against a three-node cluster while killing its nodes
                            at random; by default for ten minutes, with a fresh release build
+  dist [--ottla FILE]      build the tarball and the Debian package into target/dist, from a release
+                           build or from FILE
   api-snapshot             regenerate xtask/released-api from the released commit
   fix                      apply clippy's suggestions and format the sources
 ";
@@ -90,6 +93,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "bench" => bench::run(rest),
         "sim" => sim::run(rest),
         "soak" => soak::run(rest),
+        "dist" => dist::run(rest),
         "api-snapshot" => api_snapshot::run(rest),
         "fix" => fix::run(rest),
         "help" | "--help" | "-h" => {

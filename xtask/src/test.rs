@@ -2,6 +2,7 @@
 //! the others.
 
 use crate::clients::transactions;
+use crate::dist::check as install;
 use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
@@ -60,6 +61,10 @@ const STEPS: &[Step] = &[
     Step { name: "documentation", level: Standard, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
     Step { name: "release: purity", level: Full, run: purity::check_release },
+    Step { name: "install: packages", level: Full, run: install::packages },
+    Step { name: "install: systemd", level: Full, run: install::systemd },
+    Step { name: "install: PID 1", level: Full, run: install::pid_1 },
+    Step { name: "install: cargo install", level: Full, run: install::cargo_install },
 ];
 
 /// The number of lines shown from the end of a failed step's log.

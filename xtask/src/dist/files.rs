@@ -1,0 +1,101 @@
+//! The files that the tarball and the Debian package share, laid out as below `/usr`.
+
+use super::{Release, output};
+use crate::project::Project;
+use anyhow::{Context, Result};
+use std::path::Path;
+use std::process::Command;
+
+/// The package that the files are for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// For `/usr/local`.
+    Tarball,
+    /// For `/usr`.
+    Debian,
+}
+
+impl Layout {
+    /// Adapts the paths in a shipped file, which are written for the Debian package.
+    fn relocate(self, text: &str) -> String {
+        match self {
+            Self::Tarball => text.replace("/usr/", "/usr/local/"),
+            Self::Debian => text.to_owned(),
+        }
+    }
+}
+
+/// Writes the files to `prefix`.
+pub(super) fn install(
+    project: &Project,
+    release: &Release,
+    notices: &str,
+    prefix: &Path,
+    layout: Layout,
+) -> Result<()> {
+    let binary = prefix.join("bin/ottla");
+    copy(&release.binary, &binary)?;
+    // The symbol table stays, for backtraces and profiles.
+    output(Command::new("strip").arg("--strip-debug").arg(&binary))?;
+
+    let deploy = project.root.join("xtask/deploy");
+    for (source, target) in [
+        ("systemd/ottla.service", "lib/systemd/system/ottla.service"),
+        ("server.properties", "share/ottla/server.properties"),
+        ("cluster.properties", "share/ottla/cluster.properties"),
+    ] {
+        write(&prefix.join(target), layout.relocate(&read(&deploy.join(source))?))?;
+    }
+    for directory in ["prometheus", "grafana"] {
+        copy(&deploy.join(directory), &prefix.join("share/ottla").join(directory))?;
+    }
+
+    let zsh = match layout {
+        Layout::Tarball => "share/zsh/site-functions/_ottla",
+        Layout::Debian => "share/zsh/vendor-completions/_ottla",
+    };
+    for (shell, target) in [
+        ("bash", "share/bash-completion/completions/ottla"),
+        ("fish", "share/fish/vendor_completions.d/ottla.fish"),
+        ("zsh", zsh),
+    ] {
+        let script = output(Command::new(&binary).args(["completions", shell]))?;
+        write(&prefix.join(target), script + "\n")?;
+    }
+    let pages = prefix.join("share/man/man1");
+    output(Command::new(&binary).arg("man-pages").arg(&pages))?;
+    output(Command::new("gzip").args(["-9", "--no-name", "--recursive"]).arg(&pages))?;
+
+    let documents = prefix.join("share/doc/ottla");
+    copy(&project.root.join("docs"), &documents)?;
+    write(&documents.join("third-party-notices.txt"), notices)?;
+    match layout {
+        Layout::Tarball => copy(&project.root.join("LICENSE"), &documents.join("LICENSE")),
+        Layout::Debian => copy(&deploy.join("debian/copyright"), &documents.join("copyright")),
+    }
+}
+
+/// Makes the modes below `directory` independent of the builder's umask.
+pub(super) fn set_modes(directory: &Path) -> Result<()> {
+    output(Command::new("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(directory)).map(drop)
+}
+
+pub(super) fn read(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
+}
+
+pub(super) fn write(path: &Path, contents: impl AsRef<[u8]>) -> Result<()> {
+    create_parent(path)?;
+    std::fs::write(path, contents).with_context(|| format!("writing {}", path.display()))
+}
+
+/// Copies a file or a directory.
+pub(super) fn copy(from: &Path, to: &Path) -> Result<()> {
+    create_parent(to)?;
+    output(Command::new("cp").args(["-R", "--dereference"]).arg(from).arg(to)).map(drop)
+}
+
+fn create_parent(path: &Path) -> Result<()> {
+    let parent = path.parent().with_context(|| format!("{} has no parent", path.display()))?;
+    std::fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))
+}
