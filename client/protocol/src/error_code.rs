@@ -228,8 +228,8 @@ impl std::fmt::Display for ErrorCode {
 }
 
 impl Wire for ErrorCode {
-    fn encode(&self, out: &mut impl Sink, cx: Context) {
-        self.code().encode(out, cx);
+    fn encode(&self, out: &mut impl Sink, _: Context) {
+        out.put_error_code(*self);
     }
 
     fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {

@@ -2,6 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::ErrorCode;
+
 /// The output of an encoder.
 pub trait Sink {
     /// Appends bytes by copying them.
@@ -10,6 +12,12 @@ pub trait Sink {
     /// Appends shared bytes, without a copy if the sink supports that.
     fn put_shared(&mut self, bytes: &Bytes) {
         self.put(bytes);
+    }
+
+    /// Appends an error code. Every code of a message passes here, at any depth, so a sink can
+    /// count them.
+    fn put_error_code(&mut self, error: ErrorCode) {
+        self.put(&error.code().to_be_bytes());
     }
 
     /// Appends an unsigned varint: seven bits per byte, least significant first.
