@@ -74,6 +74,8 @@ pub struct BrokerConfig {
 
     /// The address of the admin port, which serves metrics.
     pub admin_listener: Option<Address>,
+    /// The time from which a request is logged as slow. `None` if none is.
+    pub request_slow_time: Option<Duration>,
     /// The listeners to bind.
     pub listeners: Vec<Listener>,
     /// The endpoints advertised to clients and other brokers.
@@ -272,6 +274,8 @@ impl BrokerConfig {
             rack: settings.text("broker.rack"),
 
             admin_listener,
+            // The only negative value is -1.
+            request_slow_time: settings.millis("ottla.request.slow.ms").ok(),
             listeners: endpoints.listeners,
             advertised_listeners,
             advertised_controller_listeners,

@@ -1,10 +1,10 @@
 //! Metric instruments: counters that are updated as events happen. The `admin` layer collects them,
 //! together with gauges that it computes at scrape time.
 
-#![allow(dead_code, unused_imports)]
-
-mod histogram;
+mod listeners;
+mod request_trace;
 mod requests;
+mod slow_requests;
 
 use std::{
     collections::BTreeSet,
@@ -16,8 +16,11 @@ use std::{
 
 use protocol::{PartitionIndex, TopicId};
 
-pub(crate) use histogram::{BUCKET_BOUNDS, Histogram, HistogramSnapshot};
+pub(crate) use controller::histogram::{BUCKET_BOUNDS, Histogram, HistogramSnapshot};
+pub(crate) use listeners::{ListenerMetrics, Listeners, OpenConnection};
+pub(crate) use request_trace::{CompletedRequest, RequestSummary, RequestTrace, Waiting, Waits};
 pub(crate) use requests::{Phase, RequestKind, RequestTimes, Requests};
+pub(crate) use slow_requests::SlowRequestLog;
 
 /// Event counts since the process started.
 #[derive(Debug, Default)]
@@ -28,6 +31,10 @@ pub(crate) struct Metrics {
     pub(crate) isr_expands: Counter,
     pub(crate) traffic: Traffic,
     pub(crate) requests: Requests,
+    pub(crate) slow_request_log: SlowRequestLog,
+    pub(crate) listeners: Listeners,
+    /// Compactions that have ended without a failure.
+    pub(crate) compactions: Counter,
     /// The result of the last complete check for hanging transactions.
     pub(crate) hanging_transactions: AtomicU64,
     /// Logs whose compaction has failed. They grow until the next restart.

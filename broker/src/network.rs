@@ -11,8 +11,8 @@ mod response_writer;
 mod socket_server;
 
 pub(crate) use frame_reader::Frame;
-pub(crate) use handler::{ConnectionContext, Handler, ListenerKind, Outcome};
+pub(crate) use handler::{ConnectionContext, Handler, Handling, ListenerKind, Outcome};
 pub(crate) use listener::Acceptor;
 pub(crate) use memory_budget::{MemoryBudget, MemoryPermit};
-pub(crate) use response::EncodedResponse;
+pub(crate) use response::{EncodedResponse, ErrorCounts};
 pub(crate) use socket_server::SocketServer;

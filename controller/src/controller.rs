@@ -36,7 +36,7 @@ use tokio::{
 };
 
 use crate::{
-    Error, Formatted, Observer, QuorumInfo, VoterEndpoint, VoterKey,
+    Error, Formatted, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
     balancer::Balancer,
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
@@ -323,6 +323,12 @@ impl Controller {
     #[must_use]
     pub fn image(&self) -> Arc<ClusterImage> {
         self.published.current().image.clone()
+    }
+
+    /// The latencies of Raft commits and of the store's syncs.
+    #[must_use]
+    pub fn raft_times(&self) -> RaftTimes {
+        self.quorum.times()
     }
 
     /// The index of the last entry that this node has applied; -1 before the first.

@@ -12,6 +12,7 @@ pub mod events;
 mod fencing;
 pub mod format;
 mod heartbeats;
+pub mod histogram;
 mod keys;
 pub mod metadata_poll;
 mod observer;
@@ -27,7 +28,7 @@ pub use decision_counts::DecisionCounts;
 pub use error::Error;
 pub use format::{Format, Formatted};
 pub use observer::{HardState, Milestone, NoopObserver, Observer};
-pub use raft::{QuorumInfo, QuorumVoter, VoterEndpoint, VoterKey, message};
+pub use raft::{QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, message};
 
 #[allow(deprecated)]
 pub use crate::deprecated::root::*;

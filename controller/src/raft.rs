@@ -44,7 +44,6 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-pub use self::type_config::{VoterEndpoint, VoterKey};
 use self::{
     fault_handler::{FaultHandler, PanicGuard},
     incoming::IncomingSnapshot,
@@ -58,6 +57,10 @@ use self::{
     state_machine::{Publisher, StateMachine},
     timer::ElectionTimer,
     type_config::{LogId, TypeConfig},
+};
+pub use self::{
+    latency::RaftTimes,
+    type_config::{VoterEndpoint, VoterKey},
 };
 pub(crate) use self::{
     peer_link::connect,
@@ -349,8 +352,12 @@ impl Quorum {
 
     /// Proposes records, and waits until they are applied here.
     pub(crate) async fn propose(&self, proposal: Proposal) -> Result<Outcome, Rejected> {
+        let proposed = Instant::now();
         match self.raft.client_write(proposal).await {
-            Ok(written) => Ok(written.data),
+            Ok(written) => {
+                crate::controller::locked(&self.latencies).record_commit(proposed.elapsed());
+                Ok(written.data)
+            }
             Err(RaftError::APIError(
                 ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
             )) => Err(Rejected::NotLeader),
@@ -359,6 +366,10 @@ impl Quorum {
             }
             Err(RaftError::Fatal(_)) => Err(Rejected::Stopped),
         }
+    }
+
+    pub(crate) fn times(&self) -> RaftTimes {
+        crate::controller::locked(&self.latencies).times()
     }
 
     /// The current term, leader and leader endpoint. `None` if no leader is known, or if this node

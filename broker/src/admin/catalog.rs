@@ -30,11 +30,54 @@ macro_rules! metrics {
 }
 
 metrics! {
-    "Every node" {
-        /// Always 1. The labels give Ottla's version and the node's id.
-        BUILD_INFO: Gauge = "ottla_build_info" { version, node_id };
+    "Every node: the process" {
+        /// Always 1. The labels give Ottla's version, the node's id and the commit of the build.
+        BUILD_INFO: Gauge = "ottla_build_info" { version, node_id, commit };
+        /// User and system CPU time, in seconds.
+        PROCESS_CPU: Counter = "process_cpu_seconds";
+        /// Resident memory, in bytes. It excludes the page cache, which holds the logs.
+        PROCESS_RESIDENT_MEMORY: Gauge = "process_resident_memory_bytes";
+        /// Virtual memory, in bytes.
+        PROCESS_VIRTUAL_MEMORY: Gauge = "process_virtual_memory_bytes";
+        /// Threads of the operating system.
+        PROCESS_THREADS: Gauge = "process_threads";
+        /// Open file descriptors, including sockets.
+        PROCESS_OPEN_FILES: Gauge = "process_open_fds";
+        /// The limit on open file descriptors.
+        PROCESS_OPEN_FILES_LIMIT: Gauge = "process_max_fds";
+        /// The start of the process, in seconds since the Unix epoch.
+        PROCESS_START_TIME: Gauge = "process_start_time_seconds";
+    }
+
+    "Every node: requests" {
         /// Requests received, by API.
         REQUESTS: Counter = "kafka_network_requestmetrics_requests" { request };
+        /// Error codes in responses, by API. Each partition or other item of a response counts, and
+        /// so do the errors of a Produce with `acks=0`. Unlike in Kafka, NONE is not counted.
+        REQUEST_ERRORS: Counter = "kafka_network_requestmetrics_errors" { request, error };
+        /// The time from the last byte of a request to the last byte of its response, by API. Fetch
+        /// is divided into `FetchConsumer` and `FetchFollower`.
+        REQUEST_DURATION: Histogram = "ottla_request_duration_seconds" { request };
+        /// The parts of that time. `phase` is `queue`, `local`, `remote` or `send`.
+        REQUEST_PHASE_DURATION: Histogram = "ottla_request_phase_duration_seconds" { request, phase };
+        /// Requests that reached `ottla.request.slow.ms`, whether or not they were logged.
+        SLOW_REQUESTS: Counter = "ottla_slow_requests" { request };
+    }
+
+    "Every node: connections" {
+        /// Open connections.
+        CONNECTIONS_OPEN: Gauge = "kafka_server_socket_server_metrics_connection_count" { listener };
+        /// The limit on open connections, from `max.connections` and the open file limit. Further
+        /// connections wait until one closes.
+        CONNECTIONS_LIMIT: Gauge = "ottla_connections_limit" { listener };
+        /// Connections accepted.
+        CONNECTIONS_ACCEPTED: Counter =
+            "kafka_server_socket_server_metrics_connection_creation" { listener };
+        /// Connections refused because of `max.connections.per.ip` or its overrides.
+        CONNECTIONS_REFUSED: Counter = "ottla_connections_refused" { listener };
+        /// Connections that the node closed because of a request: a malformed, oversized or
+        /// unsupported one, or one whose error has no response. The log gives the reason.
+        CONNECTIONS_FAILED: Counter = "ottla_connections_failed" { listener };
     }
 
     "Brokers: partitions and replication" {
@@ -86,6 +129,20 @@ metrics! {
         FULL_LOG_DIRS: Gauge = "ottla_full_log_directories";
         /// Free space on a log directory's disk at the last check, in bytes.
         LOG_DIR_FREE_BYTES: Gauge = "ottla_log_directory_free_bytes" { path };
+        /// The size of a log directory's disk, in bytes.
+        LOG_DIR_CAPACITY: Gauge = "ottla_log_directory_capacity_bytes" { path };
+        /// Bytes of batches in the logs of a log directory.
+        LOG_DIR_SIZE: Gauge = "ottla_log_directory_size_bytes" { path };
+        /// Bytes of batches in this broker's replicas of a topic. Kafka has a series per partition.
+        TOPIC_SIZE: Gauge = "kafka_log_log_size" { topic };
+        /// The time of each sync of a segment, an index, a checkpoint or a directory, by log directory.
+        FSYNC_DURATION: Histogram = "ottla_fsync_duration_seconds" { path };
+        /// Bytes in closed segments of compacted logs that have not been compacted yet.
+        CLEANER_BACKLOG: Gauge = "ottla_log_cleaner_backlog_bytes";
+        /// The highest share of such bytes in the closed segments of one log, from 0 to 100.
+        CLEANER_DIRTY_PERCENT: Gauge = "kafka_log_logcleanermanager_max_dirty_percent";
+        /// Compactions of a log that have ended without a failure.
+        COMPACTIONS: Counter = "ottla_log_cleaner_runs";
         /// Replicas whose compaction has failed. Their logs grow until the next restart.
         UNCLEANABLE: Gauge = "kafka_log_logcleanermanager_uncleanable_partitions_count";
     }
@@ -125,6 +182,11 @@ metrics! {
         TRANSACTIONS_ONGOING: Gauge = "ottla_transactions_ongoing";
         /// Transactions whose outcome is decided, and whose markers this broker is still sending.
         TRANSACTIONS_PREPARED: Gauge = "ottla_transactions_prepared";
+        /// The age of the oldest ongoing or prepared transaction that this broker coordinates, or 0.
+        OLDEST_TRANSACTION_AGE: Gauge = "ottla_transaction_oldest_age_seconds";
+        /// The most records that open transactions hide from `read_committed` consumers in one
+        /// partition led by this broker: its high watermark minus its last stable offset.
+        LAST_STABLE_OFFSET_LAG: Gauge = "ottla_last_stable_offset_lag_max";
         /// Transactions that this broker has ended. `outcome` is `commit` or `abort`.
         TRANSACTIONS_ENDED: Counter = "ottla_transactions_ended" { outcome };
         /// Transactions that this broker has aborted because they timed out.
@@ -178,5 +240,12 @@ metrics! {
         RAFT_EPOCH: Gauge = "kafka_server_raftmetrics_current_epoch";
         /// The index after the last metadata log entry that is known to be committed.
         RAFT_HIGH_WATERMARK: Gauge = "kafka_server_raftmetrics_high_watermark";
+        /// The voters of the quorum, whether or not they are reachable.
+        RAFT_VOTERS: Gauge = "kafka_server_raftmetrics_number_of_voters";
+        /// The time from the proposal of a metadata log entry until it is committed and applied.
+        /// Only the active controller proposes.
+        RAFT_COMMIT_DURATION: Histogram = "ottla_raft_commit_duration_seconds";
+        /// The time of each synced write of the metadata log or the vote to this controller's store.
+        RAFT_SYNC_DURATION: Histogram = "ottla_raft_sync_duration_seconds";
     }
 }

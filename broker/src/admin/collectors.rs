@@ -4,18 +4,22 @@
 
 mod controllers;
 mod groups;
+mod logs;
+mod process;
 mod replicas;
+mod requests;
 mod transactions;
 
-use protocol::{ApiKey, BrokerId};
+use protocol::BrokerId;
 
 use super::{
     catalog,
     exposition::{Exposition, Format},
 };
-use crate::api::Broker;
+use crate::{api::Broker, runtime::build_info};
 pub(super) use groups::EndOffsetClient;
 use groups::GroupMetrics;
+use process::ProcessMetrics;
 
 /// Collects all of the node's metrics, and renders them in `format`.
 pub(super) async fn scrape(
@@ -24,20 +28,21 @@ pub(super) async fn scrape(
     format: Format,
 ) -> String {
     let groups = GroupMetrics::collect(broker, end_offsets).await;
+    let process = ProcessMetrics::collect().await;
     let mut page = Exposition::new(format);
     let BrokerId(id) = broker.id();
-    page.family(&catalog::BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION"), &id.to_string()], 1_u64);
+    let build = [build_info::VERSION, &id.to_string(), build_info::commit()];
+    page.family(&catalog::BUILD_INFO).sample(&build, 1_u64);
+    process.write(&mut page);
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
+        logs::write(broker, &mut page);
         groups.write(&mut page);
         transactions::write(broker, &mut page);
     }
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);
     }
-    let mut requests = page.family(&catalog::REQUESTS);
-    for key in ApiKey::ALL {
-        requests.sample(&[key.name()], broker.metrics.requests.received(*key));
-    }
+    requests::write(&broker.metrics, &mut page);
     page.finish()
 }

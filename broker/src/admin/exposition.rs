@@ -3,7 +3,12 @@
 //!
 //! The available crates each write only one of the formats, and the shared part is small.
 
-use std::fmt::Write as _;
+use std::{
+    fmt::{Display, Write as _},
+    time::Duration,
+};
+
+use crate::metrics::{BUCKET_BOUNDS, HistogramSnapshot};
 
 const INFALLIBLE: &str = "writing to a String cannot fail";
 
@@ -33,6 +38,7 @@ impl Format {
 pub(super) enum Kind {
     Gauge,
     Counter,
+    Histogram,
 }
 
 impl Kind {
@@ -40,6 +46,7 @@ impl Kind {
         match self {
             Self::Gauge => "gauge",
             Self::Counter => "counter",
+            Self::Histogram => "histogram",
         }
     }
 }
@@ -55,10 +62,10 @@ pub(super) struct Metric {
 }
 
 impl Metric {
-    /// The name that its samples carry.
+    /// The name that its samples carry. A histogram's add `_bucket`, `_sum` or `_count`.
     pub(super) fn sample_name(&self) -> String {
         match self.kind {
-            Kind::Gauge => self.name.to_owned(),
+            Kind::Gauge | Kind::Histogram => self.name.to_owned(),
             Kind::Counter => format!("{}_total", self.name),
         }
     }
@@ -105,23 +112,49 @@ impl Family<'_> {
     /// Writes a sample, with one value for each of the metric's labels, in their declared order.
     pub(super) fn sample(&mut self, label_values: &[&str], value: impl Into<i128>) {
         debug_assert_eq!(label_values.len(), self.labels.len(), "labels of {}", self.name);
-        self.write_sample(label_values, value.into());
+        self.write_sample("", label_values, None, &value.into());
     }
 
     /// Writes a sample without labels: the metric's only value, or its total.
     pub(super) fn value(&mut self, value: impl Into<i128>) {
-        self.write_sample(&[], value.into());
+        self.write_sample("", &[], None, &value.into());
     }
 
-    fn write_sample(&mut self, label_values: &[&str], value: i128) {
-        self.text.push_str(&self.name);
-        for (index, (label, text)) in self.labels.iter().zip(label_values).enumerate() {
-            let before = if index == 0 { '{' } else { ',' };
+    /// Writes a time as a sample without labels.
+    pub(super) fn seconds(&mut self, value: Duration) {
+        self.write_sample("", &[], None, &seconds(value));
+    }
+
+    /// Writes the cumulative buckets, the sum and the count of a histogram.
+    pub(super) fn histogram(&mut self, label_values: &[&str], histogram: &HistogramSnapshot) {
+        debug_assert_eq!(label_values.len(), self.labels.len(), "labels of {}", self.name);
+        let bounds = BUCKET_BOUNDS.iter().copied().map(seconds).chain(["+Inf".to_owned()]);
+        let mut total = 0;
+        for (bound, count) in bounds.zip(&histogram.counts) {
+            total += count;
+            self.write_sample("_bucket", label_values, Some(&bound), &total);
+        }
+        self.write_sample("_sum", label_values, None, &seconds(histogram.sum));
+        self.write_sample("_count", label_values, None, &total);
+    }
+
+    fn write_sample(
+        &mut self,
+        suffix: &str,
+        label_values: &[&str],
+        bound: Option<&str>,
+        value: &dyn Display,
+    ) {
+        self.text.extend([self.name.as_str(), suffix]);
+        let labels = self.labels.iter().copied().zip(label_values.iter().copied());
+        let mut before = '{';
+        for (label, text) in labels.chain(bound.map(|bound| ("le", bound))) {
             write!(self.text, "{before}{label}=\"").expect(INFALLIBLE);
             self.push_escaped(text);
             self.text.push('"');
+            before = ',';
         }
-        let after = if label_values.is_empty() { "" } else { "}" };
+        let after = if before == ',' { "}" } else { "" };
         writeln!(self.text, "{after} {value}").expect(INFALLIBLE);
     }
 
@@ -137,9 +170,40 @@ impl Family<'_> {
     }
 }
 
+/// Exact to the microsecond, and with at least one decimal, as OpenMetrics writes a bucket's bound.
+fn seconds(duration: Duration) -> String {
+    let fraction = format!("{:06}", duration.subsec_micros());
+    format!("{}.{:0<1}", duration.as_secs(), fraction.trim_end_matches('0'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::Histogram;
+
+    #[test]
+    fn histogram_buckets_are_cumulative() {
+        let histogram = Histogram::default();
+        for micros in [10, 900_000, 60_000_000] {
+            histogram.record(Duration::from_micros(micros));
+        }
+        let mut page = Exposition::new(Format::Text);
+        let metric = Metric { name: "t", kind: Kind::Histogram, labels: &["a"], help: "How long." };
+        page.family(&metric).histogram(&["b"], &histogram.snapshot());
+        let page = page.finish();
+        for line in [
+            "# TYPE t histogram",
+            r#"t_bucket{a="b",le="0.000025"} 1"#,
+            r#"t_bucket{a="b",le="0.5"} 1"#,
+            r#"t_bucket{a="b",le="1.0"} 2"#,
+            r#"t_bucket{a="b",le="30.0"} 2"#,
+            r#"t_bucket{a="b",le="+Inf"} 3"#,
+            r#"t_sum{a="b"} 60.90001"#,
+            r#"t_count{a="b"} 3"#,
+        ] {
+            assert!(page.lines().any(|written| written == line), "no {line} in {page}");
+        }
+    }
 
     fn render(format: Format) -> String {
         let mut page = Exposition::new(format);

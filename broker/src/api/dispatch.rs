@@ -2,15 +2,30 @@
 //!
 //! [`Call::dispatch`] checks the API key and version, and counts the request. [`Call::serve`] decodes
 //! it, runs its handler and encodes the handler's [`Reply`]. No handler reads or writes the wire.
+//!
+//! The time for which a handler is suspended counts as the table's `Api::waiting` says. A handler that
+//! waits for several reasons measures them itself, and returns [`Waits`] with its reply.
 
-use std::{future::ready, sync::Arc};
+use std::{
+    future::{poll_fn, ready},
+    pin::{Pin, pin},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
+use tokio::time::Instant;
 
 use super::{Broker, RequestContext, api_versions, request_context::ConnectionState, table::Api};
-use crate::network::{ConnectionContext, EncodedResponse, Frame, Handler, MemoryPermit, Outcome};
+use crate::{
+    metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
+    network::{
+        ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling, MemoryPermit,
+        Outcome,
+    },
+};
 
 /// The limit on the elements of all arrays in a request. A Fetch names some hundred thousand partitions
 /// at most, and a response can be a hundred times larger than a request that lists many short names.
@@ -29,20 +44,27 @@ pub(super) enum Reply<Response> {
     Close(String),
 }
 
-/// The return type of a handler for `Response`: that response, or a [`Reply`].
+/// The return type of a handler for `Response`: that response, a [`Reply`], or a reply with the
+/// waits that the handler has measured.
 pub(super) trait IntoReply<Response> {
-    fn into_reply(self) -> Reply<Response>;
+    fn into_reply(self) -> (Reply<Response>, Option<Waits>);
 }
 
 impl<Response> IntoReply<Response> for Response {
-    fn into_reply(self) -> Reply<Response> {
-        Reply::Now(self)
+    fn into_reply(self) -> (Reply<Response>, Option<Waits>) {
+        (Reply::Now(self), None)
     }
 }
 
 impl<Response> IntoReply<Response> for Reply<Response> {
-    fn into_reply(self) -> Self {
-        self
+    fn into_reply(self) -> (Self, Option<Waits>) {
+        (self, None)
+    }
+}
+
+impl<Response> IntoReply<Response> for (Reply<Response>, Waits) {
+    fn into_reply(self) -> (Reply<Response>, Option<Waits>) {
+        (self.0, Some(self.1))
     }
 }
 
@@ -60,12 +82,26 @@ impl RequestHandler {
 }
 
 impl Handler for RequestHandler {
-    fn start(&self, frame: Frame) -> BoxFuture<'static, Outcome> {
+    fn start(&self, frame: Frame) -> Result<(RequestSummary, Handling), String> {
         let (connection, state) = (Arc::clone(&self.connection), Arc::clone(&self.state));
         let context = |header: &_| RequestContext::new(connection, state, header);
-        match Call::new(Arc::clone(&self.broker), frame, context) {
-            Ok(call) => call.dispatch(),
-            Err(error) => close(format!("malformed request header: {error}")),
+        Call::new(Arc::clone(&self.broker), frame, context).map_err(malformed_header)?.dispatch()
+    }
+
+    fn count_errors(&self, request: &RequestSummary, errors: &ErrorCounts) {
+        for (error, count) in errors {
+            self.broker.metrics.requests.record_errors(request.kind.key(), *error, *count);
+        }
+    }
+
+    fn completed(&self, completed: &CompletedRequest) {
+        let (metrics, kind) = (&self.broker.metrics, completed.request.kind);
+        metrics.requests.record_times(kind, &completed.times);
+        if self.broker.config.request_slow_time.is_some_and(|slow| completed.service_time() >= slow)
+        {
+            metrics.requests.record_slow(kind);
+            let ConnectionContext { peer, principal, .. } = &*self.connection;
+            metrics.slow_request_log.write(completed, *peer, principal);
         }
     }
 
@@ -99,61 +135,89 @@ impl Call {
         Ok(Self { broker, context: context(&header), header, frame, body })
     }
 
-    pub(super) fn dispatch(mut self) -> BoxFuture<'static, Outcome> {
+    /// Starts the request's handler. The error is the reason to close the connection.
+    pub(super) fn dispatch(mut self) -> Result<(RequestSummary, Handling), String> {
         let RequestHeader { api_key, api_version, correlation_id, .. } = self.header;
         let kind = self.context.connection.kind;
         let Some(api) = Api::find(kind, api_key) else {
-            return close(format!("unknown API key {api_key} on listener {kind:?}"));
+            return Err(format!("unknown API key {api_key} on listener {kind:?}"));
         };
-        if !api.versions.contains(&api_version) {
-            if api.key != ApiKey::ApiVersions {
-                return close(format!("{} has no version {api_version}", api.key.name()));
-            }
-            // In version 0, so that any client can read it and retry (KIP-511).
-            let response =
-                EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
-            return Box::pin(ready(Outcome::Response(response)));
-        }
-        if let Err(error) = self.header.finish(&mut self.body, api_version >= api.flexible_from) {
-            return close(format!("malformed request header: {error}"));
+        let is_supported = api.versions.contains(&api_version);
+        if is_supported {
+            let is_flexible = api_version >= api.flexible_from;
+            self.header.finish(&mut self.body, is_flexible).map_err(malformed_header)?;
+        } else if api.key != ApiKey::ApiVersions {
+            return Err(format!("{} has no version {api_version}", api.key.name()));
         }
         self.broker.metrics.requests.record(api.key);
-        (api.serve)(self, api)
+        let summary = RequestSummary {
+            kind: RequestKind::Api(api.key),
+            version: api_version,
+            correlation_id,
+            client_id: self.header.client_id.take(),
+            waiting: api.waiting,
+        };
+        if is_supported {
+            return Ok((summary, (api.serve)(self, api)));
+        }
+        // In version 0, so that any client can read it and retry (KIP-511).
+        let response =
+            EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
+        Ok((summary, Box::pin(ready((Outcome::Response(response), Waits::default())))))
     }
 
     /// The handler also receives the frame, so that Produce can reuse its memory.
-    pub(super) async fn serve<R, Handling>(
+    pub(super) async fn serve<R, Replying>(
         self,
         api: &Api,
-        handler: impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Handling,
-    ) -> Outcome
+        handler: impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
+    ) -> (Outcome, Waits)
     where
         R: Request<Response: Send + 'static>,
-        Handling: Future<Output: IntoReply<R::Response>>,
+        Replying: Future<Output: IntoReply<R::Response>>,
     {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
         // Kafka has no response for a malformed body: it closes the connection.
         let request = match decode::<R>(body, version) {
             Ok(request) => request,
-            Err(reason) => return Outcome::Close(reason),
+            Err(reason) => return (Outcome::Close(reason), Waits::default()),
         };
         let _request_memory = (!api.releases_memory).then_some(permit);
         let encode =
             move |response: R::Response| EncodedResponse::new(correlation_id, version, &response);
-        match handler(broker, context, request, bytes).await.into_reply() {
-            Reply::Now(response) => Outcome::Response(encode(response)),
-            Reply::WithPermit(response, permit) => Outcome::Response(EncodedResponse::with_permit(
-                permit,
-                correlation_id,
-                version,
-                &response,
-            )),
-            Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
-            Reply::None => Outcome::Nothing,
-            Reply::Close(reason) => Outcome::Close(reason),
-        }
+        let mut suspended = Duration::ZERO;
+        let replying = pin!(handler(broker, context, request, bytes));
+        let (reply, waits) = time_suspensions(replying, &mut suspended).await.into_reply();
+        let outcome =
+            match reply {
+                Reply::Now(response) => Outcome::Response(encode(response)),
+                Reply::WithPermit(response, permit) => Outcome::Response(
+                    EncodedResponse::with_permit(permit, correlation_id, version, &response),
+                ),
+                Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
+                Reply::None => Outcome::Nothing,
+                Reply::Close(reason) => Outcome::Close(reason),
+            };
+        (outcome, waits.unwrap_or_else(|| api.waiting.waits(suspended)))
     }
+}
+
+/// Awaits a future, and adds the time between its polls to `suspended`. A future that is ready at
+/// once costs no clock read.
+pub(super) fn time_suspensions<F: Future>(
+    mut future: Pin<&mut F>,
+    suspended: &mut Duration,
+) -> impl Future<Output = F::Output> {
+    let mut since: Option<Instant> = None;
+    poll_fn(move |cx| {
+        if let Some(since) = since {
+            *suspended += since.elapsed();
+        }
+        let poll = future.as_mut().poll(cx);
+        since = poll.is_pending().then(Instant::now);
+        poll
+    })
 }
 
 fn decode<M: Message>(mut body: Reader, version: i16) -> Result<M, String> {
@@ -167,6 +231,6 @@ fn decode<M: Message>(mut body: Reader, version: i16) -> Result<M, String> {
     })
 }
 
-fn close(reason: String) -> BoxFuture<'static, Outcome> {
-    Box::pin(ready(Outcome::Close(reason)))
+fn malformed_header(error: DecodeError) -> String {
+    format!("malformed request header: {error}")
 }

@@ -55,7 +55,12 @@ async fn dispatch_inner(
     if !api.versions.contains(&call.header.api_version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    match call.dispatch().await {
+    // The enclosed request is timed as part of the Envelope. The forwarding broker counts its errors.
+    let outcome = match call.dispatch() {
+        Ok((_, handling)) => handling.await.0,
+        Err(reason) => Outcome::Close(reason),
+    };
+    match outcome {
         // As in Kafka, the error goes on the Envelope, so that the broker retries and not its
         // client.
         Outcome::Response(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),

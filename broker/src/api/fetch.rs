@@ -8,7 +8,7 @@
 //! All connections share one memory budget for responses. As it fills, responses shrink, down to
 //! the one batch that a consumer needs to make progress.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -24,7 +24,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::{
-    api::{Broker, RequestContext, current_leaders::add_to_fetch, dispatch::Reply},
+    api::{
+        Broker, RequestContext,
+        current_leaders::add_to_fetch,
+        dispatch::{Reply, time_suspensions},
+    },
+    metrics::Waits,
     network::MemoryPermit,
     replica_manager::{
         fetch_session::{
@@ -67,17 +72,18 @@ pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: FetchRequest,
-) -> Reply<FetchResponse> {
+) -> (Reply<FetchResponse>, Waits) {
+    let mut waits = Waits::default();
     let partitions = partition_count(&request);
     if partitions > PARTITIONS_MAX {
         let peer = context.connection.peer;
         warn!(%peer, partitions, limit = PARTITIONS_MAX, "Fetch refused: too many partitions");
         let response =
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
-        return Reply::Now(response);
+        return (Reply::Now(response), waits);
     }
-    let (permit, response) = fetch(&broker, &context, request).await;
-    Reply::WithPermit(response, permit)
+    let (permit, response) = fetch(&broker, &context, request, &mut waits).await;
+    (Reply::WithPermit(response, permit), waits)
 }
 
 fn partition_count(request: &FetchRequest) -> usize {
@@ -105,6 +111,7 @@ async fn fetch(
     broker: &Broker,
     context: &RequestContext,
     request: FetchRequest,
+    waits: &mut Waits,
 ) -> (MemoryPermit, FetchResponse) {
     let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
     let replica = request.replica_id.max(request.replica_state.replica_id);
@@ -117,6 +124,7 @@ async fn fetch(
     let follower = (replica >= BrokerId(0))
         .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
     if let Some(follower) = follower {
+        waits.is_follower = true;
         record_stalls(broker, follower, &request).await;
     }
     let served_by = match context.api_version {
@@ -135,7 +143,7 @@ async fn fetch(
     };
     let fetch =
         Fetch { broker, context, session_context: &session_context, limits, follower, served_by };
-    let pass = fetch.read_until(deadline).await;
+    let pass = fetch.read_until(deadline, waits).await;
     fetch.respond(pass)
 }
 
@@ -260,12 +268,12 @@ struct Fetch<'a> {
 impl Fetch<'_> {
     /// Reads until `min_bytes` are available, an immediate response is required, or the deadline
     /// passes.
-    async fn read_until(&self, mut deadline: Instant) -> ReadPass {
+    async fn read_until(&self, mut deadline: Instant, waits: &mut Waits) -> ReadPass {
         // Only the first read updates the follower's position on the leader.
         let mut follower_to_update = self.follower;
         let (mut has_reread, mut has_waited) = (false, false);
         loop {
-            let mut pass = self.read(follower_to_update.take()).await;
+            let mut pass = self.read(follower_to_update.take(), waits).await;
             if has_waited && bug!(ParkedFetchOmitsAbortedList) {
                 pass.results.iter_mut().for_each(|(_, read)| read.data.aborted_transactions = None);
             }
@@ -273,7 +281,8 @@ impl Fetch<'_> {
             if enough || pass.urgent || self.session_context.partitions.is_empty() {
                 return pass;
             }
-            let left = deadline.saturating_duration_since(Instant::now());
+            let parked_at = Instant::now();
+            let left = deadline.saturating_duration_since(parked_at);
             if left.is_zero() || self.broker.shutdown.draining.is_requested() {
                 return pass;
             }
@@ -301,6 +310,10 @@ impl Fetch<'_> {
                     deadline = Instant::now();
                 }
             }
+            // A wake-up after the deadline is the node's delay, and not the client's request.
+            let parked = parked_at.elapsed();
+            waits.remote += parked;
+            waits.requested += parked.min(left);
         }
     }
 
@@ -328,7 +341,7 @@ impl Fetch<'_> {
         pairs.any(|(requested, (_, result))| result.next_offset(requested) < result.readable_end)
     }
 
-    async fn read(&self, follower_to_update: Option<Follower>) -> ReadPass {
+    async fn read(&self, follower_to_update: Option<Follower>, waits: &mut Waits) -> ReadPass {
         let started_at = Instant::now();
         let results = Vec::with_capacity(self.session_context.partitions.len());
         let mut pass = ReadPass { results, ..ReadPass::default() };
@@ -349,14 +362,16 @@ impl Fetch<'_> {
                 usize::try_from(requested.max_bytes).unwrap_or(0).min(left.bytes_max);
             let memory = &self.broker.socket_server.response_memory;
             let reserved = self.follower.is_none().then(|| memory.acquire_up_to(requested_bytes));
-            let result =
-                match self.read_partition(requested, left, follower_to_update, started_at).await {
-                    Ok(result) => result,
-                    Err(error) => {
-                        pass.urgent = true;
-                        self.error_result(requested, error)
-                    }
-                };
+            let result = match self
+                .read_partition(requested, left, follower_to_update, started_at, waits)
+                .await
+            {
+                Ok(result) => result,
+                Err(error) => {
+                    pass.urgent = true;
+                    self.error_result(requested, error)
+                }
+            };
             let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
             pass.bytes += bytes;
             drop(reserved);
@@ -390,6 +405,7 @@ impl Fetch<'_> {
         limits: ReadLimits,
         follower_to_update: Option<Follower>,
         started_at: Instant,
+        waits: &mut Waits,
     ) -> Result<PartitionResult, ErrorCode> {
         let partition = self.partition(requested)?;
         let topic = Resource::Topic(partition.topic());
@@ -415,7 +431,8 @@ impl Fetch<'_> {
             {
                 // The offset is past the log end, but a newer leader may have it. Confirm
                 // leadership before reporting OFFSET_OUT_OF_RANGE.
-                self.broker.read_barrier.wait(started_at).await?;
+                let confirming = pin!(self.broker.read_barrier.wait(started_at));
+                time_suspensions(confirming, &mut waits.remote).await?;
                 self.read_bytes(&partition, &spec, requested).await
             }
             read => read,

@@ -1,7 +1,7 @@
 //! ListOffsets: a partition's earliest or latest offset, or the first offset at or after a
 //! timestamp.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
@@ -14,7 +14,11 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{
+        Broker, RequestContext,
+        dispatch::{Reply, time_suspensions},
+    },
+    metrics::Waits,
     replica_manager::{
         partition::{FetchIsolation, OffsetSpec, TimestampAndOffset},
         served_by::ServedBy,
@@ -30,8 +34,8 @@ pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: ListOffsetsRequest,
-) -> ListOffsetsResponse {
-    let started_at = Instant::now();
+) -> (Reply<ListOffsetsResponse>, Waits) {
+    let (started_at, mut waits) = (Instant::now(), Waits::default());
     let served_by = ServedBy::for_replica(request.replica_id);
     let isolation = match served_by {
         // Unlike its Fetch, the debugging replica's ListOffsets sees the whole log, as in Kafka.
@@ -50,14 +54,23 @@ pub(super) async fn handle(
             let found = if duplicates.contains(&(topic.name.clone(), requested.partition_index)) {
                 Err(ErrorCode::InvalidRequest)
             } else {
-                find(&broker, &context, &topic.name, &requested, isolation, served_by, started_at)
-                    .await
+                find(
+                    &broker,
+                    &context,
+                    &topic.name,
+                    &requested,
+                    isolation,
+                    served_by,
+                    started_at,
+                    &mut waits,
+                )
+                .await
             };
             partitions.push(partition_response(&requested, found));
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
-    ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }
+    (Reply::Now(ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }), waits)
 }
 
 /// The partitions that a request lists more than once. They are rejected: each lookup may read from
@@ -79,6 +92,7 @@ async fn find(
     isolation: FetchIsolation,
     served_by: ServedBy,
     started_at: Instant,
+    waits: &mut Waits,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
@@ -92,7 +106,7 @@ async fn find(
     let found = match find().await {
         // A newer leader may have a matching record. Confirm leadership before reporting none.
         Ok(None) if at != OffsetSpec::Tiered && !bug!(DeposedLeaderReportsOutOfRange) => {
-            broker.read_barrier.wait(started_at).await?;
+            time_suspensions(pin!(broker.read_barrier.wait(started_at)), &mut waits.remote).await?;
             find().await
         }
         found => found,

@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use protocol::{
-    ErrorCode, Offset, PartitionIndex, Timestamp,
+    ApiKey, ErrorCode, Offset, PartitionIndex, Timestamp,
     api::produce::{
         BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceRequest, ProduceResponse,
         TopicProduceData, TopicProduceResponse,
@@ -26,9 +26,12 @@ use tokio::{
 
 use crate::{
     api::{
-        Broker, RequestContext, current_leaders::add_to_produce, dispatch::Reply,
+        Broker, RequestContext,
+        current_leaders::add_to_produce,
+        dispatch::{Reply, time_suspensions},
         metadata::is_internal,
     },
+    metrics::Waits,
     replica_manager::partition::{
         Acks, AppendInfo, AppendResult, Partition, ProduceContext, RecordError, RefusedBatch,
     },
@@ -51,13 +54,16 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: ProduceRequest,
     frame: Bytes,
-) -> Reply<ProduceResponse> {
+) -> (Reply<ProduceResponse>, Waits) {
+    let mut verification = Waits::default();
     let acks = Acks::try_from(request.acks);
     let batches = reclaim(frame, &mut request);
     let mut verified = match (&request.transactional_id, acks) {
         // Boxed, to keep the future of a produce request small.
         (Some(id), Ok(_)) => {
-            Box::pin(transactional::verify(&broker, &context, &request, id, &batches)).await
+            let mut verifying =
+                Box::pin(transactional::verify(&broker, &context, &request, id, &batches));
+            time_suspensions(verifying.as_mut(), &mut verification.remote).await
         }
         _ => Vec::new(),
     }
@@ -95,19 +101,20 @@ pub(super) async fn handle(
     let mut response = ProduceResponse { responses, ..ProduceResponse::default() };
 
     if acks == Ok(Acks::None) {
-        return reply_without_acks(&response);
+        return (reply_without_acks(&broker, &response), verification);
     }
     if waits.is_empty() {
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
-        return Reply::Now(response);
+        return (Reply::Now(response), verification);
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout;
-    Reply::Later(Box::pin(async move {
+    let acknowledged = Box::pin(async move {
         wait_for_acks(&mut response, waits, deadline).await;
         add_to_produce(&broker.image(), &context.connection.listener, &mut response);
         response
-    }))
+    });
+    (Reply::Later(acknowledged), verification)
 }
 
 /// Takes the frame back from the decoded request, as one mutable slice per partition, in request
@@ -277,14 +284,14 @@ fn respond(
 }
 
 /// With acks=0 there is no response, so an error closes the connection, as in Kafka.
-fn reply_without_acks(response: &ProduceResponse) -> Reply<ProduceResponse> {
-    let error = response
-        .responses
-        .iter()
-        .flat_map(|topic| &topic.partition_responses)
-        .map(|partition| partition.error_code)
-        .find(|error| !error.is_none());
-    match error {
+fn reply_without_acks(broker: &Broker, response: &ProduceResponse) -> Reply<ProduceResponse> {
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let mut first_error = None;
+    for error in partitions.map(|partition| partition.error_code).filter(|error| !error.is_none()) {
+        broker.metrics.requests.record_errors(ApiKey::Produce, error, 1);
+        first_error.get_or_insert(error);
+    }
+    match first_error {
         None => Reply::None,
         Some(error) => Reply::Close(format!("Produce with acks=0 failed: {error}")),
     }

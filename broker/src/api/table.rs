@@ -4,11 +4,13 @@
 use std::{ops::RangeInclusive, sync::Arc};
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use protocol::{ApiKey, Request};
 
 use super::{dispatch::Call, *};
-use crate::network::{ListenerKind, Outcome};
+use crate::{
+    metrics::Waiting,
+    network::{Handling, ListenerKind},
+};
 
 /// A served API.
 #[derive(Debug)]
@@ -23,10 +25,12 @@ pub(super) struct Api {
     /// Whether the request's memory permit is released once it is decoded. Such a request may wait
     /// for minutes, and its handler keeps little of it.
     pub(super) releases_memory: bool,
+    /// How the time counts for which the handler is suspended, unless it reports its own waits.
+    pub(super) waiting: Waiting,
     pub(super) serve: Serve,
 }
 
-type Serve = fn(Call, &'static Api) -> BoxFuture<'static, Outcome>;
+type Serve = fn(Call, &'static Api) -> Handling;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listeners {
@@ -55,17 +59,17 @@ macro_rules! api {
 static APIS: &[Api] = &[
     // Versions 0 to 2 are advertised but refused: without them, an old librdkafka disables
     // compression (KAFKA-18659).
-    Api { versions: 0..=13, ..api!(with_frame produce::handle, Brokers) },
-    api!(fetch::handle, Brokers).releasing_memory(),
-    api!(list_offsets::handle, Brokers),
+    Api { versions: 0..=13, ..api!(with_frame produce::handle, Brokers).waiting_locally() },
+    api!(fetch::handle, Brokers).releasing_memory().long_polling(),
+    api!(list_offsets::handle, Brokers).waiting_locally(),
     api!(metadata::handle, Brokers),
     api!(offset_commit::handle, Brokers),
     api!(offset_fetch::handle, Brokers),
     api!(find_coordinator::handle, Brokers),
-    api!(join_group::handle, Brokers).releasing_memory(),
+    api!(join_group::handle, Brokers).releasing_memory().long_polling(),
     api!(heartbeat::handle, Brokers),
     api!(leave_group::handle, Brokers),
-    api!(sync_group::handle, Brokers).releasing_memory(),
+    api!(sync_group::handle, Brokers).releasing_memory().long_polling(),
     api!(describe_groups::handle, Brokers),
     api!(list_groups::handle, Brokers),
     api!(api_versions::handle, Both),
@@ -92,27 +96,27 @@ static APIS: &[Api] = &[
     api!(update_features::handle, Both).forwardable(),
     api!(envelope::handle, Controllers),
     api!(describe_cluster::handle, Both),
-    api!(describe_producers::handle, Brokers),
+    api!(describe_producers::handle, Brokers).waiting_locally(),
     api!(broker_registration::handle, Controllers),
     api!(broker_heartbeat::handle, Controllers),
     api!(unregister_broker::handle, Both).forwardable(),
-    api!(describe_transactions::handle, Brokers),
-    api!(list_transactions::handle, Brokers),
+    api!(describe_transactions::handle, Brokers).waiting_locally(),
+    api!(list_transactions::handle, Brokers).waiting_locally(),
     api!(allocate_producer_ids::handle, Controllers),
     api!(consumer_group_heartbeat::handle, Brokers),
     api!(consumer_group_describe::handle, Brokers),
     api!(assign_replicas_to_dirs::handle, Controllers),
-    api!(quorum::append, Controllers),
-    api!(quorum::vote, Controllers),
-    api!(quorum::snapshot, Controllers),
-    api!(metadata_poll::handle, Controllers),
+    api!(quorum::append, Controllers).waiting_locally(),
+    api!(quorum::vote, Controllers).waiting_locally(),
+    api!(quorum::snapshot, Controllers).waiting_locally(),
+    api!(metadata_poll::handle, Controllers).long_polling(),
     api!(quorum::identity, Controllers),
     api!(cluster_events::handle, Both).forwardable(),
 ];
 
 impl Api {
-    const fn new<R: Request, Handling>(
-        _handler: &impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Handling,
+    const fn new<R: Request, Replying>(
+        _handler: &impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
         listeners: Listeners,
         serve: Serve,
     ) -> Self {
@@ -123,6 +127,7 @@ impl Api {
             listeners,
             is_forwardable: false,
             releases_memory: false,
+            waiting: Waiting::Remote,
             serve,
         }
     }
@@ -133,6 +138,14 @@ impl Api {
 
     const fn releasing_memory(self) -> Self {
         Self { releases_memory: true, ..self }
+    }
+
+    const fn waiting_locally(self) -> Self {
+        Self { waiting: Waiting::Local, ..self }
+    }
+
+    const fn long_polling(self) -> Self {
+        Self { waiting: Waiting::Requested, ..self }
     }
 
     /// The APIs that a kind of listener serves, in ascending order of key.

@@ -18,7 +18,8 @@ use client::env::Clock;
 use coordinator::transaction::{ProducerIdAndEpoch, Request, Response, TransactionRecord};
 use metadata::ClusterImage;
 use protocol::{
-    ErrorCode, ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol, TransactionalId,
+    ErrorCode, ProducerEpoch, ProducerId, Timestamp, TopicPartition, TransactionProtocol,
+    TransactionalId,
     api::{describe_transactions::TransactionState, end_txn::EndTxnRequest},
 };
 use tokio::sync::Semaphore;
@@ -56,6 +57,8 @@ pub(crate) struct AddPartitions {
 pub(crate) struct TransactionStats {
     pub(crate) ongoing: u64,
     pub(crate) prepared: u64,
+    /// The start of the oldest ongoing or prepared transaction.
+    pub(crate) oldest_open: Option<Timestamp>,
     pub(crate) commits: u64,
     /// Includes the timeouts.
     pub(crate) aborts: u64,
@@ -195,6 +198,7 @@ impl TransactionCoordinator {
                 let open = shard.open_counts();
                 stats.ongoing += open.ongoing;
                 stats.prepared += open.prepared;
+                stats.oldest_open = stats.oldest_open.into_iter().chain(shard.oldest_open()).min();
             });
         }
         stats

@@ -4,6 +4,9 @@
 //! arrival. A *response* may be deferred (acks=all waits for the ISR) without delaying the start of
 //! the next request, but responses are sent in request order. If a client stops reading responses,
 //! the connection stops reading requests, and eventually times out.
+//!
+//! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
+//! its client gives up. It reuses the clock reads of its timeouts where it can.
 
 use std::{collections::VecDeque, future::poll_fn, net::SocketAddr, task::Poll, time::Duration};
 
@@ -16,11 +19,14 @@ use tokio::{
 use tracing::{debug, warn};
 
 use super::{
-    ConnectionContext, EncodedResponse, Handler, Outcome, SocketServer,
+    ConnectionContext, EncodedResponse, Handler, Handling, Outcome, SocketServer,
     frame_reader::{Frame, FrameError, FrameReader},
     response_writer::ResponseWriter,
 };
-use crate::runtime::Shutdown;
+use crate::{
+    metrics::{OpenConnection, RequestTrace, Waits},
+    runtime::Shutdown,
+};
 
 /// The limit on requests that are read but not yet started.
 const REQUESTS_AHEAD_MAX: usize = 8;
@@ -46,10 +52,13 @@ pub(super) struct Connection<H> {
     /// `connections.max.idle.ms`.
     idle_max: Duration,
     frames: FrameReader<ReadHalf<Stream>>,
-    writer: ResponseWriter<WriteHalf<Stream>>,
-    read_ahead: VecDeque<Frame>,
-    starting: Option<BoxFuture<'static, Outcome>>,
-    pending_responses: VecDeque<BoxFuture<'static, EncodedResponse>>,
+    writer: ResponseWriter<WriteHalf<Stream>, RequestTrace>,
+    /// Each frame with the time at which its last byte was read.
+    read_ahead: VecDeque<(Frame, Instant)>,
+    starting: Option<(Handling, RequestTrace)>,
+    pending_responses: VecDeque<(BoxFuture<'static, EncodedResponse>, RequestTrace)>,
+    /// When the last long poll ended. A request that the client sent behind it is timed from then.
+    long_poll_ended: Option<Instant>,
     /// The request bytes read since the writer was last empty.
     coalesced_bytes: usize,
     /// Whether new requests are read. Requests already read are served either way.
@@ -82,6 +91,7 @@ impl<H: Handler> Connection<H> {
             read_ahead: VecDeque::new(),
             starting: None,
             pending_responses: VecDeque::new(),
+            long_poll_ended: None,
             coalesced_bytes: 0,
             is_reading: true,
             close_reason: None,
@@ -92,7 +102,7 @@ impl<H: Handler> Connection<H> {
 
     /// Serves the connection until it closes. At shutdown, it first responds to all requests
     /// already read.
-    pub(super) async fn run(mut self, shutdown: Shutdown) {
+    pub(super) async fn run(mut self, shutdown: Shutdown, open: OpenConnection) {
         let peer = self.peer;
         match self.serve(&shutdown).await {
             Ok(()) => debug!(%peer, "connection closed"),
@@ -100,11 +110,29 @@ impl<H: Handler> Connection<H> {
             Err(CloseReason::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
                 debug!(%peer, %error, "connection lost");
             }
-            Err(CloseReason::Frame(error)) => warn!(%peer, %error, "closing connection"),
-            Err(CloseReason::Refused(reason)) => warn!(%peer, reason, "closing connection"),
+            Err(CloseReason::Frame(error)) => {
+                open.record_failure();
+                warn!(%peer, %error, "closing connection");
+            }
+            Err(CloseReason::Refused(reason)) => {
+                open.record_failure();
+                warn!(%peer, reason, "closing connection");
+            }
             Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
         }
+        self.abandon_requests();
         self.handler.closed();
+    }
+
+    /// Reports the started requests whose response was not sent.
+    fn abandon_requests(&mut self) {
+        let now = Instant::now();
+        let pending = self.pending_responses.drain(..).map(|(_, trace)| trace);
+        let starting = self.starting.take().map(|(_, trace)| trace);
+        let traces = self.writer.take_unsent_tags().chain(pending).chain(starting);
+        for request in traces.filter_map(|trace| trace.abandon(now)) {
+            self.handler.completed(&request);
+        }
     }
 
     async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
@@ -125,20 +153,22 @@ impl<H: Handler> Connection<H> {
             }
             let idle = !busy && self.frames.is_between_frames();
             let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_deadline()));
+            let handler = &self.handler;
+            let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
             tokio::select! {
                 biased;
                 () = shutdown.requested(), if self.is_reading => self.is_reading = false,
-                outcome = poll_in_place(&mut self.starting), if self.starting.is_some() => {
-                    self.starting = None;
-                    self.on_started(outcome);
+                (outcome, waits) = poll_in_place(&mut self.starting), if self.starting.is_some() => {
+                    let (_, trace) = self.starting.take().expect("it was just polled");
+                    self.on_started(outcome, waits, trace);
                 }
                 response = await_front(&mut self.pending_responses),
                     if !self.pending_responses.is_empty() && self.writer.has_capacity() =>
                 {
-                    self.pending_responses.pop_front();
-                    self.writer.push(response);
+                    let (_, trace) = self.pending_responses.pop_front().expect("it was just polled");
+                    self.send(response, trace, Instant::now());
                 }
-                written = self.writer.write(), if self.writer.is_busy() => {
+                written = self.writer.write(on_sent), if self.writer.is_busy() => {
                     written.map_err(CloseReason::Io)?;
                     self.coalesced_bytes = 0;
                     // The idle time starts now: the request may have taken longer than the idle
@@ -185,7 +215,7 @@ impl<H: Handler> Connection<H> {
             Err(error) => return Err(CloseReason::Frame(error)),
             Ok(Some(frame)) => {
                 self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
-                self.read_ahead.push_back(frame);
+                self.read_ahead.push_back((frame, self.idle_since));
             }
             Ok(None) => {
                 self.is_reading = false;
@@ -203,28 +233,55 @@ impl<H: Handler> Connection<H> {
 
     fn start_next(&mut self) {
         if self.may_start()
-            && let Some(frame) = self.read_ahead.pop_front()
+            && let Some((frame, received)) = self.read_ahead.pop_front()
         {
-            self.starting = Some(self.handler.start(frame));
+            let received = self.long_poll_ended.map_or(received, |ended| ended.max(received));
+            let now = Instant::now();
+            match self.handler.start(frame) {
+                Ok((request, handling)) => {
+                    self.starting = Some((handling, RequestTrace::start(request, received, now)));
+                }
+                Err(reason) => self.refuse(reason),
+            }
         }
     }
 
-    fn on_started(&mut self, outcome: Outcome) {
+    fn on_started(&mut self, outcome: Outcome, waits: Waits, mut trace: RequestTrace) {
+        let now = Instant::now();
+        trace.handled(waits, now);
+        if !waits.requested.is_zero() {
+            self.long_poll_ended = Some(now);
+        }
         match outcome {
             Outcome::Response(response) if self.pending_responses.is_empty() => {
-                self.writer.push(response)
+                self.send(response, trace, now);
             }
             Outcome::Response(response) => {
-                self.pending_responses.push_back(Box::pin(std::future::ready(response)));
+                trace.responded(now);
+                self.pending_responses.push_back((Box::pin(std::future::ready(response)), trace));
             }
-            Outcome::Later(response) => self.pending_responses.push_back(response),
-            Outcome::Nothing => {}
+            Outcome::Later(response) => self.pending_responses.push_back((response, trace)),
+            Outcome::Nothing => self.handler.completed(&trace.complete(now)),
             Outcome::Close(reason) => {
-                self.is_reading = false;
-                self.read_ahead.clear();
-                self.close_reason = Some(CloseReason::Refused(reason));
+                self.handler.completed(&trace.complete(now));
+                self.refuse(reason);
             }
         }
+    }
+
+    fn send(&mut self, response: EncodedResponse, mut trace: RequestTrace, now: Instant) {
+        trace.responded(now);
+        if !response.errors.is_empty() {
+            self.handler.count_errors(&trace.request, &response.errors);
+        }
+        self.writer.push(response, trace, now);
+    }
+
+    /// Closes the connection once the earlier requests have their responses.
+    fn refuse(&mut self, reason: String) {
+        self.is_reading = false;
+        self.read_ahead.clear();
+        self.close_reason = Some(CloseReason::Refused(reason));
     }
 }
 
@@ -234,14 +291,14 @@ enum CloseReason {
     Io(std::io::Error),
 }
 
-async fn await_front<T>(queue: &mut VecDeque<BoxFuture<'static, T>>) -> T {
-    queue.front_mut().expect("the branch is off while the queue is empty").await
+async fn await_front<T>(queue: &mut VecDeque<(BoxFuture<'static, T>, RequestTrace)>) -> T {
+    queue.front_mut().expect("the branch is off while the queue is empty").0.as_mut().await
 }
 
 /// Polls the future in `slot`, which stays there if this call is cancelled.
-async fn poll_in_place<T>(slot: &mut Option<BoxFuture<'static, T>>) -> T {
+async fn poll_in_place<T>(slot: &mut Option<(BoxFuture<'static, T>, RequestTrace)>) -> T {
     poll_fn(|cx| match slot {
-        Some(future) => future.as_mut().poll(cx),
+        Some((future, _)) => future.as_mut().poll(cx),
         None => Poll::Pending,
     })
     .await

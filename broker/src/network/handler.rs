@@ -4,17 +4,32 @@ use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;
 
-use super::{EncodedResponse, Frame};
-use crate::security::Principal;
+use super::{EncodedResponse, ErrorCounts, Frame};
+use crate::{
+    metrics::{CompletedRequest, RequestSummary, Waits},
+    security::Principal,
+};
 
 /// Serves the requests of one connection.
-pub(crate) trait Handler: Send + 'static {
-    /// Starts a request. The connection starts its next request only after this future completes.
-    fn start(&self, frame: Frame) -> BoxFuture<'static, Outcome>;
+pub(crate) trait Handler: Send + Sync + 'static {
+    /// Starts a request. The connection starts its next request only after the future completes.
+    ///
+    /// # Errors
+    /// The reason to close the connection, for a frame that is no request of a served API.
+    fn start(&self, frame: Frame) -> Result<(RequestSummary, Handling), String>;
+
+    /// Called before a response with error codes is sent.
+    fn count_errors(&self, request: &RequestSummary, errors: &ErrorCounts);
+
+    /// Called when a request has ended.
+    fn completed(&self, request: &CompletedRequest);
 
     /// Called when the connection has ended, unless its task was aborted.
     fn closed(&self);
 }
+
+/// A running handler. It yields its result, and the part of its time that it spent waiting.
+pub(crate) type Handling = BoxFuture<'static, (Outcome, Waits)>;
 
 /// The result of starting a request.
 pub(crate) enum Outcome {

@@ -68,6 +68,7 @@ impl Acceptor {
             false => "this listener's share of the open file limit (ulimit -n)",
         };
         let slots = Arc::new(Semaphore::new(max));
+        let metrics = server.metrics.listeners.register(&self.name, max);
         let mut warned_at: Option<Instant> = None;
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
@@ -106,6 +107,7 @@ impl Acceptor {
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
             let Some(address_permit) = quotas.try_acquire(peer.ip()) else {
                 let (limit, limited_by) = quotas.limit(peer.ip());
+                metrics.refused.increment();
                 warn!(%peer, limit, limited_by, "connection refused: too many from this address");
                 continue;
             };
@@ -117,9 +119,9 @@ impl Acceptor {
                 principal: Principal::anonymous(),
             };
             let connection = Connection::new(&server, context, &new_handler, stream);
-            let shutdown = shutdown.clone();
+            let (shutdown, open) = (shutdown.clone(), metrics.accept());
             connections.add(tokio::spawn(async move {
-                connection.run(shutdown).await;
+                connection.run(shutdown, open).await;
                 drop((address_permit, permit));
             }));
         }

@@ -1,7 +1,9 @@
 //! An encoded response: the header and body as chunks that share the records' memory.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use protocol::{Chunks, CorrelationId, Message, ResponseHeader};
+use protocol::{Chunks, CorrelationId, ErrorCode, Message, ResponseHeader, Sink};
 
 use super::memory_budget::MemoryPermit;
 
@@ -10,6 +12,37 @@ use super::memory_budget::MemoryPermit;
 pub(crate) struct EncodedResponse {
     pub(super) chunks: Vec<Bytes>,
     pub(super) permit: MemoryPermit,
+    pub(super) errors: ErrorCounts,
+}
+
+/// How often each error code occurs in a response, whether for all of it or for one item. A
+/// response without errors allocates nothing.
+pub(crate) type ErrorCounts = BTreeMap<ErrorCode, u64>;
+
+/// Counts the error codes while a response is encoded.
+#[derive(Default)]
+struct Encoder {
+    chunks: Chunks,
+    errors: ErrorCounts,
+}
+
+impl Sink for Encoder {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        self.chunks.put(bytes);
+    }
+
+    #[inline]
+    fn put_shared(&mut self, bytes: &Bytes) {
+        self.chunks.put_shared(bytes);
+    }
+
+    fn put_error_code(&mut self, error: ErrorCode) {
+        if !error.is_none() {
+            *self.errors.entry(error).or_default() += 1;
+        }
+        self.chunks.put_error_code(error);
+    }
 }
 
 impl EncodedResponse {
@@ -24,10 +57,10 @@ impl EncodedResponse {
         version: i16,
         body: &M,
     ) -> Self {
-        let mut chunks = Chunks::default();
-        ResponseHeader { correlation_id }.write::<M>(version, &mut chunks);
-        body.write(version, &mut chunks);
-        Self { chunks: chunks.finish(), permit }
+        let mut encoder = Encoder::default();
+        ResponseHeader { correlation_id }.write::<M>(version, &mut encoder);
+        body.write(version, &mut encoder);
+        Self { chunks: encoder.chunks.finish(), permit, errors: encoder.errors }
     }
 
     /// The response as one buffer, for embedding in an Envelope response.

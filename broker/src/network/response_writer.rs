@@ -22,17 +22,23 @@ const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
 /// The writer has no capacity for more responses while this many bytes are unsent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
+/// The writer also has no capacity while this many responses are unsent, however small they are.
+const UNSENT_RESPONSES_MAX: usize = 1024;
+
 /// The most slices per vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
 /// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
-/// resumes where the last one stopped.
-pub(crate) struct ResponseWriter<W> {
+/// resumes where the last one stopped. Each response has a tag `T`, which is handed back once its
+/// last byte is written.
+pub(crate) struct ResponseWriter<W, T> {
     stream: W,
     /// Each chunk has its own permit, released once it is sent, so that a slow client holds memory
     /// only for unsent bytes.
     unsent: VecDeque<(Bytes, MemoryPermit)>,
     unsent_bytes: usize,
+    /// The tag of each unsent response, and the number of its bytes that remain.
+    tags: VecDeque<(T, usize)>,
     /// When writing last made progress; `None` while there is nothing to write.
     last_progress: Option<Instant>,
     /// How long a write may make no progress while memory is not low.
@@ -40,10 +46,10 @@ pub(crate) struct ResponseWriter<W> {
     memory: MemoryBudget,
 }
 
-impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
+impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
     pub(crate) fn new(stream: W, stall_timeout: Duration, memory: MemoryBudget) -> Self {
-        let unsent = VecDeque::new();
-        Self { stream, unsent, unsent_bytes: 0, last_progress: None, stall_timeout, memory }
+        let (unsent, tags) = (VecDeque::new(), VecDeque::new());
+        Self { stream, unsent, unsent_bytes: 0, tags, last_progress: None, stall_timeout, memory }
     }
 
     /// Whether any bytes remain to be written or flushed.
@@ -53,12 +59,12 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
 
     /// Whether another response may be queued.
     pub(crate) fn has_capacity(&self) -> bool {
-        self.unsent_bytes < UNSENT_BYTES_MAX
+        self.unsent_bytes < UNSENT_BYTES_MAX && self.tags.len() < UNSENT_RESPONSES_MAX
     }
 
     /// Queues a response, with its length prefix.
-    pub(crate) fn push(&mut self, response: EncodedResponse) {
-        let EncodedResponse { chunks, mut permit } = response;
+    pub(crate) fn push(&mut self, response: EncodedResponse, tag: T, now: Instant) {
+        let EncodedResponse { chunks, mut permit, .. } = response;
         let size: usize = chunks.iter().map(Bytes::len).sum();
         let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
         let uncounted = size.saturating_sub(permit.bytes());
@@ -73,11 +79,17 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
         // The rest of the permit is released with the last chunk.
         self.unsent.back_mut().expect("pushed above").1.merge(permit);
         self.unsent_bytes += length.len() + size;
-        self.last_progress.get_or_insert_with(Instant::now);
+        self.tags.push_back((tag, length.len() + size));
+        self.last_progress.get_or_insert(now);
+    }
+
+    /// Takes the tags of the responses that will never be sent, because the connection has ended.
+    pub(crate) fn take_unsent_tags(&mut self) -> impl Iterator<Item = T> {
+        self.tags.drain(..).map(|(tag, _)| tag)
     }
 
     /// Writes and flushes all queued responses. Fails with `TimedOut` if the client stops reading.
-    pub(crate) async fn write(&mut self) -> io::Result<()> {
+    pub(crate) async fn write(&mut self, mut on_sent: impl FnMut(T, Instant)) -> io::Result<()> {
         while !self.unsent.is_empty() {
             let slices = self.unsent.iter().take(SLICES_PER_WRITE_MAX);
             let slices: Vec<_> = slices.map(|(chunk, _)| IoSlice::new(chunk)).collect();
@@ -88,13 +100,26 @@ impl<W: AsyncWrite + Unpin> ResponseWriter<W> {
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
+            let now = Instant::now();
             self.advance(written);
-            self.last_progress = Some(Instant::now());
+            self.release_tags(written, |tag| on_sent(tag, now));
+            self.last_progress = Some(now);
         }
         let flushing = self.stream.flush();
         with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, flushing).await?;
         self.last_progress = None;
         Ok(())
+    }
+
+    fn release_tags(&mut self, mut written: usize, mut on_sent: impl FnMut(T)) {
+        while let Some((_, left)) = self.tags.front_mut() {
+            if written < *left {
+                *left -= written;
+                return;
+            }
+            written -= *left;
+            on_sent(self.tags.pop_front().expect("it is the front").0);
+        }
     }
 
     fn advance(&mut self, mut written: usize) {
@@ -149,7 +174,24 @@ mod tests {
         EncodedResponse {
             chunks: chunks.iter().map(|chunk| Bytes::from_static(chunk)).collect(),
             permit,
+            errors: Default::default(),
         }
+    }
+
+    #[tokio::test]
+    async fn each_tag_is_returned_with_the_last_byte_of_its_response() {
+        let (mut client, server) = duplex(6);
+        let mut writer = ResponseWriter::new(server, IDLE_MAX, MemoryBudget::new(1 << 20));
+        for tag in ["first", "second", "third"] {
+            writer.push(response(&[b"a"], MemoryPermit::default()), tag, Instant::now());
+        }
+        let mut sent = Vec::new();
+        assert!(writer.write(|tag, _| sent.push(tag)).now_or_never().is_none());
+        assert_eq!(sent, ["first"]);
+        client.read_exact(&mut [0; 6]).await.unwrap();
+        assert!(writer.write(|tag, _| sent.push(tag)).now_or_never().is_none());
+        assert_eq!(sent, ["first", "second"]);
+        assert_eq!(writer.take_unsent_tags().collect::<Vec<_>>(), ["third"]);
     }
 
     #[tokio::test]
@@ -157,9 +199,13 @@ mod tests {
         let budget = MemoryBudget::new(1 << 20);
         let (mut client, server) = duplex(1024);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
-        writer.push(response(&[b"a", b"", b"bc", b""], MemoryPermit::default()));
-        writer.push(response(&[], MemoryPermit::default()));
-        writer.write().await.unwrap();
+        writer.push(
+            response(&[b"a", b"", b"bc", b""], MemoryPermit::default()),
+            (),
+            Instant::now(),
+        );
+        writer.push(response(&[], MemoryPermit::default()), (), Instant::now());
+        writer.write(|(), _| {}).await.unwrap();
         assert!(!writer.is_busy());
         drop(writer);
         let mut sent = Vec::new();
@@ -172,11 +218,11 @@ mod tests {
         let budget = MemoryBudget::new(1 << 20);
         let (mut client, server) = duplex(3);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
-        writer.push(response(&[b"abcdef"], budget.acquire_up_to(1 << 20)));
+        writer.push(response(&[b"abcdef"], budget.acquire_up_to(1 << 20)), (), Instant::now());
         let mut sent = Vec::new();
         while writer.is_busy() {
             assert_eq!(budget.free_bytes(), 0);
-            if writer.write().now_or_never().is_none() {
+            if writer.write(|(), _| {}).now_or_never().is_none() {
                 let mut bytes = [0; 3];
                 let read = client.read(&mut bytes).await.unwrap();
                 sent.extend_from_slice(&bytes[..read]);
@@ -194,7 +240,7 @@ mod tests {
         let pressure = budget.acquire_up_to(1 << 20);
         let (mut client, server) = duplex(1);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
-        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        writer.push(response(&[b"abc"], MemoryPermit::default()), (), Instant::now());
         let reading = tokio::spawn(async move {
             for _ in 0..7 {
                 sleep(STALL_CHECK_INTERVAL - Duration::from_secs(1)).await;
@@ -202,20 +248,20 @@ mod tests {
             }
             client
         });
-        writer.write().await.unwrap();
+        writer.write(|(), _| {}).await.unwrap();
         let _stays_open = reading.await.unwrap();
 
-        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        writer.push(response(&[b"abc"], MemoryPermit::default()), (), Instant::now());
         let started = Instant::now();
-        assert_eq!(writer.write().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(writer.write(|(), _| {}).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert_eq!(started.elapsed(), STALL_CHECK_INTERVAL);
 
         drop(pressure);
         let (_client, server) = duplex(1);
         let mut writer = ResponseWriter::new(server, IDLE_MAX, budget.clone());
-        writer.push(response(&[b"abc"], MemoryPermit::default()));
+        writer.push(response(&[b"abc"], MemoryPermit::default()), (), Instant::now());
         let started = Instant::now();
-        assert_eq!(writer.write().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(writer.write(|(), _| {}).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert_eq!(
             started.elapsed(),
             IDLE_MAX,

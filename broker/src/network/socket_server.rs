@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use super::{ListenerKind, MemoryBudget};
-use crate::config::BrokerConfig;
+use crate::{config::BrokerConfig, metrics::Metrics};
 
 /// The minimum request size limit on a controller listener, even if `socket.request.max.bytes` is
 /// lower. It equals that key's default.
@@ -19,6 +19,7 @@ const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct SocketServer {
     pub(super) config: Arc<BrokerConfig>,
+    pub(super) metrics: Arc<Metrics>,
     /// The client connections that the open file limit allows, on all listeners together.
     pub(super) connections_max: usize,
     connections_accepted: Arc<AtomicU64>,
@@ -28,10 +29,15 @@ pub(crate) struct SocketServer {
 }
 
 impl SocketServer {
-    pub(crate) fn new(config: Arc<BrokerConfig>, connections_max: usize) -> Self {
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        metrics: Arc<Metrics>,
+        connections_max: usize,
+    ) -> Self {
         let queued_max = config.request_bytes_queued_max;
         Self {
             config,
+            metrics,
             connections_max,
             connections_accepted: Arc::default(),
             request_memory: MemoryBudget::new(queued_max),

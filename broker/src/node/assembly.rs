@@ -58,7 +58,11 @@ pub(super) fn assemble(
     ));
     Broker {
         authorizer: Authorizer,
-        socket_server: SocketServer::new(Arc::clone(&config), env.connections_max),
+        socket_server: SocketServer::new(
+            Arc::clone(&config),
+            Arc::clone(&metrics),
+            env.connections_max,
+        ),
         forwarder: Forwarder::new(
             Arc::clone(&cluster),
             config.request_timeout,

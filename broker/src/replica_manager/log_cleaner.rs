@@ -131,7 +131,10 @@ impl LogCleaner {
                 self.out_of_space.push(partition.key());
                 return;
             }
-            _ => info!(partition = %partition.name(), dirty_ratio = ratio, "log compacted"),
+            _ => {
+                self.metrics.compactions.increment();
+                info!(partition = %partition.name(), dirty_ratio = ratio, "log compacted");
+            }
         }
         self.with_claimed(|claimed| claimed.remove(&partition.key()));
     }

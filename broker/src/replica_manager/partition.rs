@@ -28,6 +28,7 @@ mod status;
 mod transactions;
 mod truncation;
 mod uncommitted_batches;
+mod usage;
 
 use std::{
     ops::{Deref, DerefMut},
@@ -64,6 +65,7 @@ pub(crate) use records::{LocatedRecords, Records};
 pub(crate) use stall::Stall;
 pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
 pub(crate) use status::ReplicaStatus;
+pub(crate) use usage::ReplicaUsage;
 
 use crate::{
     metrics::{Metrics, Traffic},

@@ -15,3 +15,9 @@ impl Principal {
         Self { kind: "User".to_owned(), name: "ANONYMOUS".to_owned() }
     }
 }
+
+impl std::fmt::Display for Principal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}:{}", self.kind, self.name)
+    }
+}

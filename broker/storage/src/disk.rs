@@ -6,6 +6,7 @@
 //! is no other ordering guarantee.
 
 mod cache;
+pub(crate) mod observed;
 mod os;
 
 use std::{
@@ -15,6 +16,7 @@ use std::{
 };
 
 pub use cache::CachedDisk;
+pub use observed::SyncObserver;
 pub use os::OsDisk;
 use protocol::Timestamp;
 

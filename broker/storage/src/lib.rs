@@ -31,8 +31,8 @@ pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use leader_epoch_cache::EpochEntry;
 pub use log::{
-    AgeLookup, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob, TimestampOffset,
-    TimestampSearch,
+    AgeLookup, CleanerBacklog, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob,
+    TimestampOffset, TimestampSearch,
 };
 pub use log_dir::{LogDir, Removal};
 pub use meta_properties::MetaProperties;

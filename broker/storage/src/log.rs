@@ -35,7 +35,7 @@ use crate::{
     segment_file::SegmentFile,
 };
 
-pub use cleaning::SwapJob;
+pub use cleaning::{CleanerBacklog, SwapJob};
 pub use read::{FirstBatch, Slice};
 pub use retention::DeletionJob;
 pub use roll::RollJob;

@@ -22,7 +22,11 @@ use protocol::{
 
 use crate::{
     Error, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
-    disk::{Disk, Lock, Space, TEMPORARY_SUFFIX, read_file, replace_file},
+    disk::{
+        Disk, Lock, Space, SyncObserver, TEMPORARY_SUFFIX,
+        observed::{Observed, ObserverSlot},
+        read_file, replace_file,
+    },
     error::{is_resource_exhausted, lacks_descriptors},
     meta_properties,
     no_wait::assert_may_wait,
@@ -48,6 +52,7 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 /// An open, locked log directory. It is shared by its logs, and synchronizes internally.
 pub struct LogDir {
     disk: Arc<dyn Disk>,
+    sync_observer: ObserverSlot,
     path: PathBuf,
     _lock: Box<dyn Lock>,
     meta_properties: Option<MetaProperties>,
@@ -87,6 +92,7 @@ impl LogDir {
             checkpoint_errors.extend(damaged);
             Ok(checkpoint)
         };
+        let sync_observer = ObserverSlot::default();
         let dir = Self {
             recovery_points: checkpoint(RECOVERY_POINTS)?,
             log_start_offsets: checkpoint(LOG_START_OFFSETS)?,
@@ -99,7 +105,8 @@ impl LogDir {
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
             failure: OnceLock::new(),
-            disk,
+            disk: Arc::new(Observed { inner: disk, observer: sync_observer.clone() }),
+            sync_observer,
         };
         if !dir.was_closed_cleanly() {
             // The previous process's renames may not be durable. Recovery must not act on a
@@ -112,6 +119,12 @@ impl LogDir {
             dir.remove_leftovers()?;
         }
         Ok(Arc::new(dir))
+    }
+
+    /// Passes every later sync of a file or directory in this log directory through `observer`.
+    /// Only the first call has an effect.
+    pub fn observe_syncs(&self, observer: Box<dyn SyncObserver>) {
+        self.sync_observer.set(observer);
     }
 
     fn remove_leftovers(&self) -> Result<(), Error> {

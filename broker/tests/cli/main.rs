@@ -21,6 +21,7 @@ mod exit_codes;
 mod groups;
 mod help;
 mod man_pages;
+mod metrics;
 mod perf;
 mod process;
 mod produce;

@@ -49,7 +49,10 @@ impl Metrics {
             assert!(head.starts_with("HTTP/1.1 200 OK\r\n"), "{head}");
             for line in body.lines().filter(|line| !line.starts_with('#')) {
                 let (name, value) = line.rsplit_once(' ').unwrap();
-                *metrics.entry(name.to_owned()).or_default() += value.parse::<i64>().unwrap();
+                // Only times have decimals.
+                if !(name.contains("_seconds") && value.contains('.')) {
+                    *metrics.entry(name.to_owned()).or_default() += value.parse::<i64>().unwrap();
+                }
             }
         }
         Self(metrics)

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 use super::VoterKey;
+use crate::histogram::{Histogram, HistogramSnapshot};
 
 /// The longest latency that a timeout allows for.
 const LATENCY_MAX: Duration = Duration::from_secs(10);
@@ -38,6 +39,18 @@ pub(crate) struct Latencies {
     store: Option<Peak>,
     write_started: Option<Instant>,
     peers: BTreeMap<VoterKey, Peak>,
+    commits: Histogram,
+    syncs: Histogram,
+}
+
+/// The latencies of a controller since it started, for metrics.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RaftTimes {
+    /// From the proposal of an entry on the leader until it is committed and applied there.
+    pub commit: HistogramSnapshot,
+    /// Synced writes of the Raft log and the vote.
+    pub sync: HistogramSnapshot,
 }
 
 impl Latencies {
@@ -49,6 +62,18 @@ impl Latencies {
         if let Some(started_at) = self.write_started.take() {
             self.store = Some(Peak::updated(self.store, started_at, now));
         }
+    }
+
+    pub(super) fn record_commit(&self, time: Duration) {
+        self.commits.record(time);
+    }
+
+    pub(super) fn record_sync(&self, time: Duration) {
+        self.syncs.record(time);
+    }
+
+    pub(super) fn times(&self) -> RaftTimes {
+        RaftTimes { commit: self.commits.snapshot(), sync: self.syncs.snapshot() }
     }
 
     /// Records a voter's response time, which includes its sync and any connection setup.

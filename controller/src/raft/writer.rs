@@ -98,15 +98,14 @@ impl Writer {
             return Err(failure.clone());
         }
         let store = Arc::clone(&self.store);
-        locked(&self.latencies).write_started(Instant::now());
+        let is_synced = writes.iter().any(|write| write.durability == Durability::Synced);
+        let durability = if is_synced { Durability::Synced } else { Durability::Buffered };
+        let started = Instant::now();
+        locked(&self.latencies).write_started(started);
         let result = blocking::run(move || {
-            let (mut batch, mut durability, mut hooks) =
-                (Batch::new(), Durability::Buffered, vec![]);
+            let (mut batch, mut hooks) = (Batch::new(), vec![]);
             for write in writes {
                 batch.append(write.batch);
-                if write.durability == Durability::Synced {
-                    durability = Durability::Synced;
-                }
                 hooks.push(write.on_written);
             }
             store.write(batch, durability)?;
@@ -115,6 +114,9 @@ impl Writer {
         });
         let result = result.await;
         locked(&self.latencies).write_ended(Instant::now());
+        if is_synced {
+            locked(&self.latencies).record_sync(started.elapsed());
+        }
         result.inspect_err(|error: &Error| self.fault_handler.raise(error.clone()))
     }
 }

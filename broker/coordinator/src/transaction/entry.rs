@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use protocol::{ErrorCode, TransactionalId, bug};
+use protocol::{ErrorCode, Timestamp, TransactionalId, bug};
 
 use super::{
     ConnectionId, Effects, Markers, Request, Response, TransactionMetadata, TransactionRecord,
@@ -87,6 +87,13 @@ impl Entry {
 
     pub(super) fn state(&self) -> Option<TransactionState> {
         self.committed.as_ref().map(|committed| committed.state)
+    }
+
+    /// The start of the transaction, while it is ongoing or waits for its markers.
+    pub(super) fn open_since(&self) -> Option<Timestamp> {
+        let committed = self.committed.as_ref()?;
+        let is_open = committed.state == TransactionState::Ongoing || committed.state.is_prepared();
+        is_open.then_some(committed.started_at)
     }
 
     fn is_prepared(&self) -> bool {

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, TransactionProtocol, TransactionalId};
+use protocol::{ErrorCode, Timestamp, TransactionProtocol, TransactionalId};
 
 use super::{
     Effects, Outcome, Request, Response, StoredTransactions, TransactionConfig,
@@ -140,6 +140,11 @@ impl<S: StoredTransactions> Transactions<S> {
             counts.prepared += u64::from(state.is_prepared());
         }
         counts
+    }
+
+    /// The start of the oldest open transaction.
+    pub fn oldest_open(&self) -> Option<Timestamp> {
+        self.entries.values().filter_map(Entry::open_since).min()
     }
 
     /// All partitions have acknowledged the id's markers.

@@ -67,6 +67,10 @@ fn write_quorum(controller: &Controller, page: &mut Exposition) {
     page.family(&catalog::RAFT_LEADER).value(quorum.leader.map_or(-1, |key| key.node_id.0));
     page.family(&catalog::RAFT_EPOCH).value(quorum.term);
     page.family(&catalog::RAFT_HIGH_WATERMARK).value(quorum.high_watermark);
+    page.family(&catalog::RAFT_VOTERS).value(count(quorum.voters.len()));
+    let times = controller.raft_times();
+    page.family(&catalog::RAFT_COMMIT_DURATION).histogram(&[], &times.commit);
+    page.family(&catalog::RAFT_SYNC_DURATION).histogram(&[], &times.sync);
 }
 
 /// Writes the elections and fencings that this node decided while it was the active controller.

@@ -1,6 +1,6 @@
 //! Transaction metrics: the coordinator's counts, and the hanging transactions of led partitions.
 
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use crate::{
     admin::{catalog, exposition::Exposition},
@@ -11,6 +11,10 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     let stats = broker.transactions.stats();
     page.family(&catalog::TRANSACTIONS_ONGOING).value(stats.ongoing);
     page.family(&catalog::TRANSACTIONS_PREPARED).value(stats.prepared);
+    let age = stats.oldest_open.map_or(0, |since| broker.env.clock.now().0.saturating_sub(since.0));
+    // The previous coordinator's clock may have been ahead.
+    let age = Duration::from_millis(u64::try_from(age).unwrap_or(0));
+    page.family(&catalog::OLDEST_TRANSACTION_AGE).seconds(age);
     let mut ended = page.family(&catalog::TRANSACTIONS_ENDED);
     ended.sample(&["commit"], stats.commits);
     ended.sample(&["abort"], stats.aborts);

@@ -18,6 +18,9 @@ metadata::config_keys! {
     /// consumer of a partition, and `max.decompressed.message.bytes` and the timestamp limits no
     /// longer hold for each record.
     "ottla.compressed.batch.validation.enable": Boolean = "true";
+    /// The time from which a request is logged as slow, in milliseconds; -1 logs none. It excludes
+    /// the waits that the client asked for, such as long polls, and the sending of the response.
+    "ottla.request.slow.ms": Long = "1000", at_least(-1);
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
     /// The number of metadata log entries between two snapshots.

@@ -16,7 +16,7 @@ use coordinator::{
         TransactionRecord, Transactions, Write,
     },
 };
-use protocol::{ErrorCode, LeaderEpoch, Offset, TransactionProtocol, TransactionalId};
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, TransactionalId};
 use tracing::info;
 
 use super::{marker_task::MarkerTasks, view::TransactionsView};
@@ -89,6 +89,10 @@ impl TransactionShard {
 
     pub(super) fn open_counts(&self) -> OpenCounts {
         self.transactions.open_counts()
+    }
+
+    pub(super) fn oldest_open(&self) -> Option<Timestamp> {
+        self.transactions.oldest_open()
     }
 
     fn markers_written(&mut self, id: &TransactionalId, now: Now) -> Effects<Self> {

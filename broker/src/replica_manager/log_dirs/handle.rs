@@ -2,13 +2,17 @@
 
 use std::{
     collections::BTreeMap,
+    io,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use protocol::{BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
-use storage::{DeletedFiles, LogDir, Removal, disk::Space};
+use storage::{
+    DeletedFiles, LogDir, Removal,
+    disk::{Space, SyncObserver},
+};
 use tokio::{
     sync::{Notify, Semaphore, SemaphorePermit},
     time::{Instant, sleep_until},
@@ -20,6 +24,7 @@ use super::{
     disk_space::{DiskSpace, DiskSpaceState},
 };
 use crate::{
+    metrics::{Histogram, HistogramSnapshot},
     replica_manager::partition::Partition,
     runtime::{Shutdown, blocking},
 };
@@ -47,13 +52,30 @@ pub(crate) struct LogDirHandle {
     timestamp_lookups: Semaphore,
     rolls: Semaphore,
     deletes: DelayedDeletes,
+    sync_times: Arc<Histogram>,
+}
+
+/// Records the duration of each sync.
+#[derive(Debug)]
+struct SyncTimer(Arc<Histogram>);
+
+impl SyncObserver for SyncTimer {
+    fn observe(&self, sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+        let started = Instant::now();
+        let result = sync();
+        self.0.record(started.elapsed());
+        result
+    }
 }
 
 impl LogDirHandle {
     /// `free_bytes_min` is `ottla.log.dir.free.bytes.min`, the space that producers may not use.
     pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, free_bytes_min: u64) -> Self {
+        let sync_times = Arc::<Histogram>::default();
+        dir.observe_syncs(Box::new(SyncTimer(Arc::clone(&sync_times))));
         Self {
             dir,
+            sync_times,
             id,
             disk_space: DiskSpace::new(free_bytes_min),
             space: Mutex::default(),
@@ -71,6 +93,11 @@ impl LogDirHandle {
 
     pub(crate) fn path(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// The durations of all syncs of files and directories.
+    pub(crate) fn sync_times(&self) -> HistogramSnapshot {
+        self.sync_times.snapshot()
     }
 
     pub(crate) fn is_offline(&self) -> bool {

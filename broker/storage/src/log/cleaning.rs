@@ -67,7 +67,33 @@ impl SwapJob {
     }
 }
 
+/// The closed segments of a compacted log, in bytes. The active segment is never cleaned.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CleanerBacklog {
+    /// The segments that have been compacted.
+    pub clean_bytes: u64,
+    /// The segments that have not, whether or not they may be cleaned yet.
+    pub dirty_bytes: u64,
+}
+
 impl Log {
+    /// The cleaner's remaining work, which is none if the log is not compacted. Needs no disk access.
+    #[must_use]
+    pub fn cleaner_backlog(&self) -> CleanerBacklog {
+        let mut backlog = CleanerBacklog::default();
+        if !self.config.compact {
+            return backlog;
+        }
+        let first_dirty_offset = self.first_dirty_offset();
+        for (base_offset, segment) in self.segments.range(..self.active().base_offset) {
+            match self.segment_end_offset(*base_offset) > first_dirty_offset {
+                true => backlog.dirty_bytes += segment.size,
+                false => backlog.clean_bytes += segment.size,
+            }
+        }
+        backlog
+    }
+
     /// Selects the cleanable segments; `None` if none is dirty, or the log is not compacted.
     ///
     /// Records from `last_stable_offset` on are excluded and supersede nothing, because they may

@@ -1,4 +1,5 @@
-//! A latency histogram with fixed buckets, which any thread can update without a lock.
+//! A latency histogram with fixed buckets, which any thread can update without a lock. The broker uses
+//! it too.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -6,7 +7,7 @@ use std::{
 };
 
 /// The inclusive upper bounds of the buckets. One more bucket holds the larger values.
-pub(crate) const BUCKET_BOUNDS: &[Duration] = &[
+pub const BUCKET_BOUNDS: &[Duration] = &[
     Duration::from_micros(25),
     Duration::from_micros(100),
     Duration::from_micros(250),
@@ -32,7 +33,7 @@ const BUCKETS: usize = BUCKET_BOUNDS.len() + 1;
 /// Counts durations by bucket.
 #[derive(Debug, Default)]
 #[repr(C)]
-pub(crate) struct Histogram {
+pub struct Histogram {
     /// In microseconds, because the long polls of many connections would overflow nanoseconds
     /// within weeks. It comes first, to share a cache line with the buckets of short durations.
     sum: AtomicU64,
@@ -41,14 +42,16 @@ pub(crate) struct Histogram {
 
 /// The values of a [`Histogram`] at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HistogramSnapshot {
+pub struct HistogramSnapshot {
     /// Per bucket, and not cumulative. The last count is of the values above all [`BUCKET_BOUNDS`].
-    pub(crate) counts: Vec<u64>,
-    pub(crate) sum: Duration,
+    pub counts: Vec<u64>,
+    /// The sum of all values.
+    pub sum: Duration,
 }
 
 impl Histogram {
-    pub(crate) fn record(&self, duration: Duration) {
+    /// Counts one duration.
+    pub fn record(&self, duration: Duration) {
         // Most durations are short, so a linear search ends early.
         let bucket = BUCKET_BOUNDS.iter().take_while(|bound| duration > **bound).count();
         self.counts[bucket].fetch_add(1, Ordering::Relaxed);
@@ -60,7 +63,8 @@ impl Histogram {
     }
 
     /// The current values. A concurrent `record` may be in the counts and not yet in the sum.
-    pub(crate) fn snapshot(&self) -> HistogramSnapshot {
+    #[must_use]
+    pub fn snapshot(&self) -> HistogramSnapshot {
         HistogramSnapshot {
             counts: self.counts.iter().map(|count| count.load(Ordering::Relaxed)).collect(),
             sum: Duration::from_micros(self.sum.load(Ordering::Relaxed)),
@@ -76,12 +80,13 @@ impl Default for HistogramSnapshot {
 
 impl HistogramSnapshot {
     /// The number of recorded durations.
-    pub(crate) fn count(&self) -> u64 {
+    #[must_use]
+    pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
     /// Adds the values of another histogram.
-    pub(crate) fn merge(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         self.counts.iter_mut().zip(&other.counts).for_each(|(count, more)| *count += more);
         self.sum += other.sum;
     }

@@ -1,0 +1,141 @@
+//! A disk that passes every sync through a [`SyncObserver`], so that the broker can time it. This
+//! crate has no clock.
+
+use std::{
+    fmt::Debug,
+    io,
+    path::Path,
+    sync::{Arc, OnceLock},
+};
+
+use protocol::Timestamp;
+
+use super::{Disk, Entry, File, Lock, Mode, Pin, Space};
+
+/// Runs the syncs of a log directory.
+pub trait SyncObserver: Debug + Send + Sync {
+    /// Calls `sync` exactly once, and returns its result.
+    ///
+    /// # Errors
+    /// The error of `sync`.
+    fn observe(&self, sync: &dyn Fn() -> io::Result<()>) -> io::Result<()>;
+}
+
+/// The observer that a disk shares with its files. Syncs run directly until it is set.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ObserverSlot(Arc<OnceLock<Box<dyn SyncObserver>>>);
+
+impl ObserverSlot {
+    pub(crate) fn set(&self, observer: Box<dyn SyncObserver>) {
+        self.0.get_or_init(|| observer);
+    }
+
+    fn run(&self, sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+        self.0.get().map_or_else(sync, |observer| observer.observe(sync))
+    }
+}
+
+/// A [`Disk`] or a [`File`] whose syncs are observed. All other calls are forwarded.
+#[derive(Debug)]
+pub(crate) struct Observed<T: ?Sized> {
+    pub(crate) inner: Arc<T>,
+    pub(crate) observer: ObserverSlot,
+}
+
+impl Observed<dyn Disk> {
+    fn wrap(&self, inner: Arc<dyn File>) -> Arc<dyn File> {
+        Arc::new(Observed { inner, observer: self.observer.clone() })
+    }
+}
+
+impl Disk for Observed<dyn Disk> {
+    fn open(&self, path: &Path, mode: Mode) -> io::Result<Arc<dyn File>> {
+        Ok(self.wrap(self.inner.open(path, mode)?))
+    }
+
+    fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        Ok(self.wrap(self.inner.open_existing(path)?))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.inner.rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.inner.remove_file(path)
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.inner.create_dir_all(path)
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.inner.remove_dir_all(path)
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
+        self.inner.list(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.inner.exists(path)
+    }
+
+    fn file_len(&self, path: &Path) -> io::Result<u64> {
+        self.inner.file_len(path)
+    }
+
+    fn modified(&self, path: &Path) -> io::Result<Option<Timestamp>> {
+        self.inner.modified(path)
+    }
+
+    fn set_modified(&self, path: &Path, time: Timestamp) -> io::Result<()> {
+        self.inner.set_modified(path, time)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.observer.run(&|| self.inner.sync_dir(dir))
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+        self.inner.lock(path)
+    }
+
+    fn space(&self, dir: &Path) -> io::Result<Space> {
+        self.inner.space(dir)
+    }
+}
+
+impl File for Observed<dyn File> {
+    fn len(&self) -> io::Result<u64> {
+        self.inner.len()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.inner.read_at(buffer, position)
+    }
+
+    fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.inner.try_read_at(buffer, position)
+    }
+
+    fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.inner.write_all_at(bytes, position)
+    }
+
+    fn truncate(&self, len: u64) -> io::Result<()> {
+        self.inner.truncate(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.observer.run(&|| self.inner.sync_data())
+    }
+
+    fn evict(&self) -> io::Result<()> {
+        self.inner.evict()
+    }
+
+    fn pin(&self) -> io::Result<Box<dyn Pin>> {
+        self.inner.pin()
+    }
+}
