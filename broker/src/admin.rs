@@ -13,6 +13,8 @@ mod server;
 
 #[cfg(test)]
 mod docs;
+#[cfg(test)]
+mod monitoring_files;
 
 pub(crate) use health::{NodePhase, Phase};
 pub(crate) use server::AdminPort;

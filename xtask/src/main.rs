@@ -23,6 +23,7 @@ mod npm;
 #[allow(dead_code)]
 mod programs;
 mod project;
+mod prometheus;
 mod purity;
 mod python;
 mod released;

@@ -1,10 +1,285 @@
+# Alert rules for Ottla. `critical` means that data is unavailable or at risk, or that a node is down;
+# a rolling restart fires none of them. `runbook` is a page of Ottla's manual.
+#
+# The tests are in alerts_test.yml: promtool test rules alerts_test.yml
 groups:
   - name: ottla-availability
     rules:
+      # Raise `for` if a restart takes longer than this, as it may where pods are rescheduled.
       - alert: OttlaNodeDown
         expr: up{job="ottla"} == 0
         for: 45s
         labels:
           severity: critical
         annotations:
-          summary: "Node {{ $labels.instance }} does not respond"
+          summary: "Node {{ $labels.instance }} is down"
+          description: >-
+            Its admin port does not respond. Read its log and start it again. `ottla cluster status` shows the
+            effect on partitions.
+          runbook: docs/operations.md#a-crashed-broker
+
+      - alert: OttlaNoActiveController
+        expr: sum by (cluster) (kafka_controller_kafkacontroller_activecontrollercount{job="ottla"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has no active controller"
+          description: >-
+            No leader can be elected and no topic changed. Start a majority of the controllers, and check the links
+            between them.
+          runbook: docs/operations.md#node-and-network-failures
+
+      - alert: OttlaOfflinePartitions
+        expr: sum by (cluster) (kafka_controller_kafkacontroller_offlinepartitionscount{job="ottla"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has {{ $value }} partitions without a leader"
+          description: >-
+            They can be neither read nor written. `ottla topic explain TOPIC` gives the cause and the repair.
+          runbook: docs/troubleshooting.md
+
+      - alert: OttlaUnderMinIsr
+        expr: sum by (cluster) (kafka_server_replicamanager_underminisrpartitioncount{job="ottla"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has {{ $value }} partitions under min.insync.replicas"
+          description: "They refuse writes with acks=all. `ottla topic explain TOPIC` names the missing replicas."
+          runbook: docs/troubleshooting.md
+
+      - alert: OttlaUncleanLeaderElection
+        expr: >-
+          sum by (cluster)
+          (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla"}[15m])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} had an unclean leader election"
+          description: "Acknowledged records may be lost. `ottla cluster events` names the partitions."
+          runbook: docs/troubleshooting.md
+
+      - alert: OttlaUnderReplicatedPartitions
+        expr: sum by (cluster) (kafka_server_replicamanager_underreplicatedpartitions{job="ottla"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has {{ $value }} under-replicated partitions"
+          description: "A follower is down or too slow. `ottla topic explain TOPIC` names it."
+          runbook: docs/troubleshooting.md
+
+      - alert: OttlaBrokerFenced
+        expr: sum by (cluster) (kafka_controller_kafkacontroller_fencedbrokercount{job="ottla"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has {{ $value }} fenced brokers"
+          description: "`ottla cluster events` gives the cause. Unregister a broker that will not return."
+          runbook: docs/operations.md#node-and-network-failures
+
+      - alert: OttlaNodeRestarting
+        expr: changes(process_start_time_seconds{job="ottla"}[30m]) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          description: "The end of its previous log gives the cause. Also check whether it ran out of memory."
+          runbook: docs/operations.md#node-and-network-failures
+
+      - alert: OttlaQuorumUnstable
+        expr: max by (cluster) (changes(kafka_server_raftmetrics_current_epoch{job="ottla"}[15m])) > 6
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controllers of cluster {{ $labels.cluster }} keep electing leaders"
+          description: >-
+            Check their disks and the links between them. `ottla cluster quorum` shows the last contact of each.
+          runbook: docs/operations.md#slow-disks-dns-and-links
+
+      - alert: OttlaMetadataLag
+        expr: >-
+          ottla_metadata_lag{job="ottla"} > 0 and
+          changes(kafka_server_brokermetadatametrics_last_applied_record_offset{job="ottla"}[2m]) == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} does not apply new metadata"
+          description: "It serves outdated leaders and topics. Read its log, and check its disks."
+          runbook: docs/operations.md#slow-disks-dns-and-links
+
+      - alert: OttlaNotScraped
+        expr: absent(up{job="ottla"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus has no target in the job ottla"
+          description: "No other Ottla alert can fire. Check the scrape configuration and the name of its job."
+          runbook: docs/metrics.md#prometheus-and-grafana
+
+  - name: ottla-storage
+    rules:
+      - alert: OttlaLogDirectoryOffline
+        expr: kafka_log_logmanager_offlinelogdirectorycount{job="ottla"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A log directory of broker {{ $labels.instance }} has failed"
+          description: "Its replicas stay offline until a restart. Repair or replace the disk first."
+          runbook: docs/operations.md#a-failed-log-directory
+
+      - alert: OttlaLogDirectoryFull
+        expr: ottla_full_log_directories{job="ottla"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A log directory of broker {{ $labels.instance }} is full"
+          description: >-
+            It refuses produce requests. Lower the retention of a topic, delete records or enlarge the disk.
+          runbook: docs/operations.md#a-full-disk
+
+      - alert: OttlaDiskSpaceLow
+        expr: >-
+          ottla_log_directory_free_bytes{job="ottla"} / ottla_log_directory_capacity_bytes{job="ottla"} < 0.15
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.path }} on broker {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
+          description: "Lower the retention of a topic, delete records or enlarge the disk."
+          runbook: docs/operations.md#a-full-disk
+
+      - alert: OttlaOfflineReplicas
+        expr: kafka_server_replicamanager_offlinereplicacount{job="ottla"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} has {{ $value }} offline replicas"
+          description: "Its log gives the cause. Remove the cause and restart the broker."
+          runbook: docs/operations.md#disk-failures
+
+      - alert: OttlaCompactionFailed
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count{job="ottla"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot compact {{ $value }} logs"
+          description: "They grow until a restart. Its log names them and gives the cause."
+          runbook: docs/operations.md#disk-failures
+
+      - alert: OttlaSlowFsync
+        expr: >-
+          histogram_quantile(0.99, sum by (cluster, instance, path, le)
+          (rate(ottla_fsync_duration_seconds_bucket{job="ottla"}[5m]))) > 2.5
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Syncs in {{ $labels.path }} on broker {{ $labels.instance }} take {{ $value | humanizeDuration }}
+          description: "The disk is overloaded or failing. `ottla doctor` measures it."
+          runbook: docs/operations.md#slow-disks-dns-and-links
+
+      - alert: OttlaSlowRaftSync
+        expr: >-
+          histogram_quantile(0.99, sum by (cluster, instance, le)
+          (rate(ottla_raft_sync_duration_seconds_bucket{job="ottla"}[5m]))) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Syncs of the metadata log on controller {{ $labels.instance }} take {{ $value | humanizeDuration }}
+          description: "They delay every failover. Give metadata.log.dir a disk of its own."
+          runbook: docs/operations.md#slow-disks-dns-and-links
+
+  - name: ottla-requests
+    rules:
+      - alert: OttlaSlowProduce
+        expr: >-
+          histogram_quantile(0.99, sum by (cluster, instance, le)
+          (rate(ottla_request_duration_seconds_bucket{job="ottla", request="Produce"}[5m]))) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The 99th percentile of Produce on broker {{ $labels.instance }} is {{ $value | humanizeDuration }}
+          description: >-
+            The phase that takes the time points to the cause: local to this disk, remote to the followers.
+          runbook: docs/metrics.md#request-latency
+
+      - alert: OttlaServerErrors
+        expr: >-
+          sum by (cluster, instance, request, error)
+          (rate(kafka_network_requestmetrics_errors_total{job="ottla", error=~"UNKNOWN_SERVER_ERROR|KAFKA_STORAGE_ERROR|REQUEST_TIMED_OUT"}[5m]))
+          > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} keeps returning {{ $labels.error }} to {{ $labels.request }}"
+          description: >-
+            These errors have their cause in the cluster, and not in the client. Read the log of the node.
+          runbook: docs/troubleshooting.md
+
+      - alert: OttlaConnectionsNearLimit
+        expr: >-
+          kafka_server_socket_server_metrics_connection_count{job="ottla"} / ottla_connections_limit{job="ottla"}
+          > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Listener {{ $labels.listener }} of node {{ $labels.instance }} is at {{ $value | humanizePercentage }}
+            of its connection limit
+          description: >-
+            At the limit, new connections wait. Raise max.connections or the open file limit, or find the client
+            that leaks connections.
+          runbook: docs/operations.md#limits
+
+      - alert: OttlaOpenFilesNearLimit
+        expr: process_open_fds{job="ottla"} / process_max_fds{job="ottla"} > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit"
+          description: "Raise the limit (LimitNOFILE in systemd) and restart the node."
+          runbook: docs/operations.md#limits
+
+  - name: ottla-transactions
+    rules:
+      - alert: OttlaHangingTransactions
+        expr: ottla_hanging_transactions{job="ottla"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} leads partitions with {{ $value }} hanging transactions"
+          description: >-
+            They block read_committed consumers. `ottla txn find-hanging` prints the command that aborts them.
+          runbook: docs/transactions.md#hanging-transactions
+
+      - alert: OttlaTransactionStuck
+        expr: ottla_transaction_oldest_age_seconds{job="ottla"} > 1200
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            A transaction on coordinator {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}
+          description: >-
+            That is beyond the default of transaction.max.timeout.ms, so its markers probably wait for an
+            unavailable partition. `ottla txn list` shows it.
+          runbook: docs/transactions.md

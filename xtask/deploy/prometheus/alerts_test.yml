@@ -1,0 +1,160 @@
+# Tests of alerts.yml, for `promtool test rules`. A series has one value for each 15 seconds.
+rule_files:
+  - alerts.yml
+evaluation_interval: 15s
+
+tests:
+  - name: a rolling restart with 30 seconds for each node fires nothing
+    interval: 15s
+    input_series:
+      - series: 'up{job="ottla", cluster="c", instance="n1"}'
+        values: 1 1 0 0 1x60
+      - series: 'up{job="ottla", cluster="c", instance="n2"}'
+        values: 1x4 0 0 1x57
+      - series: 'up{job="ottla", cluster="c", instance="n3"}'
+        values: 1x7 0 0 1x54
+      - series: 'kafka_controller_kafkacontroller_activecontrollercount{job="ottla", cluster="c", instance="n1"}'
+        values: 1 1 stale _ 0 1x59
+      - series: 'kafka_controller_kafkacontroller_activecontrollercount{job="ottla", cluster="c", instance="n2"}'
+        values: 0 0 0 1 1 stale _ 0x57
+      - series: 'kafka_controller_kafkacontroller_fencedbrokercount{job="ottla", cluster="c", instance="n1"}'
+        values: 0 0 1x8 0x53
+      - series: 'kafka_server_replicamanager_underreplicatedpartitions{job="ottla", cluster="c", instance="n1"}'
+        values: 0 0 9x9 0x52
+      # Partitions with one replica are offline while their broker is.
+      - series: 'kafka_controller_kafkacontroller_offlinepartitionscount{job="ottla", cluster="c", instance="n1"}'
+        values: 0 0 2 2 0 2 2 0 2 2 0x54
+      - series: 'kafka_server_raftmetrics_current_epoch{job="ottla", cluster="c", instance="n1"}'
+        values: 1 1 stale _ 2 3 3 3 4x56
+      - series: 'process_start_time_seconds{job="ottla", cluster="c", instance="n1"}'
+        values: 5 5 stale _ 65x60
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count_over_time(ALERTS{alertstate="firing"}[15m])
+        exp_samples: []
+
+  - name: a killed node is critical within a minute
+    interval: 15s
+    input_series:
+      - series: 'up{job="ottla", cluster="c", instance="n1"}'
+        values: 1x20
+      - series: 'up{job="ottla", cluster="c", instance="n2"}'
+        values: 1x4 0x15
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: OttlaNodeDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ottla, cluster: c, instance: n2 }
+            exp_annotations:
+              summary: Node n2 is down
+              description: >-
+                Its admin port does not respond. Read its log and start it again. `ottla cluster status` shows
+                the effect on partitions.
+              runbook: docs/operations.md#a-crashed-broker
+
+  - name: a healthy cluster does not hide another one without a controller
+    interval: 15s
+    input_series:
+      - series: 'kafka_controller_kafkacontroller_activecontrollercount{job="ottla", cluster="c", instance="n1"}'
+        values: 0x8
+      - series: 'kafka_controller_kafkacontroller_activecontrollercount{job="ottla", cluster="other", instance="n2"}'
+        values: 1x8
+    promql_expr_test:
+      - eval_time: 1m
+        expr: count by (alertname) (ALERTS{alertstate="firing", severity="critical"})
+        exp_samples:
+          - { labels: '{alertname="OttlaNoActiveController"}', value: 1 }
+
+  - name: each other critical alert fires on its fault
+    interval: 15s
+    input_series:
+      - series: 'kafka_controller_kafkacontroller_offlinepartitionscount{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x8
+      - series: 'kafka_server_replicamanager_underminisrpartitioncount{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x8
+      - series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x8
+      - series: 'kafka_log_logmanager_offlinelogdirectorycount{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x8
+      - series: 'ottla_full_log_directories{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x8
+    promql_expr_test:
+      - eval_time: 2m
+        expr: count by (alertname) (ALERTS{alertstate="firing", severity="critical"})
+        exp_samples:
+          - { labels: '{alertname="OttlaOfflinePartitions"}', value: 1 }
+          - { labels: '{alertname="OttlaUnderMinIsr"}', value: 1 }
+          - { labels: '{alertname="OttlaUncleanLeaderElection"}', value: 1 }
+          - { labels: '{alertname="OttlaLogDirectoryOffline"}', value: 1 }
+          - { labels: '{alertname="OttlaLogDirectoryFull"}', value: 1 }
+
+  - name: each warning fires on its fault
+    interval: 15s
+    input_series:
+      - series: 'kafka_server_replicamanager_underreplicatedpartitions{job="ottla", cluster="c", instance="n1"}'
+        values: 1x80
+      - series: 'kafka_controller_kafkacontroller_fencedbrokercount{job="ottla", cluster="c", instance="n1"}'
+        values: 1x80
+      - series: 'process_start_time_seconds{job="ottla", cluster="c", instance="n1"}'
+        values: 0+15x80
+      - series: 'kafka_server_raftmetrics_current_epoch{job="ottla", cluster="c", instance="n1"}'
+        values: 0+1x80
+      - series: 'ottla_metadata_lag{job="ottla", cluster="c", instance="n1"}'
+        values: 3x80
+      - series: 'kafka_server_brokermetadatametrics_last_applied_record_offset{job="ottla", cluster="c", instance="n1"}'
+        values: 7x80
+      - series: 'ottla_log_directory_free_bytes{job="ottla", cluster="c", instance="n1", path="/d"}'
+        values: 10x80
+      - series: 'ottla_log_directory_capacity_bytes{job="ottla", cluster="c", instance="n1", path="/d"}'
+        values: 100x80
+      - series: 'kafka_server_replicamanager_offlinereplicacount{job="ottla", cluster="c", instance="n1"}'
+        values: 1x80
+      - series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{job="ottla", cluster="c", instance="n1"}'
+        values: 1x80
+      - series: 'ottla_fsync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", path="/d", le="5.0"}'
+        values: 0x80
+      - series: 'ottla_fsync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", path="/d", le="+Inf"}'
+        values: 0+1x80
+      - series: 'ottla_raft_sync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", le="5.0"}'
+        values: 0x80
+      - series: 'ottla_raft_sync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", le="+Inf"}'
+        values: 0+1x80
+      - series: 'ottla_request_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", request="Produce", le="5.0"}'
+        values: 0x80
+      - series: 'ottla_request_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", request="Produce", le="+Inf"}'
+        values: 0+1x80
+      - series: 'kafka_network_requestmetrics_errors_total{job="ottla", cluster="c", instance="n1", request="Produce", error="REQUEST_TIMED_OUT"}'
+        values: 0+1x80
+      - series: 'kafka_server_socket_server_metrics_connection_count{job="ottla", cluster="c", instance="n1", listener="A"}'
+        values: 95x80
+      - series: 'ottla_connections_limit{job="ottla", cluster="c", instance="n1", listener="A"}'
+        values: 100x80
+      - series: 'process_open_fds{job="ottla", cluster="c", instance="n1"}'
+        values: 95x80
+      - series: 'process_max_fds{job="ottla", cluster="c", instance="n1"}'
+        values: 100x80
+      - series: 'ottla_hanging_transactions{job="ottla", cluster="c", instance="n1"}'
+        values: 1x80
+      - series: 'ottla_transaction_oldest_age_seconds{job="ottla", cluster="c", instance="n1"}'
+        values: 1200+15x80
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="OttlaUnderReplicatedPartitions"}', value: 1 }
+          - { labels: '{alertname="OttlaBrokerFenced"}', value: 1 }
+          - { labels: '{alertname="OttlaNodeRestarting"}', value: 1 }
+          - { labels: '{alertname="OttlaQuorumUnstable"}', value: 1 }
+          - { labels: '{alertname="OttlaMetadataLag"}', value: 1 }
+          - { labels: '{alertname="OttlaNotScraped"}', value: 1 }
+          - { labels: '{alertname="OttlaDiskSpaceLow"}', value: 1 }
+          - { labels: '{alertname="OttlaOfflineReplicas"}', value: 1 }
+          - { labels: '{alertname="OttlaCompactionFailed"}', value: 1 }
+          - { labels: '{alertname="OttlaSlowFsync"}', value: 1 }
+          - { labels: '{alertname="OttlaSlowRaftSync"}', value: 1 }
+          - { labels: '{alertname="OttlaSlowProduce"}', value: 1 }
+          - { labels: '{alertname="OttlaServerErrors"}', value: 1 }
+          - { labels: '{alertname="OttlaConnectionsNearLimit"}', value: 1 }
+          - { labels: '{alertname="OttlaOpenFilesNearLimit"}', value: 1 }
+          - { labels: '{alertname="OttlaHangingTransactions"}', value: 1 }
+          - { labels: '{alertname="OttlaTransactionStuck"}', value: 1 }
