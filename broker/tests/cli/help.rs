@@ -36,8 +36,10 @@ fn every_command_shows_examples() {
         "cluster status",
         "cluster events",
         "cluster quorum",
+        "cluster can-stop",
         "cluster unregister",
         "cluster upgrade",
+        "probe",
         "completions",
         "man-pages",
     ] {

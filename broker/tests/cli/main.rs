@@ -23,6 +23,7 @@ mod help;
 mod man_pages;
 mod metrics;
 mod perf;
+mod probe;
 mod process;
 mod produce;
 mod topics;

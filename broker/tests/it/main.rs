@@ -13,6 +13,7 @@ mod node;
 mod node_log;
 mod records;
 
+mod admin_port;
 mod automatic_format;
 mod bad_batches;
 mod bad_frames;
@@ -32,6 +33,7 @@ mod fetch;
 mod fetch_sessions;
 mod full_disk;
 mod groups;
+mod health;
 mod list_offsets;
 mod log_dirs;
 mod log_noise;

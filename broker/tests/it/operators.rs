@@ -28,7 +28,7 @@ use crate::{
 const TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Sends a raw request to the admin port and returns the whole response, headers included.
-async fn http(port: u16, request: &str) -> String {
+pub(crate) async fn http(port: u16, request: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
@@ -256,34 +256,6 @@ async fn metrics_track_a_broker_failure_and_recovery() {
     )
     .await;
     wait_for_isr(&nodes[0], &alone, 0, &[3]).await;
-}
-
-#[tokio::test]
-async fn bad_admin_requests_do_not_affect_the_node() {
-    let mut host = Host::new(&[]);
-    let port = open_admin_port(&mut host);
-    let node = host.start().await;
-    let status = async |request: &str| {
-        let response = http(port, request).await;
-        response.lines().next().unwrap_or_default().to_owned()
-    };
-    assert_eq!(status("GET /metric HTTP/1.1\r\n\r\n").await, "HTTP/1.1 404 Not Found");
-    assert_eq!(status("\r\nnonsense\r\n\r\n").await, "HTTP/1.1 400 Bad Request");
-    let long = format!("GET /metrics HTTP/1.1\r\nx: {}", "x".repeat((8 << 10) - 26));
-    assert_eq!(status(&long).await, "HTTP/1.1 431 Request Header Fields Too Large");
-    // Idle connections do not block other requests.
-    let mut idle = Vec::new();
-    for _ in 0..15 {
-        idle.push(TcpStream::connect(("127.0.0.1", port)).await.unwrap());
-    }
-    assert_eq!(status("HEAD /metrics HTTP/1.1\r\n\r\n").await, "HTTP/1.1 200 OK");
-    drop(idle);
-    let accept = "Accept: application/openmetrics-text;version=1.0.0";
-    let page = http(port, &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n")).await;
-    assert!(page.contains("# TYPE ottla_leader_elections counter\n"), "{page}");
-    assert!(page.ends_with("# EOF\n"), "{page}");
-    node.connect().await.assert_served().await;
-    node.stop().await;
 }
 
 /// Fetches the cluster events through `node`.

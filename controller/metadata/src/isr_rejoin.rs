@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn only_online_replicas_with_a_leader_are_awaited() {
         let mut cluster = TestCluster::with_brokers(3);
-        cluster.create_on("t", &[&[1, 2], &[1, 3], &[1], &[2, 3]]);
+        cluster.create_on("t", &[&[1, 2], &[1, 3], &[2, 3]]);
         cluster.fence(1);
         cluster.fence(3);
         cluster.unfence(1);
