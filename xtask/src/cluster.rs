@@ -21,7 +21,7 @@ const PORTS: std::ops::Range<u16> = 20_000..30_000;
 pub(crate) const CONTROLLER_PORT_OFFSET: u16 = 1000;
 
 /// The distance from a node's client port to its metrics port.
-const METRICS_PORT_OFFSET: u16 = 2000;
+pub(crate) const METRICS_PORT_OFFSET: u16 = 2000;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {

@@ -29,6 +29,7 @@ mod python;
 mod released;
 mod released_api;
 mod rocksdb;
+mod rolling_restart;
 mod run;
 mod sim;
 mod soak;
