@@ -16,15 +16,35 @@ if [[ ! -d $root ]]; then
 fi
 
 copy=$(mktemp -d)
-trap 'rm -rf --one-file-system "$copy"' EXIT
+cgroups=()
+clean_up() {
+    rm -rf --one-file-system "$copy"
+    for cgroup in "${cgroups[@]}"; do find "$cgroup" -depth -type d -delete; done
+}
+trap clean_up EXIT
 cp -a "$root" "$copy/ottla-test"
+echo ottla-test >"$copy/ottla-test/etc/hostname"
+echo "127.0.0.1 localhost ottla-test" >"$copy/ottla-test/etc/hosts"
 
-# Without systemd on the host, there is no service to register the container with.
+# On a host without systemd, the container needs a cgroup from this script.
 host=()
-[[ -d /run/systemd/system ]] || host=(--register=no --keep-unit)
+if [[ ! -d /run/systemd/system ]]; then
+    host=(--register=no --keep-unit)
+    for hierarchy in /sys/fs/cgroup{,/unified,/systemd}; do
+        [[ -f $hierarchy/cgroup.procs ]] || continue
+        name=
+        [[ $hierarchy != */systemd ]] || name=name=systemd
+        cgroups+=("$hierarchy$(sed -n "s/^[0-9]*:$name://p" /proc/self/cgroup)/ottla-test-$$")
+        mkdir "${cgroups[-1]}"
+    done
+fi
 
-systemd-nspawn --quiet "${host[@]}" --directory="$copy/ottla-test" --private-network --console=pipe \
-    --link-journal=no --bind-ro="$package:/mnt/ottla.deb" --bind-ro="$scripts:/mnt/scripts" --boot -- \
-    systemd.run='"/bin/bash /mnt/scripts/package.sh"' || true
+(
+    for cgroup in "${cgroups[@]}"; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done
+    exec systemd-nspawn --quiet "${host[@]}" --directory="$copy/ottla-test" \
+        --private-network --link-journal=no --console=read-only \
+        --bind-ro="$package:/mnt/ottla.deb" --bind-ro="$scripts:/mnt/scripts" \
+        --boot -- systemd.show_status=no systemd.run='"/usr/bin/timeout 600 bash /mnt/scripts/package.sh"'
+) || true
 cat "$copy/ottla-test/var/log/package-test.log"
 [[ -e $copy/ottla-test/var/log/package-test.passed ]]

@@ -7,8 +7,6 @@ source "$(dirname "$0")/checks.sh"
 [[ -f /mnt/ottla.deb && $(</proc/sys/kernel/hostname) == ottla-test ]] || fail "run boot_debian.sh"
 exec >/var/log/package-test.log 2>&1
 trap '(($? == 0)) || journalctl --no-pager --lines=50 --unit="ottla*"' EXIT
-echo ottla-test >/etc/hostname
-echo "127.0.0.1 localhost ottla-test" >/etc/hosts
 
 # property NAME [UNIT]
 property() { systemctl show --value --property="$1" "${2:-ottla}"; }
