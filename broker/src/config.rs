@@ -17,6 +17,7 @@ mod keys;
 mod listener;
 mod providers;
 mod quorum;
+mod reserve;
 mod roles;
 mod rules;
 mod sources;
@@ -48,6 +49,7 @@ pub use transactions::{TransactionSettings, TransactionsTopic};
 
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
+pub(crate) use reserve::Reserve;
 #[cfg(feature = "cli")]
 pub(crate) use system::read_text;
 
@@ -102,7 +104,8 @@ pub struct BrokerConfig {
     pub log_dirs: Vec<PathBuf>,
     /// The directory of the metadata log. It may be one of `log_dirs`.
     pub metadata_log_dir: PathBuf,
-    /// The free disk space below which produce requests are rejected.
+    /// The free disk space below which produce requests are rejected. The default scales down on a
+    /// small volume.
     pub log_dir_free_bytes_min: u64,
     /// The number of metadata log entries between two snapshots.
     pub metadata_snapshot_entries: u64,

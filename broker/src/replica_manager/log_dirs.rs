@@ -100,7 +100,7 @@ impl LogManager {
                     Entry::Occupied(entry) => duplicates.push((entry.key().clone(), dir_index)),
                 }
             }
-            let handle = LogDirHandle::new(dir, id, config.log_dir_free_bytes_min);
+            let handle = LogDirHandle::new(dir, id, config.log_dir_reserve());
             handle.check_disk_space();
             handles.push(Arc::new(handle));
         }

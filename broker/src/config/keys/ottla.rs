@@ -10,7 +10,8 @@ metadata::config_keys! {
     /// The free space on a log directory's disk, in bytes, below which the broker rejects produce
     /// requests there and hands leadership to replicas that have the same records. Below a quarter
     /// of it, the broker also stops replicating there, and leaves a partition's ISR at the first
-    /// record that it can't append.
+    /// record that it can't append. Unless the key is set, the reserve is at most an eighth of the
+    /// volume, but at least 32 MiB or half of the volume, whichever is less.
     "ottla.log.dir.free.bytes.min": Long = "268435456", at_least(0), high;
     /// Whether the records of compressed batches are validated, as in Kafka. With `false` a batch
     /// is stored without being decompressed, unless the topic is compacted or has another codec, or

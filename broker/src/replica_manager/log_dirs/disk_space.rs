@@ -5,6 +5,10 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
+use storage::disk::Space;
+
+use crate::config::Reserve;
+
 /// The last quarter of `ottla.log.dir.free.bytes.min` is reserved for cluster metadata and
 /// checkpoints, which may share the disk: a node that cannot write them exits. The other three
 /// quarters are for replication, and for compaction, which frees space.
@@ -28,8 +32,10 @@ pub(crate) enum DiskSpaceState {
 /// An estimate of a log directory's free space.
 #[derive(Debug)]
 pub(super) struct DiskSpace {
-    /// The bytes that producers may not use: `ottla.log.dir.free.bytes.min`.
-    reserve: u64,
+    /// The space that producers may not use: `ottla.log.dir.free.bytes.min`.
+    reserve: Reserve,
+    /// The size of the volume at the last check. A volume can grow while it is mounted.
+    total: AtomicU64,
     /// The free bytes at the last check, minus the bytes appended since.
     free: AtomicU64,
     /// Whether produce requests were refused at the last check.
@@ -41,15 +47,21 @@ pub(super) struct DiskSpace {
 }
 
 impl DiskSpace {
-    pub(super) fn new(reserve: u64) -> Self {
+    pub(super) fn new(reserve: Reserve) -> Self {
         let (free, was_low) = (AtomicU64::new(u64::MAX), AtomicBool::new(false));
         Self {
             reserve,
+            total: AtomicU64::new(u64::MAX),
             free,
             was_low,
             was_full: AtomicBool::new(false),
             last_state: Mutex::new(DiskSpaceState::Normal),
         }
+    }
+
+    /// The bytes that producers may not use.
+    pub(super) fn reserve(&self) -> u64 {
+        self.reserve.bytes(self.total.load(Ordering::Relaxed))
     }
 
     /// The state for the current estimate.
@@ -64,9 +76,10 @@ impl DiskSpace {
                 if was_below.load(Ordering::Relaxed) { threshold / HYSTERESIS_DIVISOR } else { 0 };
             free >= threshold.saturating_add(margin)
         };
-        if reaches(self.reserve, &self.was_low) {
+        let reserve = self.reserve();
+        if reaches(reserve, &self.was_low) {
             DiskSpaceState::Normal
-        } else if reaches(self.reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
+        } else if reaches(reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
             DiskSpaceState::Low
         } else {
             DiskSpaceState::Full
@@ -74,7 +87,8 @@ impl DiskSpace {
     }
 
     /// Records a measurement of the free space. Returns the new state if it changed.
-    pub(super) fn update(&self, free: u64) -> Option<DiskSpaceState> {
+    pub(super) fn update(&self, Space { total, free }: Space) -> Option<DiskSpaceState> {
+        self.total.store(total, Ordering::Relaxed);
         let state = self.state_for(free);
         self.free.store(free, Ordering::Relaxed);
         self.was_low.store(state < DiskSpaceState::Normal, Ordering::Relaxed);
@@ -94,9 +108,21 @@ impl DiskSpace {
 mod tests {
     use super::*;
 
+    fn with_free(free: u64) -> Space {
+        Space { total: 1000, free }
+    }
+
+    #[test]
+    fn default_reserve_follows_the_size_of_the_volume() {
+        let disk_space = DiskSpace::new(Reserve::UpTo(256 << 20));
+        assert_eq!(disk_space.update(Space { total: 200 << 20, free: 100 << 20 }), None);
+        let grown = Space { total: 4 << 30, free: 100 << 20 };
+        assert_eq!(disk_space.update(grown), Some(DiskSpaceState::Low));
+    }
+
     #[test]
     fn producers_stop_at_the_reserve_and_replication_at_its_last_quarter() {
-        let disk_space = DiskSpace::new(100);
+        let disk_space = DiskSpace::new(Reserve::Fixed(100));
         assert_eq!(disk_space.state(), DiskSpaceState::Normal, "before the first check");
         for (free, state) in [
             (100, DiskSpaceState::Normal),
@@ -106,29 +132,29 @@ mod tests {
             (30, DiskSpaceState::Full),
             (31, DiskSpaceState::Low),
         ] {
-            disk_space.update(free);
+            disk_space.update(with_free(free));
             assert_eq!(disk_space.state(), state, "{free}");
         }
     }
 
     #[test]
     fn appends_reduce_the_estimate_between_checks() {
-        let disk_space = DiskSpace::new(100);
-        assert_eq!(disk_space.update(120), None);
+        let disk_space = DiskSpace::new(Reserve::Fixed(100));
+        assert_eq!(disk_space.update(with_free(120)), None);
         disk_space.consume(21);
         assert_eq!(disk_space.state(), DiskSpaceState::Low);
         disk_space.consume(1000);
         assert_eq!(disk_space.state(), DiskSpaceState::Full);
-        assert_eq!(disk_space.update(99), Some(DiskSpaceState::Low));
-        assert_eq!(disk_space.update(98), None, "a change is reported once");
-        assert_eq!(disk_space.update(124), None, "within the hysteresis margin");
-        assert_eq!(disk_space.update(125), Some(DiskSpaceState::Normal));
+        assert_eq!(disk_space.update(with_free(99)), Some(DiskSpaceState::Low));
+        assert_eq!(disk_space.update(with_free(98)), None, "a change is reported once");
+        assert_eq!(disk_space.update(with_free(124)), None, "within the hysteresis margin");
+        assert_eq!(disk_space.update(with_free(125)), Some(DiskSpaceState::Normal));
     }
 
     #[test]
     fn zero_reserve_allows_all_writes() {
-        let disk_space = DiskSpace::new(0);
-        disk_space.update(0);
+        let disk_space = DiskSpace::new(Reserve::Fixed(0));
+        disk_space.update(with_free(0));
         assert_eq!(disk_space.state(), DiskSpaceState::Normal);
     }
 }

@@ -24,6 +24,7 @@ use super::{
     disk_space::{DiskSpace, DiskSpaceState},
 };
 use crate::{
+    config::Reserve,
     metrics::{Histogram, HistogramSnapshot},
     replica_manager::partition::Partition,
     runtime::{Shutdown, blocking},
@@ -69,15 +70,14 @@ impl SyncObserver for SyncTimer {
 }
 
 impl LogDirHandle {
-    /// `free_bytes_min` is `ottla.log.dir.free.bytes.min`, the space that producers may not use.
-    pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, free_bytes_min: u64) -> Self {
+    pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, reserve: Reserve) -> Self {
         let sync_times = Arc::<Histogram>::default();
         dir.observe_syncs(Box::new(SyncTimer(Arc::clone(&sync_times))));
         Self {
             dir,
             sync_times,
             id,
-            disk_space: DiskSpace::new(free_bytes_min),
+            disk_space: DiskSpace::new(reserve),
             space: Mutex::default(),
             sync_queue: Mutex::default(),
             timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
@@ -157,13 +157,14 @@ impl LogDirHandle {
         *self.space.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
         let free = space.free;
         let path = self.path().display();
-        match self.disk_space.update(free) {
+        match self.disk_space.update(space) {
             Some(DiskSpaceState::Normal) => {
                 info!(%path, free, "log directory has free space again: accepting produce requests")
             }
             Some(DiskSpaceState::Low) => warn!(
                 %path,
                 free,
+                reserve = self.disk_space.reserve(),
                 "log directory almost full: refusing produce requests \
                  (ottla.log.dir.free.bytes.min)"
             ),
