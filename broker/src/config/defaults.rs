@@ -1,15 +1,17 @@
 //! The defaults of a node without a file. Each is derived from the user's settings, so that none
-//! contradicts them. With no settings at all, the node is a cluster of one on loopback.
+//! contradicts them. With no settings at all, the node is a cluster of one on loopback. In the
+//! container image, clients and the admin port are served on every interface instead.
 
 use super::{
     Address, ConfigError, Origin,
-    environment::BITNAMI_PREFIX,
+    environment::{BITNAMI_PREFIX, IN_CONTAINER},
     listener::{parse_endpoint, parse_protocols},
     sources::Settings,
 };
 
 const CLIENT_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
+const ADMIN_PORT: u16 = 9644;
 const LOOPBACK: &str = "127.0.0.1";
 
 const VOTERS: &str = "controller.quorum.voters";
@@ -26,7 +28,7 @@ const REPLICA_COUNTS: [&str; 5] = [
 ];
 
 /// Sets the node's id, roles, listeners and log directory where the user didn't.
-pub(super) fn apply(settings: &mut Settings) -> Result<(), ConfigError> {
+pub(super) fn apply(settings: &mut Settings, is_container: bool) -> Result<(), ConfigError> {
     // Not `log.dirs`, which would take precedence over the user's `log.dir`.
     settings.set_default("log.dir", "data")?;
     settings.set_default("controller.listener.names", "CONTROLLER")?;
@@ -37,7 +39,13 @@ pub(super) fn apply(settings: &mut Settings) -> Result<(), ConfigError> {
     let names: Vec<_> = names.iter().map(|name| name.to_ascii_uppercase()).collect();
     let has_explicit_listeners = settings.is_set("listeners") && settings.is_set("process.roles");
     settings.set_default("process.roles", roles(settings, &names))?;
-    if has_explicit_listeners { Ok(()) } else { complete_listeners(settings, &names) }
+    if has_explicit_listeners { Ok(()) } else { complete_listeners(settings, &names, is_container) }
+}
+
+/// Turns the admin port on, with or without a file: the image's health check queries it.
+pub(super) fn apply_admin_listener(settings: &mut Settings) -> Result<(), ConfigError> {
+    let origin = Origin::Environment(IN_CONTAINER.to_owned());
+    settings.set_default_from("ottla.admin.listener", &format!("0.0.0.0:{ADMIN_PORT}"), origin)
 }
 
 /// Gives internal topics one replica, on a node that is the whole quorum.
@@ -71,15 +79,26 @@ fn roles(settings: &Settings, controller_names: &[String]) -> &'static str {
 fn complete_listeners(
     settings: &mut Settings,
     controller_names: &[String],
+    is_container: bool,
 ) -> Result<(), ConfigError> {
     let roles = settings.list("process.roles");
     let has_role = |role: &str| roles.iter().any(|own| own == role);
     let is_from_environment = |key| matches!(settings.origin(key), Some(Origin::Environment(_)));
     // A quorum set in the environment implies a container, and Kafka's images bind every interface.
-    let host = if [VOTERS, SERVERS].into_iter().any(is_from_environment) { "" } else { LOOPBACK };
+    let has_quorum = [VOTERS, SERVERS]
+        .into_iter()
+        .any(|key| is_from_environment(key) || is_container && settings.is_set(key));
+    let host = if has_quorum { "" } else { LOOPBACK };
     if !settings.is_set("listeners") {
-        let listeners =
-            if has_role("broker") { broker_listeners(settings, host) } else { String::new() };
+        if is_container && !has_quorum && has_role("broker") {
+            // As in the apache/kafka image: a client on the host cannot resolve the container's name.
+            let published = format!("PLAINTEXT://localhost:{CLIENT_PORT}");
+            settings.set_default("advertised.listeners", &published)?;
+        }
+        let listeners = match has_role("broker") {
+            true => broker_listeners(settings, host, is_container),
+            false => String::new(),
+        };
         settings.set_default("listeners", &listeners)?;
     } else if settings.list("listeners").is_empty() {
         return Ok(());
@@ -104,20 +123,20 @@ fn complete_listeners(
 
 /// The apache/kafka and cp-kafka images listen on the advertised ports, on every interface;
 /// Bitnami's listens on 9092 whatever is advertised.
-fn broker_listeners(settings: &Settings, host: &str) -> String {
+fn broker_listeners(settings: &Settings, host: &str, is_container: bool) -> String {
     let advertised = endpoints(settings, "advertised.listeners");
-    let host = match settings.origin("advertised.listeners") {
-        Some(Origin::Environment(variable)) if !advertised.is_empty() => {
-            if !variable.starts_with(BITNAMI_PREFIX) {
-                let listener =
-                    |(name, address): &(String, Address)| format!("{name}://:{}", address.port);
-                return advertised.iter().map(listener).collect::<Vec<_>>().join(",");
-            }
-            ""
-        }
-        _ => host,
+    let variable = match settings.origin("advertised.listeners") {
+        Some(Origin::Environment(variable)) if !advertised.is_empty() => Some(variable),
+        _ => None,
     };
-    format!("PLAINTEXT://{host}:{CLIENT_PORT}")
+    if variable.is_none() && !is_container {
+        return format!("PLAINTEXT://{host}:{CLIENT_PORT}");
+    }
+    if advertised.is_empty() || variable.is_some_and(|name| name.starts_with(BITNAMI_PREFIX)) {
+        return format!("PLAINTEXT://:{CLIENT_PORT}");
+    }
+    let listener = |(name, address): &(String, Address)| format!("{name}://:{}", address.port);
+    advertised.iter().map(listener).collect::<Vec<_>>().join(",")
 }
 
 /// The port of this node's voter entry, or else the first unused port from 9093 on.

@@ -4,6 +4,26 @@
 /// The prefix of Bitnami's variables. Unlike `KAFKA_`, it is used for keys only.
 pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
+/// The variable by which the image selects the defaults of a container. The image sets no keys,
+/// because they would override a mounted file and contradict the user's listeners.
+pub(super) const IN_CONTAINER: &str = "OTTLA_IN_CONTAINER";
+
+/// Whether the node runs in Ottla's container image.
+pub(super) fn is_container(variables: &[(String, String)]) -> bool {
+    variables.iter().any(|(name, value)| name == IN_CONTAINER && value == "true")
+}
+
+/// Whether Kubernetes or a Docker link has set the variable, to describe a service whose name starts
+/// with `kafka` or `ottla`: `KAFKA_PORT=tcp://10.0.0.1:9092` is not the key `port`.
+pub(super) fn is_service_link(variable: &str, value: &str) -> bool {
+    let is_url = ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
+    let names_port = |(_, rest): (&str, &str)| rest.starts_with(|c: char| c.is_ascii_digit());
+    variable.ends_with("_PORT") && is_url
+        || variable.ends_with("_SERVICE_HOST")
+        || variable.contains("_SERVICE_PORT")
+        || variable.split_once("_PORT_").is_some_and(names_port)
+}
+
 /// Of two variables that set the same key, the one with the higher precedence wins.
 pub(super) fn precedence(variable: &str) -> u8 {
     2 * u8::from(variable.starts_with("OTTLA_")) + u8::from(variable.starts_with(BITNAMI_PREFIX))
@@ -30,6 +50,14 @@ pub(crate) fn candidate_keys(variable: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_key_is_taken_for_a_service_link() {
+        for def in crate::config::keys::all() {
+            let variable = format!("KAFKA_{}", def.name.to_uppercase().replace('.', "_"));
+            assert!(!is_service_link(&variable, "9092"), "{variable}");
+        }
+    }
 
     #[test]
     fn variable_names_map_to_keys() {

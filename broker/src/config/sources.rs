@@ -132,8 +132,12 @@ impl Settings {
         for assignment in assignments.iter().filter(|set| !providers.is_configured_by(&set.key)) {
             settings.set(assignment, &providers)?;
         }
+        let is_container = environment::is_container(&sources.environment);
+        if is_container {
+            defaults::apply_admin_listener(&mut settings)?;
+        }
         if settings.is_single_node {
-            defaults::apply(&mut settings)?;
+            defaults::apply(&mut settings, is_container)?;
         }
         Ok(settings)
     }
@@ -161,6 +165,7 @@ impl Settings {
 
     fn read_environment(&mut self, variables: &[(String, String)]) -> Vec<Assignment> {
         let mut variables: Vec<_> = variables.iter().collect();
+        variables.retain(|(variable, value)| !environment::is_service_link(variable, value));
         variables.sort_by_key(|&(variable, _)| (environment::precedence(variable), variable));
         let mut assignments = Vec::new();
         for (variable, value) in variables {
@@ -246,8 +251,18 @@ impl Settings {
 
     /// Sets a key, unless it is set already.
     pub(super) fn set_default(&mut self, name: &str, text: &str) -> Result<(), ConfigError> {
+        self.set_default_from(name, text, Origin::SingleNode)
+    }
+
+    /// Like [`Self::set_default`], for a default that `origin` implies.
+    pub(super) fn set_default_from(
+        &mut self,
+        name: &str,
+        text: &str,
+        origin: Origin,
+    ) -> Result<(), ConfigError> {
         if !self.is_set(name) {
-            let written = Assignment::new(name, text, Origin::SingleNode);
+            let written = Assignment::new(name, text, origin);
             let def = definition(name);
             self.settings.insert(def.name, Setting::parse(def, written, None)?);
         }

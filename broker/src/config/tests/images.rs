@@ -133,3 +133,50 @@ fn defaults_follow_the_settings() {
         assert_eq!(summary(variables), expected, "{variables}");
     }
 }
+
+#[test]
+fn container_defaults_yield_to_the_users_listeners() {
+    let table = [
+        ("", "PLAINTEXT://:9092,CONTROLLER://127.0.0.1:9093", "PLAINTEXT://localhost:9092"),
+        (
+            "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092",
+            "PLAINTEXT://:29092,CONTROLLER://127.0.0.1:9093",
+            "PLAINTEXT://kafka:29092",
+        ),
+        (
+            "KAFKA_LISTENERS=PLAINTEXT://:19092",
+            "PLAINTEXT://:19092,CONTROLLER://127.0.0.1:9093",
+            "PLAINTEXT://here:19092",
+        ),
+        (
+            "KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093,3@c:9093",
+            "PLAINTEXT://:9092,CONTROLLER://:9093",
+            "PLAINTEXT://here:9092",
+        ),
+    ];
+    for (variables, listeners, advertised) in table {
+        let Loaded { config, warnings } =
+            from_environment(&format!("OTTLA_IN_CONTAINER=true {variables}"));
+        assert_eq!(names(&config.listeners).join(","), listeners, "{variables}");
+        assert_eq!(names(&config.advertised_listeners).join(","), advertised, "{variables}");
+        assert_eq!(config.admin_listener, Some(Address::new("0.0.0.0", 9644)));
+        assert!(warnings.is_empty(), "{warnings:?}");
+    }
+    let without_admin = from_environment("OTTLA_IN_CONTAINER=true OTTLA_ADMIN_LISTENER=");
+    assert_eq!(without_admin.config.admin_listener, None);
+}
+
+#[test]
+fn service_links_are_not_settings() {
+    let links = |service: &str| {
+        format!(
+            "{service}_PORT=tcp://10.0.0.1:9092 {service}_SERVICE_HOST=10.0.0.1 \
+             {service}_SERVICE_PORT=9092 {service}_SERVICE_PORT_KAFKA=9092 \
+             {service}_PORT_9092_TCP=tcp://10.0.0.1:9092 {service}_PORT_9092_TCP_PORT=9092"
+        )
+    };
+    let variables = ["KAFKA", "KAFKA_CFG", "KAFKA_ADVERTISED", "OTTLA"].map(links).join(" ");
+    let Loaded { config, warnings } = from_environment(&variables);
+    assert_eq!(config, from_environment("").config);
+    assert!(warnings.is_empty(), "{warnings:?}");
+}
