@@ -5,6 +5,7 @@ mod broker_channel;
 mod clock_check;
 mod controller_channel;
 mod forwarding;
+mod known_voters;
 mod metadata_cache;
 mod metadata_follower;
 mod producer_ids;
@@ -17,6 +18,7 @@ pub(crate) use controller_channel::{
     ChannelError, ChannelTimeouts, ControllerChannel, ControllerChannels,
 };
 pub(crate) use forwarding::{Forwarder, Requester};
+pub(crate) use known_voters::KnownVoters;
 pub(crate) use metadata_cache::MetadataCache;
 pub(crate) use metadata_follower::{MetadataFollower, MetadataPublisher};
 pub(crate) use producer_ids::ProducerIds;

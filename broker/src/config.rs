@@ -99,6 +99,8 @@ pub struct BrokerConfig {
     pub cluster_id: Option<ClusterId>,
     /// The voters of Bitnami's `KAFKA_INITIAL_CONTROLLERS`, if this controller is one of them.
     pub initial_voters: Vec<Voter>,
+    /// The brokers that must report that they have no data, before a new quorum is bootstrapped.
+    pub quorum_bootstrap_brokers: Vec<BrokerId>,
 
     /// The directories that hold partition logs.
     pub log_dirs: Vec<PathBuf>,
@@ -289,6 +291,7 @@ impl BrokerConfig {
             formats_itself: is_quorum_of_one && settings.is_single_node,
             cluster_id: ClusterId::from_environment(settings, &sources.environment)?,
             initial_voters,
+            quorum_bootstrap_brokers: quorum::bootstrap_brokers(settings)?,
 
             log_dirs,
             metadata_log_dir,

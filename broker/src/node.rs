@@ -23,7 +23,7 @@ use tracing::{error, info, warn};
 use crate::{
     admin::{AdminPort, NodePhase, Phase},
     api::Broker,
-    cluster::MetadataFollower,
+    cluster::{KnownVoters, MetadataFollower},
     config::{BrokerConfig, topic_config},
     error::Error,
     metrics::Metrics,
@@ -174,11 +174,13 @@ impl Node {
     async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {
         let broker = &self.broker;
         let incarnation_id = broker.env.entropy.uuid();
+        let log_dirs = broker.replicas.log_dirs.all().iter().map(|dir| dir.path());
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
             Arc::clone(&broker.env.clock),
             incarnation_id,
+            KnownVoters::new(&broker.config, &broker.env.disk, log_dirs),
         );
         let publisher = Arc::new(BrokerMetadataPublisher::new(Arc::clone(broker)));
         let following = {

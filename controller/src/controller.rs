@@ -7,7 +7,7 @@ mod administration;
 mod operations;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -51,7 +51,9 @@ use crate::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse, MetadataPolls},
     probe::{self, BrokerIncarnation, Prober},
     published::Published,
-    quorum_bootstrap::{self, QuorumBootstrap, VoterIdentityRequest, VoterIdentityResponse},
+    quorum_bootstrap::{
+        self, BrokerReports, QuorumBootstrap, VoterIdentityRequest, VoterIdentityResponse,
+    },
     quorum_loop::{Proposer, QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
     recovery,
@@ -72,6 +74,9 @@ pub struct ControllerConfig {
     /// The other controllers' addresses, from that list or `controller.quorum.bootstrap.servers`. A
     /// voter that has lost its store gets its voter key from them.
     pub other_controllers: Vec<VoterEndpoint>,
+    /// `ottla.quorum.bootstrap.brokers`: the brokers that must report that they have no data, before
+    /// `listed_voters` bootstrap a quorum.
+    pub bootstrap_brokers: BTreeSet<BrokerId>,
     /// The settings that metadata decisions use.
     pub settings: Settings,
     /// `broker.heartbeat.interval.ms`: the interval between a broker's heartbeats.
@@ -103,6 +108,7 @@ impl ControllerConfig {
             store_dir,
             listed_voters: BTreeMap::new(),
             other_controllers: Vec::new(),
+            bootstrap_brokers: BTreeSet::new(),
             settings: Settings::default(),
             broker_heartbeat_interval: Duration::from_secs(2),
             broker_session_timeout: Duration::from_secs(9),
@@ -145,6 +151,7 @@ pub struct Controller {
     decision_counter: Arc<DecisionCounter>,
     proposer: Proposer,
     polls: MetadataPolls,
+    broker_reports: Arc<Mutex<BrokerReports>>,
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,
     sessions: Arc<Mutex<Sessions>>,
@@ -259,11 +266,14 @@ impl Controller {
                 async move { quorum.enable_voting_when_caught_up(store).await },
             ));
         }
+        let broker_reports =
+            Arc::new(Mutex::new(BrokerReports::new(format.key, config.bootstrap_brokers)));
         if discovers_voters {
             let quorum_bootstrap = QuorumBootstrap {
                 cluster_id: cluster_id.clone(),
                 key: format.key,
                 listed: config.listed_voters,
+                broker_reports: broker_reports.clone(),
                 quorum: quorum.clone(),
                 store: store.clone(),
                 net: env.net,
@@ -273,6 +283,7 @@ impl Controller {
         let controller = Self {
             quorum,
             polls: MetadataPolls::new(published.clone(), env.clock),
+            broker_reports,
             published,
             events,
             decision_counter,
@@ -514,7 +525,8 @@ impl Controller {
     /// serve it too.
     ///
     /// # Errors
-    /// INCONSISTENT_CLUSTER_ID when the poller belongs to another cluster.
+    /// INCONSISTENT_CLUSTER_ID when the poller belongs to another cluster. NOT_CONTROLLER while this
+    /// node has no log, so that a broker reports its voters to each controller in turn.
     pub async fn metadata_poll(
         &self,
         request: MetadataPollRequest,
@@ -522,12 +534,23 @@ impl Controller {
         if *request.cluster_id != *self.cluster_id {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        self.polls.wait_for_update(&request).await;
+        let voters: Vec<_> = self.quorum.info().voters.into_keys().collect();
+        let known = request.known_voters.as_deref();
+        if let Some(known) = known.filter(|_| voters.is_empty()) {
+            locked(&self.broker_reports).record(request.broker_id, known);
+            return Err(ErrorCode::NotController);
+        }
+        // A broker of another quorum must learn that before its heartbeats get it unfenced here.
+        let is_voter = |key: &VoterKey| voters.contains(key);
+        if known.is_none_or(|known| known.is_empty() || known.iter().any(is_voter)) {
+            self.polls.wait_for_update(&request).await;
+        }
         // Confirm leadership before reading, so that an active controller's response includes
         // everything committed earlier.
         let is_active = self.quorum.confirm_leadership().await.is_some();
         let leader_info = self.leader_info();
         let mut response = self.polls.respond(&request);
+        response.voters = voters;
         response.active_controller = BrokerId(-1);
         if let Some((term, leader, endpoint)) = leader_info {
             response.term = term;

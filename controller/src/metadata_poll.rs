@@ -17,7 +17,7 @@ use protocol::{BrokerId, ErrorCode, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
-    VoterEndpoint,
+    VoterEndpoint, VoterKey,
     published::{AppliedImage, Published, Update},
 };
 
@@ -44,6 +44,9 @@ protocol::api! {
         /// The approximate size limit of the returned records. At least one entry is returned,
         /// unless this is 0.
         max_bytes: i32 { 0.., default i32::MAX },
+        /// The voters of the quorum that the broker's logs belong to; empty if it has never reached
+        /// one. Null if the sender makes no statement.
+        known_voters: Option<Vec<VoterKey>> { 0.., tag 0 },
     }
 
     /// The metadata that the broker lacks. Empty if the wait timed out.
@@ -68,6 +71,8 @@ protocol::api! {
         entries: Vec<MetadataPollEntry> { 0.. },
         /// The responder's wall-clock time; -1 if not provided.
         wall_clock: Timestamp { 0.., tag 0 },
+        /// The voters in the responder's log; empty if not provided.
+        voters: Vec<VoterKey> { 0.., tag 1 },
     }
 
     struct MetadataPollEntry {

@@ -14,11 +14,17 @@
 //! be up together only once, at the cluster's first start.
 //!
 //! A voter that formatted itself is not rejected. It adopts the directory id from the pinned set,
-//! and joins as a newcomer.
+//! and joins as a newcomer. If that happens before the membership is written, the other voters
+//! complete the bootstrap without it, provided that they are a majority: none of them has voted, so
+//! no leader was ever elected.
+//!
+//! If every voter has lost its disk, the brokers prevent a second bootstrap: see `broker_reports`.
+
+mod broker_reports;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -28,8 +34,11 @@ use protocol::{BrokerId, ErrorCode, Stored};
 use store::{Batch, Durability, Store};
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::broker_reports::BrokerReports;
 use crate::{
-    Error, VoterEndpoint, VoterKey, blocking, format, keys,
+    Error, VoterEndpoint, VoterKey, blocking,
+    controller::locked,
+    format, keys,
     raft::{Quorum, connect},
 };
 
@@ -102,6 +111,7 @@ pub(crate) struct QuorumBootstrap {
     pub key: VoterKey,
     /// All configured voters, including this one.
     pub listed: BTreeMap<BrokerId, VoterEndpoint>,
+    pub broker_reports: Arc<Mutex<BrokerReports>>,
     pub quorum: Arc<Quorum>,
     pub store: Arc<dyn Store>,
     pub net: Arc<dyn Net>,
@@ -132,12 +142,17 @@ impl QuorumBootstrap {
                 }
                 step => step?,
             };
+            let step = locked(&self.broker_reports).restrict(step);
             match step {
                 Step::Wait(waiting_for) if Instant::now() >= log_at => {
                     log_at = Instant::now() + WAIT_LOG_INTERVAL;
                     tracing::info!("quorum bootstrap is waiting for {waiting_for}");
                 }
-                Step::Wait(_) => {}
+                Step::Refuse(reason) if Instant::now() >= log_at => {
+                    log_at = Instant::now() + WAIT_LOG_INTERVAL;
+                    tracing::warn!("refusing to bootstrap a new quorum: {reason}");
+                }
+                Step::Wait(_) | Step::Refuse(_) => {}
                 Step::PinVoters(voters) => {
                     let store = Arc::clone(&self.store);
                     blocking::run(move || pin_voters(&*store, &voters)).await?;
@@ -206,6 +221,8 @@ pub(crate) async fn identify(
 enum Step {
     /// Wait; the text describes for what.
     Wait(String),
+    /// Wait, because the cluster has existed before; the text gives the evidence and the remedy.
+    Refuse(String),
     /// Durably pin these initial voters.
     PinVoters(BTreeSet<VoterKey>),
     /// All voters have pinned this set: write the initial membership.
@@ -232,22 +249,39 @@ fn next_step(
         return Ok(Step::Wait(format!("controller {}", join_ids(unreachable))));
     }
     let all: BTreeSet<_> = others().map(|other| other.key).chain([own]).collect();
-    let Some(pinned) = pinned else { return Ok(Step::PinVoters(all)) };
-    if let Some(other) = all.iter().find(|key| !pinned.contains(key)) {
+    // A pinned set is permanent, so this node must not pin one that differs from another voter's.
+    let pinned_by_other = others().find(|other| !other.voters.is_empty());
+    let earlier =
+        pinned.clone().or_else(|| Some(pinned_by_other?.voters.iter().copied().collect()));
+    if let Some(other) = earlier.as_ref().and_then(|earlier| all.difference(earlier).next()) {
         return Ok(Step::Wait(format!(
             "controller {} to return with its original disk: it has lost its directory",
             other.node_id
         )));
     }
+    let newcomers: BTreeSet<_> =
+        others().filter(|other| other.is_newcomer).map(|other| other.key).collect();
+    // A newcomer has its key from an earlier voter set, which may have elected a leader.
+    if !newcomers.is_empty() && (earlier.is_none() || 2 * newcomers.len() >= all.len()) {
+        return Ok(Step::Refuse(format!(
+            "controller {} has replaced a voter of an earlier quorum, and no majority of those \
+             voters is intact. Restore their disks, or empty the directories of all nodes to \
+             start a new cluster",
+            join_ids(newcomers.iter().map(|key| key.node_id))
+        )));
+    }
+    if pinned.is_none() {
+        return Ok(Step::PinVoters(all));
+    }
     let has_pinned =
         |other: &VoterIdentityResponse| other.voters.iter().copied().eq(all.iter().copied());
-    if let Some(other) = others().find(|other| !has_pinned(other)) {
+    if let Some(other) = others().find(|other| !other.is_newcomer && !has_pinned(other)) {
         return Ok(Step::Wait(format!(
             "controller {} to discover all other voters",
             other.key.node_id
         )));
     }
-    let first = *all.first().expect("the set includes this voter");
+    let first = *all.difference(&newcomers).next().expect("the set includes this voter");
     if first == own {
         return Ok(Step::Initialize(all));
     }

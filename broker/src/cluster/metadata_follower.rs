@@ -21,7 +21,7 @@ use protocol::{DecodeError, Stored, Uuid};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::{ChannelError, ClusterView, ControllerChannel, clock_check::ClockCheck};
+use super::{ChannelError, ClusterView, ControllerChannel, KnownVoters, clock_check::ClockCheck};
 use crate::{error::Error, runtime::Shutdown};
 
 /// How long the controller holds a poll without new records. The empty response shows that it is
@@ -53,6 +53,7 @@ pub(crate) struct MetadataFollower {
     clock: Arc<dyn Clock>,
     channel: ControllerChannel,
     incarnation_id: Uuid,
+    known_voters: KnownVoters,
     image: ClusterImage,
     index: i64,
     /// The number of consecutive polls that timed out.
@@ -66,6 +67,7 @@ impl MetadataFollower {
         controller: Option<Arc<Controller>>,
         clock: Arc<dyn Clock>,
         incarnation_id: Uuid,
+        known_voters: KnownVoters,
     ) -> Self {
         let channel = cluster.channels.open(POLL_WAIT_MAX + POLL_GRACE);
         Self {
@@ -74,6 +76,7 @@ impl MetadataFollower {
             clock,
             channel,
             incarnation_id,
+            known_voters,
             image: ClusterImage::default(),
             index: -1,
             consecutive_timeouts: 0,
@@ -85,12 +88,14 @@ impl MetadataFollower {
     ///
     /// # Errors
     /// [`Error::UnreadableMetadata`]. A broker that continued without metadata would look healthy,
-    /// but miss every leader change.
+    /// but miss every leader change. [`Error::ForeignDirectory`] if the controllers are not the
+    /// quorum that this broker's logs belong to.
     pub(crate) async fn run(
         mut self,
         publisher: &impl MetadataPublisher,
         shutdown: &Shutdown,
     ) -> Result<(), Error> {
+        self.known_voters.load().await?;
         loop {
             let (sent_at, wall_clock) = (Instant::now(), self.clock.now());
             let polled = tokio::select! {
@@ -113,6 +118,7 @@ impl MetadataFollower {
                 }
             };
             self.clock_check.compare(wall_clock, response.wall_clock, self.clock.now());
+            self.known_voters.check(&response.voters).await?;
             let (is_active, latest) = (response.is_active, response.controller_index);
             let has_changes = response.index != self.index;
             if has_changes {
@@ -141,6 +147,7 @@ impl MetadataFollower {
             applied_index: self.index,
             max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis())
                 .expect("a few seconds fit in an i32"),
+            known_voters: Some(self.known_voters.voters()),
             ..MetadataPollRequest::default()
         };
         let result = async {

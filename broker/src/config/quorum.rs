@@ -185,6 +185,17 @@ fn voters(settings: &Settings, node: BrokerId) -> Result<Vec<Voter>, ConfigError
     Ok(voters)
 }
 
+/// Parses `ottla.quorum.bootstrap.brokers`.
+pub(super) fn bootstrap_brokers(settings: &Settings) -> Result<Vec<BrokerId>, ConfigError> {
+    const KEY: &str = "ottla.quorum.bootstrap.brokers";
+    let parse = |text: &String| {
+        text.parse().ok().filter(|id: &i32| *id >= 0).map(BrokerId).ok_or_else(|| {
+            ConfigError::Rule(format!("{}: {text} isn't a node id", settings.describe(KEY)))
+        })
+    };
+    settings.list(KEY).iter().map(parse).collect()
+}
+
 fn bootstrap_servers(settings: &Settings) -> Result<Vec<Address>, ConfigError> {
     let parse = |text: &String| {
         parse_address(text).filter(|address| !address.host.is_empty()).ok_or_else(|| {

@@ -114,6 +114,7 @@ pub(super) async fn start_controller(
                 config.controllers().into_iter().map(endpoint).collect()
             }
         },
+        bootstrap_brokers: identity::bootstrap_brokers(config),
         settings: Settings {
             num_partitions: config.num_partitions,
             default_replication_factor: config.default_replication_factor,

@@ -18,7 +18,7 @@ use std::{
 };
 
 use controller::{Format, VoterEndpoint, VoterKey, format};
-use protocol::DirectoryId;
+use protocol::{BrokerId, DirectoryId};
 use storage::{LogDir, MetaProperties};
 use tracing::{error, info, warn};
 
@@ -35,6 +35,15 @@ const STORE_DIRECTORY: &str = "controller";
 /// The path of the controller's store.
 pub(crate) fn store_path(config: &BrokerConfig) -> PathBuf {
     config.metadata_log_dir.join(STORE_DIRECTORY)
+}
+
+/// The brokers that must report before this controller bootstraps a quorum. They include its own, if
+/// a log directory may have outlived a store that was formatted automatically.
+pub(crate) fn bootstrap_brokers(config: &BrokerConfig) -> BTreeSet<BrokerId> {
+    let may_have_logs =
+        config.roles.broker && config.cluster_id.is_some() && paths(config).len() > 1;
+    let own = may_have_logs.then_some(config.node_id);
+    config.quorum_bootstrap_brokers.iter().copied().chain(own).collect()
 }
 
 /// A node's directories, locked and known to belong to it.
@@ -373,9 +382,14 @@ fn format_store(
     })?;
     let directory_id = initial.directory_of(config.node_id).unwrap_or_else(|| env.entropy.uuid());
     let key = VoterKey { node_id: config.node_id, directory_id };
+    // A store that lists its voters is bootstrapped as soon as it is opened.
+    let awaits_brokers =
+        !config.quorum_bootstrap_brokers.is_empty() && !config.listed_voters().is_empty();
     let voters = match initial {
         InitialControllers::Known(all) => all.iter().map(InitialController::voter).collect(),
-        InitialControllers::Configured if !config.is_quorum_of_one => BTreeMap::new(),
+        InitialControllers::Configured if !config.is_quorum_of_one || awaits_brokers => {
+            BTreeMap::new()
+        }
         InitialControllers::Configured | InitialControllers::Standalone => {
             BTreeMap::from([(key, VoterEndpoint { host, port })])
         }

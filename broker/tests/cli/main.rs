@@ -29,3 +29,4 @@ mod produce;
 mod topics;
 mod transactions;
 mod versions;
+mod wiped_controller;

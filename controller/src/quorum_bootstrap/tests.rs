@@ -91,6 +91,38 @@ fn two_wiped_voters_cannot_bootstrap_again() {
     assert!(matches!(waits, Step::Wait(reason) if reason.contains("has lost its directory")));
 }
 
+fn newcomer(key: VoterKey) -> VoterIdentityResponse {
+    VoterIdentityResponse { is_newcomer: true, ..identity(key, &[]) }
+}
+
+#[test]
+fn majority_completes_a_bootstrap_during_which_a_voter_was_wiped() {
+    let [one, two, three] = all();
+    let responses = [newcomer(one), identity(three, &all())];
+    assert_eq!(step(two, None, &responses), Ok(Step::PinVoters(all().into())));
+    assert_eq!(step(two, Some(&all()), &responses), Ok(Step::Initialize(all().into())));
+}
+
+#[test]
+fn voter_does_not_pin_a_set_that_differs_from_another_pinned_one() {
+    let [one, two, _] = all();
+    let waits = step(two, None, &[identity(one, &all()), identity(voter(3, 9), &[])]).unwrap();
+    assert!(matches!(waits, Step::Wait(reason) if reason.contains("controller 3 to return")));
+}
+
+#[test]
+fn minority_does_not_bootstrap_with_newcomers() {
+    let [one, two, three] = all();
+    let refused = step(one, Some(&all()), &[newcomer(two), newcomer(three)]);
+    assert!(matches!(refused, Ok(Step::Refuse(_))), "{refused:?}");
+}
+
+#[test]
+fn wiped_voters_do_not_bootstrap_beside_a_newcomer_of_the_earlier_quorum() {
+    let refused = step(voter(1, 9), None, &[identity(voter(2, 9), &[]), newcomer(all()[2])]);
+    assert!(matches!(refused, Ok(Step::Refuse(_))), "{refused:?}");
+}
+
 #[test]
 fn unknown_voter_is_rejected() {
     let [one, two, three] = all();

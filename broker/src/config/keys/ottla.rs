@@ -24,6 +24,10 @@ metadata::config_keys! {
     "ottla.request.slow.ms": Long = "1000", at_least(-1);
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
+    /// The ids of the broker-only nodes that must be up, and have no data, before the controllers of
+    /// `controller.quorum.voters` bootstrap a new quorum. This keeps controllers that have all lost
+    /// their disks from starting an empty cluster while those brokers are down.
+    "ottla.quorum.bootstrap.brokers": List = "";
     /// The number of metadata log entries between two snapshots.
     "ottla.metadata.snapshot.entries": Long = "2000", at_least(1);
     /// The number of metadata log entries retained behind a snapshot, so that a slightly lagging
