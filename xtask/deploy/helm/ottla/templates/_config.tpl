@@ -1,0 +1,65 @@
+{{/*
+The cluster id. The default depends only on names, so that every rendering gives the same one. With
+the final "A", it is 16 bytes in base64, like Kafka's.
+*/}}
+{{- define "ottla.clusterId" -}}
+{{- $hash := printf "%s/%s" .Release.Namespace (include "ottla.fullname" .) | sha256sum -}}
+{{- .Values.clusterId | default (printf "%sA" (trunc 21 $hash)) -}}
+{{- end }}
+
+{{- define "ottla.voters" -}}
+{{- $voters := list -}}
+{{- range $id := until (int .Values.controllers) -}}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" $id (include "ottla.fullname" $) $id (include "ottla.domain" $)) -}}
+{{- end -}}
+{{- join "," $voters -}}
+{{- end }}
+
+{{/* A value of `config`. Helm reads numbers as floats, and would print 1073741824 as 1.073741824e+09. */}}
+{{- define "ottla.value" -}}
+{{- if and (kindIs "float64" .) (eq (floor .) .) -}}
+{{- printf "%.0f" . -}}
+{{- else -}}
+{{- toString . | replace "\\" "\\\\" -}}
+{{- end -}}
+{{- end }}
+
+{{/*
+The keys that all nodes share. The registration never times out: a broker that gave up waiting for
+the quorum would stop one of its voters, and the restart backoff would keep the voters apart.
+*/}}
+{{- define "ottla.sharedConfig" -}}
+{{- $factor := min 3 .Values.replicas -}}
+{{- $minIsr := max 1 (sub $factor 1) -}}
+{{- $config := dict
+  "default.replication.factor" $factor
+  "min.insync.replicas" $minIsr
+  "offsets.topic.replication.factor" $factor
+  "transaction.state.log.replication.factor" $factor
+  "transaction.state.log.min.isr" $minIsr
+  "initial.broker.registration.timeout.ms" "2147483647"
+-}}
+{{- $reserved := list
+  "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners" "controller.listener.names"
+  "controller.quorum.voters" "controller.quorum.bootstrap.servers" "ottla.quorum.bootstrap.brokers"
+  "log.dir" "log.dirs" "metadata.log.dir" "ottla.admin.listener"
+-}}
+{{- range $key, $value := .Values.config -}}
+{{- if has $key $reserved -}}
+{{- fail (printf "config must not set %s: the chart sets it" $key) -}}
+{{- end -}}
+{{- $_ := set $config $key $value -}}
+{{- end -}}
+controller.listener.names=CONTROLLER
+log.dirs=/var/lib/ottla/data
+ottla.admin.listener=0.0.0.0:9644
+{{- range $key, $value := $config }}
+{{ $key }}={{ include "ottla.value" $value }}
+{{- end }}
+{{- end }}
+
+{{/* The wait for a safe stop, the controlled shutdown, and a minute to sync and close the logs. */}}
+{{- define "ottla.gracePeriod" -}}
+{{- $shutdown := dig "ottla.controlled.shutdown.max.ms" 30000 (.Values.config | default dict) | int64 -}}
+{{- add .Values.safeStopTimeoutSeconds (div $shutdown 1000) 60 -}}
+{{- end }}

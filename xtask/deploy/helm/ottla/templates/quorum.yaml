@@ -1,0 +1,24 @@
+{{- $name := printf "%s-quorum" (include "ottla.fullname" .) }}
+{{- $data := dict "OTTLA_CLUSTER_ID" (include "ottla.clusterId" .) "OTTLA_CONTROLLER_QUORUM_VOTERS" (include "ottla.voters" .) }}
+{{- if gt (int .Values.controllers) (int .Values.replicas) }}
+{{- fail (printf "controllers (%d) exceeds replicas (%d): every controller is one of the pods" (int .Values.controllers) (int .Values.replicas)) }}
+{{- end }}
+{{- range $key, $installed := (lookup "v1" "ConfigMap" .Release.Namespace $name).data }}
+{{- if and (hasKey $data $key) (ne $installed (get $data $key)) }}
+{{- fail (printf "the cluster id and the voters are fixed at the first start, but %s would change from %s to %s. Restore controllers, clusterId and clusterDomain; or, to start a new cluster, uninstall this one and delete its volumes and the ConfigMap %s" $key $installed (get $data $key) $name) }}
+{{- end }}
+{{- end }}
+# The settings that the volumes were formatted with. The API server refuses to change them, also
+# where the chart is applied without Helm. Like the volumes, they remain after an uninstall.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
+immutable: true
+data:
+  {{- toYaml $data | nindent 2 }}

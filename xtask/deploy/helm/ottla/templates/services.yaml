@@ -1,0 +1,32 @@
+# Gives each pod its DNS name. No pod is ready before the voters have found each other, so the names
+# must resolve earlier.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "ottla.fullname" . }}-headless
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "ottla.selectorLabels" . | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}
+    - {name: controller, port: 9093, targetPort: controller, appProtocol: tcp}
+    - {name: admin, port: 9644, targetPort: admin, appProtocol: http}
+---
+# The bootstrap address of clients. It leads only to ready pods.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "ottla.fullname" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- include "ottla.selectorLabels" . | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}

@@ -1,0 +1,82 @@
+# The number of pods. Each is a broker, and its ordinal is its node id. Change it with `helm upgrade`,
+# not with `kubectl scale`. Replicas do not move between brokers, so do not remove one that has any.
+replicas: 3
+
+# The number of pods, from ordinal 0, that are also controllers: 1, 3, 5 or 7. It is fixed at the
+# first start.
+controllers: 3
+
+# The id with which empty volumes are formatted. By default it is derived from the namespace and the
+# name of the StatefulSet. It is fixed at the first start.
+clusterId: ""
+
+image:
+  repository: ottla
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Keys of server.properties, for all nodes. A change restarts the pods one by one. Quote numbers of
+# more than 15 digits.
+config: {}
+#  num.partitions: 6
+#  log.retention.hours: 72
+
+# Further environment variables, in the form of a container's `env`.
+env: []
+#  - name: OTTLA_LOG_FORMAT
+#    value: json
+
+# Kubernetes does not allow a change of these in an existing StatefulSet.
+persistence:
+  size: 20Gi
+  # The default is the cluster's default class.
+  storageClass: ""
+
+# The page cache counts towards a memory limit, and consumers read from it.
+resources:
+  requests:
+    cpu: 250m
+    memory: 512Mi
+
+# How long a terminating pod waits until it can stop without losing the quorum or taking a partition
+# below min.insync.replicas. It then stops anyway. The grace period is derived from this.
+safeStopTimeoutSeconds: 600
+
+# `required` never puts two pods on one machine; `preferred` does if there are too few machines.
+# `affinity` replaces both.
+antiAffinity: preferred
+affinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  # Otherwise every start changes the owner of every segment.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# A PodMonitor for the Prometheus Operator, with the labels that the shipped alert rules expect.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+clusterDomain: cluster.local
+
+# Replaces the name of the StatefulSet, with which the names of all other objects start.
+fullnameOverride: ""
