@@ -229,7 +229,7 @@ pub(crate) fn ottla(context: &mut StepContext<'_>) -> Result<PathBuf> {
 }
 
 /// Builds a binary of the workspace from the crates that the step `tests` compiled.
-fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
+pub(crate) fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
     let mut build = context.cargo(BuildMode::Real, "build");
     // Cargo resolves the features of `cargo test` only for the same packages and with a test among
     // the targets. Any other selection compiles most crates a second time.

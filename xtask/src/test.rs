@@ -2,6 +2,7 @@
 //! the others.
 
 use crate::clients::transactions;
+use crate::containers;
 use crate::dist::check as install;
 use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
@@ -57,6 +58,9 @@ const STEPS: &[Step] = &[
     Step { name: "application: Kafka Streams", level: Full, run: applications::streams },
     Step { name: "application: Flink", level: Full, run: applications::flink },
     Step { name: "application: Spark", level: Full, run: applications::spark },
+    Step { name: "containers: lint and render", level: Full, run: containers::lint },
+    Step { name: "containers: processes", level: Full, run: containers::processes },
+    Step { name: "containers: wiped volumes", level: Full, run: containers::wiped_volumes },
     Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },

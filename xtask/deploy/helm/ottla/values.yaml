@@ -42,7 +42,7 @@ resources:
 
 # How long a terminating pod waits until it can stop without losing the quorum or taking a partition
 # below min.insync.replicas. It then stops anyway. The grace period is derived from this.
-safeStopTimeoutSeconds: 600
+safeStopTimeoutSeconds: 300
 
 # `required` never puts two pods on one machine; `preferred` does if there are too few machines.
 # `affinity` replaces both.

@@ -1,0 +1,311 @@
+"""Starts nodes with the environment, arguments, files and probes of the shipped deployments.
+
+The kubelet's and Docker's parts are imitated here and in `sandbox`. OTTLA names the binary.
+"""
+
+import contextlib
+import http.client
+import os
+import shutil
+import signal
+import subprocess
+import threading
+
+import shipped
+from checks import Client, attempt, run_checks, wait_until
+from sandbox import Container, Engine, enter_private_namespaces
+
+SERVICE_LINKS = {
+    "OTTLA_PORT": "tcp://10.96.1.1:9092",
+    "OTTLA_SERVICE_HOST": "10.96.1.1",
+    "KAFKA_PORT": "tcp://10.96.1.2:9092",
+    "KAFKA_PORT_9092_TCP_PORT": "9092",
+}
+
+
+def http_status(host, port, path):
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=5)) as connection:
+        try:
+            connection.request("GET", path)
+            return connection.getresponse().status
+        except OSError:
+            return None
+
+
+@contextlib.contextmanager
+def steady_writes(client):
+    """One producer writes with acks=all throughout, and none of its records may fail."""
+    command = client.command("produce", "orders", "-K", ":")
+    producer = subprocess.Popen(command, stdin=subprocess.PIPE, text=True)
+    done = threading.Event()
+
+    def write():
+        while not done.wait(0.02):
+            value = str(len(client.acknowledged))
+            print(f"{value}:{value}", file=producer.stdin, flush=True)
+            client.acknowledged.append(value)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        yield
+    except BaseException:
+        producer.kill()
+        raise
+    finally:
+        done.set()
+        writer.join()
+    producer.communicate(timeout=180)
+    assert producer.returncode == 0, "a write failed"
+
+
+def docker_run(engine, environment, mounts=None):
+    """`docker run -p 9092:9092`, with a volume for each one that the image declares."""
+    volumes = {path: engine.volume("anonymous", path) for path in engine.image.volumes}
+    container = Container(engine, "single", environment, volumes | (mounts or {}))
+    container.wait_until_healthy(engine.image.health_check)
+    return container
+
+
+def image_runs_a_single_node_without_settings(root, cleanup):
+    engine = Engine(root, cleanup)
+    container = docker_run(engine, SERVICE_LINKS)
+    container.publish_port("127.0.0.1", 9092, 9092)
+    client = Client("127.0.0.1:9092")
+    client.produce()
+    assert http_status(container.address, 9644, "/metrics") == 200
+    assert container.stop() == 0
+    assert "WARN" not in container.log.read_text()
+    docker_run(engine, {})
+    client.expect_acknowledged()
+
+
+def image_accepts_the_variables_of_kafkas_image(root, cleanup):
+    engine = Engine(root, cleanup)
+    environment = {
+        "KAFKA_NODE_ID": "1",
+        "KAFKA_PROCESS_ROLES": "broker,controller",
+        "KAFKA_LISTENERS": "IN://:19092,OUT://:9092,CONTROLLER://:29093",
+        "KAFKA_ADVERTISED_LISTENERS": "IN://single:19092,OUT://localhost:9092",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "IN:PLAINTEXT,OUT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "KAFKA_INTER_BROKER_LISTENER_NAME": "IN",
+        "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@single:29093",
+        "KAFKA_LOG_DIRS": "/var/lib/kafka/data",
+    }
+    volume = engine.volume("kafka", "/var/lib/kafka/data")
+    container = docker_run(engine, environment, {"/var/lib/kafka/data": volume})
+    container.publish_port("127.0.0.1", 9092, 9092)
+    client = Client("localhost:9092")
+    client.produce()
+    client.bootstrap = "single:19092"
+    client.expect_acknowledged()
+    assert (volume / "orders-0").is_dir()
+
+
+def small_volume_takes_records_and_survives_being_full(root, cleanup):
+    engine = Engine(root, cleanup)
+    volume = engine.volume("anonymous", "/var/lib/ottla")
+    engine.mount("-t", "tmpfs", "-o", "size=128m,uid=1000,gid=1000", "tmpfs", volume)
+    container = docker_run(engine, {})
+    container.publish_port("127.0.0.1", 9092, 9092)
+    client = Client("127.0.0.1:9092")
+    client.produce()
+    fill = client.command("produce", "filler", "--timeout=3")
+    assert attempt(*fill, stdin=("x" * 99_999 + "\n") * 1300).returncode == 1
+    free = shutil.disk_usage(volume).free
+    assert 24 << 20 < free < 33 << 20, free
+
+    # Only the last quarter of the reserve is left, for the flushes and compactions of the
+    # controller's store that 12 MB of compressible metadata cause.
+    (volume / "other").write_bytes(bytes(free - (8 << 20)))
+    for _ in range(400):
+        padding = os.urandom(500).hex() * 30
+        client.run("config", "set", "broker", "1", f"padding={padding}")
+    assert list(volume.glob("data/controller/*.sst"))
+    (volume / "other").unlink()
+    client.run("topic", "delete", "filler")
+    client.produce()
+    client.expect_acknowledged()
+    assert container.stop() == 0
+
+
+def compose_cluster_survives_restarts_and_an_empty_volume(root, cleanup):
+    engine, services = Engine(root, cleanup), shipped.compose_services()
+
+    def up(name):
+        volumes = services[name]["volumes"]
+        mounts = {it["target"]: engine.volume(it["source"], it["target"]) for it in volumes}
+        return Container(engine, name, services[name]["environment"], mounts)
+
+    def wait_until_healthy(name):
+        containers[name].wait_until_healthy(services[name]["healthcheck"]["test"][1:])
+
+    containers, published = {name: up(name) for name in services}, []
+    for name, service in services.items():
+        wait_until_healthy(name)
+        for port in service["ports"]:
+            containers[name].publish_port(port["host_ip"], int(port["published"]), port["target"])
+        kafka, admin = (int(port["published"]) for port in service["ports"])
+        published.append(f"127.0.0.1:{kafka}")
+        assert http_status("127.0.0.1", admin, "/readyz") == 200
+    client = Client(",".join(published))
+    client.run("topic", "create", "orders", "--partitions=6")
+    with steady_writes(client):
+        for name, service in services.items():
+            can_stop = [*engine.image.entrypoint, "probe", "can-stop", "--wait"]
+            assert containers[name].execute(can_stop).returncode == 0
+            assert containers[name].stop() == 0
+            if name == "ottla-2":
+                shutil.rmtree(root / service["volumes"][0]["source"])
+            containers[name] = up(name)
+            wait_until_healthy(name)
+    client.wait_until_healthy()
+    client.expect_acknowledged()
+    client.bootstrap = "ottla-2:9092"
+    client.expect_acknowledged()
+
+
+class StatefulSet:
+    """The pods of a rendered chart, handled as the kubelet would."""
+
+    def __init__(self, engine, values):
+        self.engine, self.pods = engine, {}
+        self.apply(values)
+
+    def apply(self, values):
+        self.objects = shipped.render(values)
+        self.spec = self.objects["StatefulSet/ottla"]["spec"]
+        self.pod = self.spec["template"]["spec"]
+        (self.container,) = self.pod["containers"]
+        self.ordinals = range(self.spec["replicas"])
+
+    def host(self, ordinal):
+        return f"ottla-{ordinal}.{self.spec['serviceName']}.{shipped.NAMESPACE}.svc.cluster.local"
+
+    def client(self):
+        return Client(",".join(f"{self.host(ordinal)}:9092" for ordinal in self.ordinals))
+
+    def claim(self, ordinal):
+        return self.engine.root / f"data-ottla-{ordinal}"
+
+    def create(self, ordinal):
+        environment, security = {}, self.pod["securityContext"]
+        for source in self.container["envFrom"]:
+            environment |= self.objects[f"ConfigMap/{source['configMapRef']['name']}"]["data"]
+        for variable in self.container["env"]:
+            assert variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.name"
+            environment[variable["name"]] = f"ottla-{ordinal}"
+        # A new persistent volume belongs to root, and only fsGroup makes it writable.
+        claim = self.claim(ordinal)
+        (claim / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
+        os.chown(claim, 0, security["fsGroup"])
+        claim.chmod(0o2775)
+        volumes = {self.spec["volumeClaimTemplates"][0]["metadata"]["name"]: claim}
+        for volume in self.pod["volumes"]:
+            directory = volumes[volume["name"]] = self.engine.root / f"{volume['name']}-{ordinal}"
+            directory.mkdir(exist_ok=True)
+            files = self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"]
+            for name, text in files.items():
+                (directory / name).write_text(text)
+        self.pods[ordinal] = Container(
+            self.engine,
+            self.host(ordinal),
+            environment,
+            {it["mountPath"]: volumes[it["name"]] for it in self.container["volumeMounts"]},
+            [shipped.expand(argument, environment) for argument in self.container["args"]],
+            (security["runAsUser"], security["runAsGroup"]),
+        )
+
+    def passes(self, ordinal, probe):
+        get = self.container[probe]["httpGet"]
+        (port,) = (
+            it["containerPort"] for it in self.container["ports"] if it["name"] == get["port"]
+        )
+        return http_status(self.pods[ordinal].address, port, get["path"]) == 200
+
+    def wait_for(self, ordinal, probe):
+        wait_until(f"pod {ordinal} passes its {probe}", lambda: self.passes(ordinal, probe))
+
+    def start(self):
+        missing = [ordinal for ordinal in self.ordinals if ordinal not in self.pods]
+        for ordinal in missing:
+            self.create(ordinal)
+        for ordinal in missing:
+            self.wait_for(ordinal, "readinessProbe")
+
+    def delete(self, ordinal):
+        pod = self.pods.pop(ordinal)
+        hook = pod.execute(self.container["lifecycle"]["preStop"]["exec"]["command"])
+        assert hook.returncode == 0, hook
+        assert pod.stop() == 0
+
+    def kill_and_lose_volume(self, ordinal):
+        self.pods.pop(ordinal).stop(signal.SIGKILL)
+        shutil.rmtree(self.claim(ordinal))
+
+
+def chart_cluster_survives_an_upgrade_and_empty_volumes(root, cleanup):
+    pods = StatefulSet(Engine(root, cleanup), {})
+    # The kubelet must neither restart a pod that waits for the quorum, nor send it clients.
+    pods.create(0)
+    pods.wait_for(0, "startupProbe")
+    assert pods.passes(0, "livenessProbe") and not pods.passes(0, "readinessProbe")
+    pods.start()
+    pods.wait_for(0, "readinessProbe")
+    client = pods.client()
+    client.run("topic", "create", "orders", "--partitions=6")
+    with steady_writes(client):
+        pods.apply({"replicas": 4, "config": {"log.segment.bytes": 1 << 29}})
+        pods.start()
+        # Every volume is replaced, with no wait other than the probes and the hook.
+        for ordinal in reversed(pods.ordinals):
+            pods.delete(ordinal)
+            shutil.rmtree(pods.claim(ordinal))
+            pods.start()
+        client.wait_until_healthy()
+        pods.kill_and_lose_volume(1)
+        pods.start()
+    client.wait_until_healthy()
+    client.expect_acknowledged()
+    assert str(1 << 29) in client.run("config", "describe", "topic", "orders", "segment.bytes")
+
+
+def chart_controllers_do_not_start_a_second_cluster(root, cleanup):
+    pods = StatefulSet(Engine(root, cleanup), {"replicas": 4})
+    pods.start()
+    pods.pods.pop(3).stop(signal.SIGKILL)
+    for ordinal in range(3):
+        pods.kill_and_lose_volume(ordinal)
+    for ordinal in pods.ordinals:
+        pods.create(ordinal)
+    for ordinal in range(3):
+        log = pods.pods[ordinal].log
+        wait_until("it refuses", lambda log=log: "refusing to bootstrap" in log.read_text())
+    for ordinal in pods.ordinals:
+        assert pods.passes(ordinal, "livenessProbe") and not pods.passes(ordinal, "readinessProbe")
+    assert pods.pods[0].stop() == 0
+
+
+def chart_runs_a_single_pod(root, cleanup):
+    pods = StatefulSet(Engine(root, cleanup), {"replicas": 1, "controllers": 1})
+    pods.start()
+    client = pods.client()
+    client.produce()
+    pods.delete(0)
+    pods.start()
+    client.expect_acknowledged()
+
+
+enter_private_namespaces()
+run_checks(
+    [
+        image_runs_a_single_node_without_settings,
+        image_accepts_the_variables_of_kafkas_image,
+        small_volume_takes_records_and_survives_being_full,
+        compose_cluster_survives_restarts_and_an_empty_volume,
+        chart_cluster_survives_an_upgrade_and_empty_volumes,
+        chart_controllers_do_not_start_a_second_cluster,
+        chart_runs_a_single_pod,
+    ]
+)
