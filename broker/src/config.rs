@@ -154,6 +154,8 @@ pub struct BrokerConfig {
     pub fetch_bytes_max: usize,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
+    /// The maximum number of partitions in a DescribeTopicPartitions response.
+    pub described_partitions_max: usize,
     /// The timeout of a request to another node.
     pub request_timeout: Duration,
     /// The initial timeout for connecting to another node.
@@ -335,6 +337,7 @@ impl BrokerConfig {
             },
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
+            described_partitions_max: settings.count("max.request.partition.size.limit")?,
             request_timeout: settings.millis("request.timeout.ms")?,
             connection_setup_timeout: settings.millis("socket.connection.setup.timeout.ms")?,
 

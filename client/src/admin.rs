@@ -11,6 +11,7 @@ mod features;
 mod groups;
 mod hanging;
 mod offsets;
+mod partitions;
 mod producers;
 mod quorum;
 mod records;

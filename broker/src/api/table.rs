@@ -106,12 +106,15 @@ static APIS: &[Api] = &[
     api!(consumer_group_heartbeat::handle, Brokers),
     api!(consumer_group_describe::handle, Brokers),
     api!(assign_replicas_to_dirs::handle, Controllers),
+    api!(describe_topic_partitions::handle, Brokers),
     api!(quorum::append, Controllers).waiting_locally(),
     api!(quorum::vote, Controllers).waiting_locally(),
     api!(quorum::snapshot, Controllers).waiting_locally(),
     api!(metadata_poll::handle, Controllers).long_polling(),
     api!(quorum::identity, Controllers),
     api!(cluster_events::handle, Both).forwardable(),
+    api!(describe_metadata::handle, Brokers),
+    api!(describe_replicas::handle, Brokers),
 ];
 
 impl Api {

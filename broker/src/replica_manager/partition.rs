@@ -10,6 +10,7 @@
 mod ack_queue;
 mod cleaning;
 mod committed;
+mod description;
 mod fetch_waiter;
 mod fetched_batches;
 mod follower;

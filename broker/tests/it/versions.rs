@@ -18,7 +18,10 @@ use protocol::{
         describe_configs::DescribeConfigsRequest,
         describe_groups::DescribeGroupsRequest,
         describe_log_dirs::DescribeLogDirsRequest,
+        describe_metadata::DescribeMetadataRequest,
         describe_quorum::DescribeQuorumRequest,
+        describe_replicas::DescribeReplicasRequest,
+        describe_topic_partitions::DescribeTopicPartitionsRequest,
         elect_leaders::ElectLeadersRequest,
         fetch::FetchRequest,
         find_coordinator::{FindCoordinatorRequest, KEY_GROUP, KEY_TRANSACTION},
@@ -91,6 +94,7 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (66, 0, 2),
     (68, 0, 1),
     (69, 0, 1),
+    (75, 0, 0),
 ];
 
 fn api_versions_request() -> ApiVersionsRequest {
@@ -109,8 +113,11 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
         assert_eq!(response.error_code, ErrorCode::None);
         let ranges = response.api_keys.iter();
         let ranges: Vec<_> = ranges.map(|a| (a.api_key, a.min_version, a.max_version)).collect();
-        // Ottla's own ClusterEvents API follows Kafka's ranges.
-        assert_eq!(ranges, [KAFKA_RANGES, &[(10_005, 0, 0)]].concat());
+        // Ottla's own APIs follow Kafka's ranges.
+        assert_eq!(
+            ranges,
+            [KAFKA_RANGES, &[(10_005, 0, 0), (10_006, 0, 0), (10_007, 0, 0)]].concat()
+        );
         let has_features = !response.finalized_features.is_empty();
         assert_eq!(has_features, version >= 3);
         // KAFKA-17011: an ApiVersions v3 client cannot read a minimum feature version of 0.
@@ -165,6 +172,9 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ConsumerGroupHeartbeatRequest::default()).await;
     call_at_every_version(&mut c, ConsumerGroupDescribeRequest::default()).await;
     call_at_every_version(&mut c, ClusterEventsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeTopicPartitionsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeMetadataRequest::default()).await;
+    call_at_every_version(&mut c, DescribeReplicasRequest::default()).await;
 }
 
 #[tokio::test]

@@ -84,6 +84,7 @@ api_keys! {
     ConsumerGroupHeartbeat = 68,
     ConsumerGroupDescribe = 69,
     AssignReplicasToDirs = 73,
+    DescribeTopicPartitions = 75,
     /// Ottla's extension, controller listener only: Raft AppendEntries.
     RaftAppend = 10_000,
     /// Ottla's extension, controller listener only: Raft RequestVote, or a pre-vote.
@@ -98,6 +99,12 @@ api_keys! {
     VoterIdentity = 10_004,
     /// Ottla's extension, on every listener: returns the cluster's event history.
     ClusterEvents = 10_005,
+    /// Ottla's extension, broker listeners only: returns the metadata image without sensitive
+    /// values.
+    DescribeMetadata = 10_006,
+    /// Ottla's extension, broker listeners only: returns the offsets and leader epochs of the
+    /// broker's replicas.
+    DescribeReplicas = 10_007,
 }
 
 impl ApiKey {

@@ -67,7 +67,7 @@ metadata::config_keys! {
     /// The capacity of the incremental fetch session cache.
     "max.incremental.fetch.session.cache.slots": Int = "1000", at_least(0);
     /// The maximum number of partitions in a DescribeTopicPartitions response.
-    "max.request.partition.size.limit": Int = "2000", at_least(1), ignored(NOT_YET);
+    "max.request.partition.size.limit": Int = "2000", at_least(1);
     /// The purge interval of Kafka's fetch purgatory, in requests.
     "fetch.purgatory.purge.interval.requests": Int = "1000", ignored(NO_PURGATORY);
     /// The purge interval of Kafka's produce purgatory, in requests.

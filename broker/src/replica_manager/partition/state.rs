@@ -46,6 +46,9 @@ pub(crate) struct PartitionState {
     observed_last_stable_offset: Offset,
     /// On a follower: the high watermark in the leader's latest response.
     pub(super) leader_high_watermark: Option<Offset>,
+    /// The same with that leader's epoch, kept after a leader change: it bounds the loss of an
+    /// unclean election.
+    pub(super) last_leader_high_watermark: Option<(LeaderEpoch, Offset)>,
     /// Notified when a sync ends, or the replica goes offline.
     sync_ended: Arc<Notify>,
     /// Whether the last sync failed, usually on a full disk.
@@ -76,6 +79,7 @@ impl PartitionState {
             observed_high_watermark: high_watermark,
             observed_last_stable_offset: replica.last_stable_offset(),
             leader_high_watermark: None,
+            last_leader_high_watermark: None,
             replica,
             log,
             config,
@@ -176,6 +180,7 @@ impl PartitionState {
         data: &PartitionData,
     ) -> Result<(), storage::Error> {
         self.leader_high_watermark = Some(data.high_watermark);
+        self.last_leader_high_watermark = Some((self.replica.leader_epoch(), data.high_watermark));
         let advance = self.replica.update_high_watermark_from_leader(data.high_watermark);
         self.complete_delayed_requests(advance);
         // Follow the leader's log start offset, but never past the local high watermark.

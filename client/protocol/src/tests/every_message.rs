@@ -82,6 +82,7 @@ every_message! {
     consumer_group_heartbeat: ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
     consumer_group_describe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
     assign_replicas_to_dirs: AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;
+    describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
 }
 
 #[test]

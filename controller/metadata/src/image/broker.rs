@@ -65,7 +65,7 @@ impl BrokerRegistration {
         directory == DirectoryId::ZERO || self.log_dirs.contains(&directory)
     }
 
-    pub(super) fn to_record(&self) -> RegisterBrokerRecord {
+    pub(crate) fn to_record(&self) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
             broker_id: self.id,
             incarnation_id: self.incarnation_id,

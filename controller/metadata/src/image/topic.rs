@@ -46,11 +46,11 @@ impl Topic {
         self.partitions.len()
     }
 
-    pub(super) fn to_record(&self) -> TopicRecord {
+    pub(crate) fn to_record(&self) -> TopicRecord {
         TopicRecord { name: self.name.clone(), topic_id: self.id }
     }
 
-    pub(super) fn partition_records(&self) -> impl Iterator<Item = PartitionRecord> {
+    pub(crate) fn partition_records(&self) -> impl Iterator<Item = PartitionRecord> {
         self.partitions().map(|(index, partition)| partition.to_record(self.id, index))
     }
 

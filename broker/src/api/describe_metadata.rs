@@ -1,0 +1,80 @@
+//! DescribeMetadata (an Ottla extension): this broker's metadata image as snapshot records, without
+//! sensitive values. It is not forwarded, so it also works while no controller is active.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use ::metadata::{MetadataRecord, RecordBatch};
+use protocol::{
+    ErrorCode,
+    api::describe_metadata::{DescribeMetadataRequest, DescribeMetadataResponse},
+};
+
+use crate::{
+    api::{Broker, RequestContext},
+    config::broker_key,
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
+
+/// A page ends with the topic that takes its records past this size.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// The number of records that are encoded between two chances to yield.
+const RECORDS_PER_STEP_MAX: usize = 1000;
+
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: DescribeMetadataRequest,
+) -> DescribeMetadataResponse {
+    let may = |operation, resource: Resource<'_>| broker.authorize(&context, operation, resource);
+    if !may(Operation::Describe, Resource::Cluster) {
+        let error_code = ErrorCode::ClusterAuthorizationFailed;
+        return DescribeMetadataResponse { error_code, ..DescribeMetadataResponse::default() };
+    }
+    // The index is published after the image, so the image is at least this new.
+    let index = broker.cluster.metadata.index();
+    let image = broker.cluster.metadata.owned_image();
+    let level = image.metadata_version();
+    let mut response = DescribeMetadataResponse { index, ..DescribeMetadataResponse::default() };
+    if request.first_topic.is_none() {
+        let mut records = image.redacted_cluster_records(broker_key);
+        if !may(Operation::DescribeConfigs, Resource::Cluster) {
+            hide_config_values(&mut records);
+        }
+        response.records = RecordBatch::pack(&records, level).records;
+    }
+    let names = request.topics.map(BTreeSet::from_iter);
+    let first = request.first_topic.unwrap_or_default();
+    let (mut budget, mut bytes) = (YieldBudget::start(), 0);
+    for topic in image.topics().iter() {
+        let resource = Resource::Topic(&topic.name);
+        let is_requested = names.as_ref().is_none_or(|names| names.contains(&topic.name));
+        if topic.name < first || !is_requested || !may(Operation::Describe, resource) {
+            continue;
+        }
+        if bytes >= PAGE_BYTES_MAX {
+            response.next_topic = Some(topic.name.clone());
+            break;
+        }
+        let mut records = image.redacted_topic_records(topic);
+        if !may(Operation::DescribeConfigs, resource) {
+            hide_config_values(&mut records);
+        }
+        for step in records.chunks(RECORDS_PER_STEP_MAX) {
+            budget.maybe_yield().await;
+            let encoded = RecordBatch::pack(step, level).records;
+            bytes += encoded.iter().map(|record| record.len()).sum::<usize>();
+            response.records.extend(encoded);
+        }
+    }
+    response
+}
+
+fn hide_config_values(records: &mut [MetadataRecord]) {
+    for record in records {
+        if let MetadataRecord::Config(config) = record {
+            config.value = None;
+        }
+    }
+}

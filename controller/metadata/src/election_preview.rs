@@ -1,0 +1,16 @@
+//! The outcome of an unclean election before it is held, from the rule that the controller uses.
+
+use protocol::BrokerId;
+
+use crate::{Partition, election::Election};
+
+impl Partition {
+    /// The replica that an unclean ElectLeaders request would elect, among those that `may_lead`.
+    #[must_use]
+    pub fn unclean_election_winner(&self, may_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {
+        // The minimum ISR size affects only the resulting ELR, not the leader.
+        let election =
+            Election { partition: self, min_insync_replicas: 1, unclean: true, may_lead };
+        election.elect_leader(self.isr.clone(), None).leader
+    }
+}
