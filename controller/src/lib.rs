@@ -28,7 +28,7 @@ pub use decision_counts::DecisionCounts;
 pub use error::Error;
 pub use format::{Format, Formatted};
 pub use observer::{HardState, Milestone, NoopObserver, Observer};
-pub use raft::{QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, message};
+pub use raft::{QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, inspection, message};
 
 #[allow(deprecated)]
 pub use crate::deprecated::root::*;

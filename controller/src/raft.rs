@@ -7,6 +7,7 @@ mod election;
 mod fault_handler;
 mod handlers;
 mod incoming;
+pub mod inspection;
 mod latency;
 mod leadership;
 mod log_store;

@@ -34,7 +34,7 @@ pub use log::{
     AgeLookup, CleanerBacklog, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob,
     TimestampOffset, TimestampSearch,
 };
-pub use log_dir::{LogDir, Removal};
+pub use log_dir::{LogDir, Removal, StoppedLog, StoppedLogDir};
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
 pub use replay::{Replay, read_marker};

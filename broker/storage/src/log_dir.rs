@@ -5,6 +5,7 @@
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
 mod checkpoint;
+mod stopped;
 
 use std::{
     fmt,
@@ -33,6 +34,7 @@ use crate::{
     partition_metadata,
 };
 use checkpoint::Checkpoint;
+pub use stopped::{StoppedLog, StoppedLogDir};
 
 const LOCK: &str = ".lock";
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";

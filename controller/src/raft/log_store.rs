@@ -248,7 +248,7 @@ fn size(entry: &Entry) -> usize {
     }
 }
 
-fn decode(index: u64, value: Vec<u8>) -> Result<Entry, Error> {
+pub(super) fn decode(index: u64, value: Vec<u8>) -> Result<Entry, Error> {
     let entry =
         decode_entry(Bytes::from(value)).map_err(|source| Error::Entry { index, source })?;
     if entry.log_id.index != index {

@@ -202,7 +202,7 @@ impl Applied {
 /// # Errors
 /// A record or a `metadata.version` is unknown to this build, which could then misinterpret the
 /// rest of the log.
-fn unpack(entry: &Entry, proposal: &Proposal) -> Result<Vec<MetadataRecord>, Error> {
+pub(super) fn unpack(entry: &Entry, proposal: &Proposal) -> Result<Vec<MetadataRecord>, Error> {
     let index = entry.log_id.index;
     let records = proposal.batch.unpack().map_err(|source| Error::Entry { index, source })?;
     records.iter().try_for_each(snapshots::check_level)?;

@@ -82,9 +82,24 @@ impl RocksStores {
         options
     }
 
+    /// Opens an existing store without creating, changing or locking any file. Its writes fail.
+    /// The caller must make sure that no process has the store open for writing.
+    ///
+    /// # Errors
+    /// [`Error::Open`] if the store is missing or corrupt, or has lost synced writes.
+    pub fn open_read_only(self, path: &Path) -> Result<Arc<dyn Store>, Error> {
+        let failed = |reason| Error::Open { path: path.to_owned(), reason };
+        let marker = Marker::in_directory(path);
+        let synced = marker.read().map_err(|error| failed(error.to_string()))?;
+        let (db, last) = self.verify(path, synced.unwrap_or(0)).map_err(failed)?;
+        let writes = Mutex::new(Writes { last, marker });
+        Ok(Arc::new(RocksStore { db, path: path.to_owned(), writes }))
+    }
+
     /// Verifies a store read-only, because opening it for writing would make a loss permanent.
-    /// Returns the reason if it is corrupt or lacks synced writes.
-    fn verify(self, path: &Path, synced: u64) -> Result<(), String> {
+    /// Returns the database and the number of its last write, or the reason if it is corrupt or
+    /// lacks synced writes.
+    fn verify(self, path: &Path, synced: u64) -> Result<(DB, u64), String> {
         let as_damage = |error: rocksdb::Error| {
             let is_missing = error.as_ref().contains("No such file");
             match error.kind() {
@@ -93,11 +108,14 @@ impl RocksStores {
                 _ => format!("Corruption: {error}"),
             }
         };
-        let db = DB::open_for_read_only(&self.options(), path, false).map_err(as_damage)?;
+        let mut options = self.options();
+        options.create_if_missing(false);
+        let db = DB::open_for_read_only(&options, path, false).map_err(as_damage)?;
         db.iterator(IteratorMode::Start)
             .try_for_each(|entry| entry.map(drop))
             .map_err(as_damage)?;
-        integrity::last_write(&db, synced).map(drop)
+        let last = integrity::last_write(&db, synced)?;
+        Ok((db, last))
     }
 }
 
