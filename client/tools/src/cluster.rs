@@ -4,7 +4,9 @@ mod can_stop;
 mod current;
 mod events;
 mod liveness;
+mod metadata;
 mod quorum;
+mod source;
 mod status;
 mod unregister;
 mod upgrade;
@@ -20,6 +22,7 @@ use protocol::{
 };
 use serde::Serialize;
 
+pub(crate) use self::source::MetadataSource;
 use crate::{
     Context, Error,
     connect::Connect,
@@ -55,6 +58,8 @@ enum Action {
     Quorum(quorum::Quorum),
     /// Check that a node can stop without losing the quorum or going below a minimum ISR.
     CanStop(can_stop::CanStop),
+    /// Browse the metadata as a tree, live or from the disk of a stopped controller.
+    Metadata(metadata::Metadata),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
     /// Enable the features of a new release, once every node runs it.
@@ -107,6 +112,7 @@ impl Cluster {
             Some(Action::Upgrade(upgrade)) => {
                 upgrade.connect.clone().within(upgrade.run(context)).await
             }
+            Some(Action::Metadata(metadata)) => Box::pin(metadata.run(context)).await,
             Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,
         }

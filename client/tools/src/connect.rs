@@ -77,6 +77,11 @@ impl Connect {
         self.timeout.while_reachable(&self.endpoints()?, cluster, work).await
     }
 
+    /// The addresses as given, for the commands that a message suggests.
+    pub(crate) fn bootstrap(&self) -> &str {
+        &self.bootstrap
+    }
+
     fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
         Endpoint::parse_list(&self.bootstrap)
             .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))

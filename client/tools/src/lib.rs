@@ -15,6 +15,7 @@ mod offset_lookup;
 mod outcomes;
 mod output;
 mod perf;
+mod printable;
 mod probe;
 mod produce;
 mod producer_flags;

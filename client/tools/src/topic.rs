@@ -1,10 +1,13 @@
-//! `ottla topic`: creates, lists, describes, alters and deletes topics.
+//! `ottla topic`: creates, lists, describes, alters and deletes topics, and repairs their partitions.
 
 mod alter;
 mod create;
 mod delete;
 mod describe;
+mod elect;
+mod explain;
 mod list;
+mod partition_list;
 
 use clap::{Args, Subcommand};
 
@@ -28,6 +31,10 @@ enum Action {
     Alter(alter::Alter),
     /// Delete topics and all their records.
     Delete(delete::Delete),
+    /// Say why partitions are offline, under min ISR or lagging, and how to repair them.
+    Explain(explain::Explain),
+    /// Elect the preferred leaders, or preview and hold an unclean election.
+    Elect(elect::Elect),
 }
 
 impl Topic {
@@ -38,6 +45,8 @@ impl Topic {
             Action::Describe(describe) => describe.connect.clone(),
             Action::Alter(alter) => alter.connect.clone(),
             Action::Delete(delete) => delete.connect.clone(),
+            Action::Explain(explain) => explain.connect.clone(),
+            Action::Elect(elect) => elect.connect.clone(),
         };
         let command = async {
             match self.action {
@@ -46,6 +55,8 @@ impl Topic {
                 Action::Describe(describe) => describe.run(context).await,
                 Action::Alter(alter) => alter.run(context).await,
                 Action::Delete(delete) => delete.run(context).await,
+                Action::Explain(explain) => Box::pin(explain.run(context)).await,
+                Action::Elect(elect) => Box::pin(elect.run(context)).await,
             }
         };
         ignore_broken_pipe(connect.within(command).await)

@@ -1,0 +1,207 @@
+//! `ottla topic explain` and `topic elect`, against brokers that are killed in a chosen order.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::Write as _,
+    path::Path,
+    process::{Child, Command, Output, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{
+    node::{Node, ottla},
+    session::Session,
+};
+
+/// How long a test waits for the cluster to reach a state.
+const WAIT_MAX: Duration = Duration::from_secs(90);
+
+/// Node 1 is the controller, and a broker that stays up. Brokers 2 to 4 come and go.
+struct Cluster {
+    first: Node,
+    directory: TempDir,
+    cluster_id: String,
+    brokers: BTreeMap<i32, Child>,
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let first = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
+        // The space and the quote must survive the printed commands.
+        let directory = tempfile::Builder::new().prefix("it's a ").tempdir().unwrap();
+        let mut cluster =
+            Self { first, directory, cluster_id: String::new(), brokers: BTreeMap::new() };
+        cluster.cluster_id = cluster.json("cluster")["cluster_id"].as_str().unwrap().to_owned();
+        (2..=4).for_each(|id| cluster.start_broker(id));
+        cluster.wait("cluster", |view| view["brokers"].as_array().unwrap().len() == 4);
+        cluster
+    }
+
+    fn start_broker(&mut self, id: i32) {
+        let settings = format!(
+            "node.id={id}\nprocess.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\n\
+             controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\n\
+             log.dirs=data-{id}\nottla.log.dir.free.bytes.min=0\n",
+            self.first.controller_address()
+        );
+        let (dir, file) = (self.directory.path(), format!("{id}.properties"));
+        if !dir.join(&file).exists() {
+            fs::write(dir.join(&file), settings).unwrap();
+            let format = ["format", "-t", &self.cluster_id, "-c", &file];
+            let formatted = ottla().args(format).current_dir(dir).output().unwrap();
+            assert!(formatted.status.success(), "{formatted:?}");
+        }
+        let mut command = ottla();
+        command.args(["start", "-c", &file]).current_dir(dir).stdin(Stdio::null());
+        command.stdout(Stdio::null()).stderr(File::create(dir.join(format!("{id}.log"))).unwrap());
+        self.brokers.insert(id, command.spawn().unwrap());
+    }
+
+    /// Kills a broker, and waits until the controller has fenced it.
+    fn kill(&mut self, id: i32) {
+        let mut child = self.brokers.remove(&id).unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        self.wait(&format!("cluster metadata /brokers/{id}/fenced"), |fenced| fenced == true);
+    }
+
+    /// Runs a command line in a shell, as an operator would paste it.
+    fn shell(&self, line: &str, input: &str) -> Output {
+        let bin = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().unwrap();
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", line]).env_clear().env("PATH", bin).current_dir(self.directory.path());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        child.wait_with_output().unwrap()
+    }
+
+    fn run(&self, line: &str, input: &str) -> String {
+        let line = format!("ottla {line} --timeout 60 -b {}", self.first.address());
+        let output = self.shell(&line, input);
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{line} -o json"), "")).unwrap()
+    }
+
+    fn wait(&self, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        let deadline = Instant::now() + WAIT_MAX;
+        loop {
+            let value = self.json(line);
+            if condition(&value) {
+                return value;
+            }
+            assert!(Instant::now() < deadline, "{line}: {value:#}");
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn produce(&self, count: usize, flags: &str) {
+        self.run(&format!("produce orders {flags}"), &"record\n".repeat(count));
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for child in self.brokers.values_mut() {
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+fn causes(problem: &Value) -> Vec<String> {
+    let causes = problem["causes"].as_array().unwrap().iter();
+    causes.map(|it| format!("{} {}", it["broker"], it["cause"].as_str().unwrap())).collect()
+}
+
+#[test]
+fn printed_unclean_election_loses_the_printed_number_of_records() {
+    const EXPLAIN: &str = "topic explain orders";
+    let is_healthy = |report: &Value| report["healthy_partitions"] == 1;
+    let mut cluster = Cluster::start();
+    cluster.run("topic create __consumer_offsets --replica-assignment 1", "");
+    cluster
+        .run("topic create orders --replica-assignment 2:3:4 --config min.insync.replicas=2", "");
+    cluster.produce(100, "");
+    cluster.wait(EXPLAIN, is_healthy);
+
+    cluster.kill(4);
+    cluster.produce(30, "");
+    cluster.run("consume orders --group billing --from-beginning --max-messages 130", "");
+    let problem = &cluster.json(EXPLAIN)["problems"][0];
+    assert_eq!(problem["condition"], "under-replicated");
+    assert_eq!(causes(problem), ["4 down"]);
+    assert_eq!(problem["partitions"][0]["lags"], json!([{"broker": 4, "records": 30}]));
+
+    // Below the minimum ISR, these records are appended but not committed.
+    cluster.kill(3);
+    cluster.produce(20, "--acks 1");
+    assert_eq!(cluster.json(EXPLAIN)["problems"][0]["condition"], "under-min-isr");
+    cluster.kill(2);
+    cluster.start_broker(4);
+    let election =
+        |report: &Value| report["problems"][0]["partitions"][0]["unclean_election"].clone();
+    let report = cluster.wait(EXPLAIN, |report| {
+        election(report)["winner"] == 4 && !election(report)["replicas"][2]["loss"].is_null()
+    });
+    assert_eq!(causes(&report["problems"][0]), ["2 down", "3 down", "4 not-eligible"]);
+    assert_eq!(report["problems"][0]["partitions"][0]["elr"], json!([2, 3]));
+    let bound = json!({"records": 30, "exact": false, "committed_records": 30});
+    assert_eq!(election(&report)["replicas"][2]["loss"], bound);
+    assert_eq!(election(&report)["groups_ahead"], json!(["billing"]));
+
+    // A torn write at the end of a log is not a record.
+    let segment = cluster.directory.path().join("data-2/orders-0/00000000000000000000.log");
+    let bytes = fs::read(&segment).unwrap();
+    fs::write(&segment, [&bytes[..], &bytes[..70]].concat()).unwrap();
+    let dirs = r#"--replica-dir "$PWD/data-2" --replica-dir data-3"#;
+    let text = cluster.run(&format!("{EXPLAIN} {dirs}"), "");
+    assert!(text.contains("  50 records (at least 30 committed)\n"), "{text}");
+    let dry_run = cluster.json(&format!("topic elect orders --unclean {dirs}"));
+    assert_eq!(dry_run["partitions"][0]["outcome"], "planned");
+    assert_eq!(cluster.json("cluster metadata /topics/orders/partitions/0/leader"), Value::Null);
+
+    let printed = text.lines().find(|line| line.contains("--execute")).unwrap();
+    let output = cluster.shell(&format!("{printed} --timeout 60"), "");
+    let result = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
+    assert!(
+        result.contains("elected broker 4\n") && result.contains("lost 50 records"),
+        "{result}"
+    );
+    (2..=3).for_each(|id| cluster.start_broker(id));
+    cluster.wait(EXPLAIN, is_healthy);
+    assert_eq!(cluster.json("topic elect orders")["partitions"][0]["leader"], 2);
+    let left = cluster.run("consume orders --from-beginning --exit", "").lines().count();
+    assert_eq!(150 - left, 50);
+}
+
+#[test]
+fn partitions_are_paged_and_bad_arguments_are_refused() {
+    let full = "ottla.log.dir.free.bytes.min=1000000000000000000";
+    let node = Node::start_with(&["max.request.partition.size.limit=2", full]);
+    let mut session = Session::with(&node);
+    let mut expect = |line: &str, expected: &[&str]| {
+        let before = session.transcript().len();
+        let printed = session.run(line).transcript().split_off(before);
+        assert!(expected.iter().all(|text| printed.contains(text)), "{printed}");
+    };
+    expect("topic create t --partitions 5", &[]);
+    expect("topic explain t --check", &["LEADER'S DISK FULL: partitions 0-4", "[exit code 1]"]);
+    expect("topic explain t -p 1 -p 3-4", &["3 partitions", "partitions 1,3-4"]);
+    expect("topic explain t -p 5", &["has no partition 5", "[exit code 3]"]);
+    expect("topic explain t -p 2-1", &["[exit code 2]"]);
+    expect("topic explain tt", &["topic tt does not exist", "[exit code 3]"]);
+    expect("topic explain t --replica-dir /nonexistent", &["no meta.properties", "[exit code 2]"]);
+    expect("topic elect t", &["partitions 0-4: the preferred replica already leads"]);
+    expect("topic elect t --unclean --execute", &["partitions 0-4: not offline"]);
+}

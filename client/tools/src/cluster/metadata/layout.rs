@@ -1,0 +1,145 @@
+//! The layout of the metadata tree, built from snapshot records.
+//!
+//! The records are not replayed into an image, because replay asserts their consistency and these
+//! may come from the network.
+
+use std::collections::BTreeMap;
+
+use metadata::{
+    LeaderRecoveryState, MetadataRecord, ResourceType,
+    record::{ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
+};
+use protocol::{BrokerId, TopicId, TopicName, Uuid};
+
+use super::tree::Node;
+use crate::output::ids_cell;
+
+type Configs = BTreeMap<String, Option<String>>;
+
+/// Builds the root. `source` and `quorum` are not in the metadata log, so the caller supplies them.
+pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> Node {
+    let (mut features, mut brokers, mut next_producer_id) = (Vec::new(), Vec::new(), None);
+    let mut names: BTreeMap<TopicName, TopicId> = BTreeMap::new();
+    let mut partitions: BTreeMap<TopicId, Vec<PartitionRecord>> = BTreeMap::new();
+    let mut topic_configs: BTreeMap<String, Configs> = BTreeMap::new();
+    let mut broker_configs: BTreeMap<String, Configs> = BTreeMap::new();
+    for record in records {
+        match record {
+            MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
+            MetadataRecord::RegisterBroker(it) => brokers.push((it.broker_id, broker(it))),
+            MetadataRecord::Topic(it) => _ = names.insert(it.name, it.topic_id),
+            MetadataRecord::Partition(it) => partitions.entry(it.topic_id).or_default().push(it),
+            MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
+            MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
+                let is_topic = resource_type == ResourceType::Topic.code();
+                let all = if is_topic { &mut topic_configs } else { &mut broker_configs };
+                all.entry(resource_name).or_default().insert(name, value);
+            }
+            _ => {}
+        }
+    }
+    let cluster_configs = broker_configs.remove("");
+    let topics = names.iter().map(|(name, id)| {
+        let own = partitions.remove(id).unwrap_or_default();
+        (name, topic(*id, &own, topic_configs.get(name.as_str())))
+    });
+    let topics = Node::list(topics);
+    let by_resource = |all: &BTreeMap<String, Configs>| {
+        Node::list(all.iter().map(|(name, values)| (name, configs(Some(values)))))
+    };
+    let configs = Node::fields([
+        ("cluster", configs(cluster_configs.as_ref())),
+        ("brokers", by_resource(&broker_configs)),
+        ("topics", by_resource(&topic_configs)),
+    ]);
+    Node::fields([
+        ("source", source),
+        ("features", Node::list(features)),
+        ("quorum", quorum),
+        ("brokers", Node::list(brokers)),
+        ("topics", topics),
+        ("topic_ids", Node::list(names.iter().map(|(name, id)| (id, Node::value(name.as_str()))))),
+        ("configs", configs),
+        ("producer_ids", Node::fields([("next_block_start", Node::value(next_producer_id))])),
+    ])
+}
+
+fn broker(record: RegisterBrokerRecord) -> Node {
+    let address = |host: &str, port: u16| client::Endpoint { host: host.to_owned(), port };
+    let listeners = record.endpoints.iter();
+    let listeners: Vec<_> =
+        listeners.map(|it| (&it.name, address(&it.host, it.port).to_string())).collect();
+    let reason = (record.fence_reason != FenceReason::Unknown).then_some(record.fence_reason);
+    let state = match (record.fenced, reason, record.in_controlled_shutdown) {
+        (true, Some(reason), _) => format!("fenced: {reason}"),
+        (true, None, _) => "fenced".to_owned(),
+        (false, _, true) => "in controlled shutdown".to_owned(),
+        (false, _, false) => "active".to_owned(),
+    };
+    let first_address = listeners.first().map_or("-", |(_, address)| address.as_str());
+    let summary = format!("{first_address} epoch={} {state}", record.broker_epoch);
+    let features = record.features.iter().map(|feature| {
+        (&feature.name, Node::value(format!("{}-{}", feature.min_level, feature.max_level)))
+    });
+    Node::fields([
+        ("epoch", Node::value(record.broker_epoch.0)),
+        ("incarnation_id", Node::value(record.incarnation_id.to_string())),
+        ("fenced", Node::value(record.fenced)),
+        ("fence_reason", Node::value(reason.map(|reason| reason.to_string()))),
+        ("in_controlled_shutdown", Node::value(record.in_controlled_shutdown)),
+        ("rack", Node::value(record.rack.clone())),
+        ("listeners", Node::list(listeners.into_iter().map(|(name, at)| (name, Node::value(at))))),
+        ("log_dirs", uuids(&record.log_dirs)),
+        ("supported_features", Node::list(features)),
+    ])
+    .with_summary(summary)
+}
+
+fn topic(id: TopicId, partitions: &[PartitionRecord], overrides: Option<&Configs>) -> Node {
+    let offline = partitions.iter().filter(|it| it.leader.0 < 0).count();
+    let offline = if offline > 0 { format!(" offline={offline}") } else { String::new() };
+    Node::fields([
+        ("id", Node::value(id.to_string())),
+        ("partitions", Node::list(partitions.iter().map(|it| (it.partition, partition(it))))),
+        ("configs", configs(overrides)),
+    ])
+    .with_summary(format!("id={id} partitions={}{offline}", partitions.len()))
+}
+
+fn partition(record: &PartitionRecord) -> Node {
+    let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    let leader = Some(record.leader.0).filter(|id| *id >= 0);
+    let summary = format!(
+        "leader={} leader_epoch={} replicas={} isr={} elr={}",
+        leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
+        record.leader_epoch,
+        ids_cell(&ids(&record.replicas)),
+        ids_cell(&ids(&record.isr)),
+        ids_cell(&ids(&record.elr)),
+    );
+    let recovery = match record.leader_recovery_state {
+        LeaderRecoveryState::Recovered => "recovered",
+        LeaderRecoveryState::Recovering => "recovering",
+    };
+    Node::fields([
+        ("leader", Node::value(leader)),
+        ("leader_epoch", Node::value(record.leader_epoch.0)),
+        ("partition_epoch", Node::value(record.partition_epoch.0)),
+        ("replicas", Node::value(ids(&record.replicas))),
+        ("isr", Node::value(ids(&record.isr))),
+        ("elr", Node::value(ids(&record.elr))),
+        ("last_known_elr", Node::value(ids(&record.last_known_elr))),
+        ("directories", uuids(&record.directories)),
+        ("leader_recovery_state", Node::value(recovery)),
+    ])
+    .with_summary(summary)
+}
+
+fn configs(values: Option<&Configs>) -> Node {
+    let values = values.into_iter().flatten();
+    Node::list(values.map(|(key, value)| (key, value.as_deref().map_or(Node::Hidden, Node::value))))
+}
+
+fn uuids(ids: &[Uuid]) -> Node {
+    Node::value(ids.iter().map(Uuid::to_string).collect::<Vec<_>>())
+}
