@@ -14,6 +14,7 @@ mod assign_replicas_to_dirs;
 mod auto_creation;
 mod broker;
 mod broker_heartbeat;
+mod broker_loggers;
 mod broker_registration;
 mod cluster_events;
 mod config_alteration;

@@ -11,6 +11,7 @@ mod dev;
 mod error;
 mod exit;
 mod format;
+mod logging;
 mod man_pages;
 mod start;
 mod systemd;
@@ -26,6 +27,7 @@ use crate::config::broker_keys;
 
 pub use error::Error;
 pub use exit::Exit;
+pub use logging::Logging;
 
 /// A Kafka-compatible, replicated log broker.
 #[derive(Debug, Parser)]
@@ -35,6 +37,10 @@ pub struct Cli {
     #[arg(long, global = true, value_name = "FILTER", env = "RUST_LOG", hide_env_values = true)]
     #[arg(display_order = 900)]
     log: Option<String>,
+    /// Format of log lines.
+    #[arg(long, global = true, value_name = "FORMAT", env = "OTTLA_LOG_FORMAT")]
+    #[arg(hide_env_values = true, default_value = "text", ignore_case = true, display_order = 901)]
+    log_format: logging::LogFormat,
     #[command(subcommand)]
     command: Command,
 }

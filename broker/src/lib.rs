@@ -31,7 +31,7 @@ pub use error::Error;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
 };
-pub use runtime::{Env, build_info, descriptors, log_bursts, observer};
+pub use runtime::{Env, build_info, descriptors, observer};
 
 #[allow(deprecated)]
 pub use crate::deprecated::root::*;

@@ -1,9 +1,9 @@
-//! The `ottla` process: allocator, runtimes, signals, logging and exit code. Everything else is in
+//! The `ottla` process: allocator, runtimes, signals and exit code. Everything else is in
 //! the library.
 
 use std::{
     env,
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, IsTerminal as _},
     pin::pin,
     process::ExitCode,
     time::Duration,
@@ -11,9 +11,8 @@ use std::{
 
 use broker::{
     build_info,
-    cli::{Cli, Error, Exit, Process},
+    cli::{Cli, Error, Exit, Logging, Process},
     descriptors,
-    log_bursts::LogBursts,
 };
 use clap::{CommandFactory as _, FromArgMatches as _};
 use futures_util::future::select;
@@ -25,9 +24,6 @@ use tokio::{
     time::sleep,
 };
 use tracing::info;
-use tracing_subscriber::{
-    EnvFilter, filter::LevelFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _,
-};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -55,11 +51,11 @@ const COMMIT: &str = match option_env!("OTTLA_COMMIT") {
 fn main() -> ExitCode {
     build_info::set_commit(abbreviated(COMMIT));
     let cli = parse_command_line();
-    match log_to_stderr(cli.log_filter()).and_then(|bursts| run(cli, &bursts)) {
+    let logging = Logging::new(&cli);
+    match logging.install().and_then(|()| run(cli, &logging)) {
         Ok(()) => Exit::Done.into(),
         Err(error) => {
-            // If standard error is closed too, the error cannot be reported.
-            let _ = print_error(&error);
+            logging.report(&error);
             error.exit().into()
         }
     }
@@ -79,19 +75,7 @@ fn parse_command_line() -> Cli {
     parsed.unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
-/// Prints an error in clap's format and colours.
-fn print_error(error: &Error) -> io::Result<()> {
-    let styles = Cli::command().get_styles().clone();
-    let (failure, advice) = (styles.get_error(), styles.get_valid());
-    let mut stderr = anstream::stderr().lock();
-    writeln!(stderr, "{failure}error:{failure:#} {error}")?;
-    if let Some(tip) = error.tip() {
-        writeln!(stderr, "\n  {advice}tip:{advice:#} {tip}")?;
-    }
-    Ok(())
-}
-
-fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
+fn run(cli: Cli, logging: &Logging) -> Result<(), Error> {
     // With transparent huge pages always on, a node that uses 20 MB would occupy 60 MB.
     #[cfg(target_os = "linux")]
     let _best_effort = rustix::thread::disable_transparent_huge_pages(true);
@@ -125,11 +109,11 @@ fn run(cli: Cli, bursts: &LogBursts) -> Result<(), Error> {
         output_is_terminal: io::stdout().is_terminal(),
         warnings: Box::new(anstream::stderr()),
     };
-    runtime.spawn(bursts.clone().run());
+    runtime.spawn(logging.clone().run());
     let result = runtime.block_on(cli.run(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    bursts.flush();
+    logging.flush();
     result
 }
 
@@ -221,24 +205,4 @@ async fn next_signal(interrupt: &mut Signal, terminate: &mut Signal) {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-}
-
-fn log_to_stderr(filter: &str) -> Result<LogBursts, Error> {
-    let filter = EnvFilter::try_new(filter)
-        .map_err(|error| Error::Usage(format!("--log {filter}: {error}")))?;
-    let bursts = LogBursts::default();
-    // At debug level, bursts are not summarised: each partition logs its own line.
-    let summarises = filter.max_level_hint().is_some_and(|level| level < LevelFilter::DEBUG);
-    // Colours only on terminals, and not if NO_COLOR is set.
-    let choice = anstream::AutoStream::choice(&io::stderr());
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(io::stderr)
-        .with_ansi(choice != anstream::ColorChoice::Never)
-        // Standard error may be closed. Reporting a failed write on the same stream would panic.
-        .log_internal_errors(false)
-        .finish()
-        .with(summarises.then(|| bursts.clone()))
-        .init();
-    Ok(bursts)
 }

@@ -5,7 +5,7 @@ pub(crate) mod blocking;
 pub mod build_info;
 pub mod descriptors;
 mod env;
-pub mod log_bursts;
+pub(crate) mod log_levels;
 pub mod observer;
 mod shutdown;
 mod supervisor;

@@ -1,4 +1,5 @@
-//! DescribeConfigs: the configuration of a topic or of this broker, with the source of each value.
+//! DescribeConfigs: the configuration of a topic or of this broker, with the source of each value, or
+//! this node's log levels. A controller listener serves only the log levels.
 //!
 //! The response includes every change acknowledged before the request arrived, whichever broker
 //! forwarded it. If no active controller is reachable, the broker responds from its local image, as
@@ -14,15 +15,17 @@ use protocol::{
     BrokerId, ErrorCode, TopicName,
     api::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-        DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+        DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym, RESOURCE_BROKER,
+        RESOURCE_BROKER_LOGGER,
     },
     bug,
 };
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, broker_loggers},
     config::{describe_broker, describe_cluster_default, topic_config},
+    network::ListenerKind,
     security::{Operation, Resource},
 };
 
@@ -31,7 +34,9 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
-    if !bug!(DescribeConfigsSkipsReadBarrier) {
+    let reads_metadata = context.connection.kind == ListenerKind::Broker
+        && request.resources.iter().any(|it| it.resource_type != RESOURCE_BROKER_LOGGER);
+    if reads_metadata && !bug!(DescribeConfigsSkipsReadBarrier) {
         let _is_current = broker.read_barrier.wait(Instant::now()).await;
     }
     // Duplicates are skipped: a result is much larger than its entry in the request.
@@ -41,24 +46,22 @@ pub(super) async fn handle(
         .iter()
         .filter(|resource| seen.insert(dedup_key(resource)))
         .map(|resource| {
-            let described = describe(&broker, &context, resource);
+            let described = describe(&broker, &context, resource, &request);
             let (error_code, error_message, entries) = match described {
                 Ok(entries) => (ErrorCode::None, None, entries),
                 Err((error, message)) => (error, Some(message), Vec::new()),
             };
             // An empty key list selects all keys, as null does.
             let keys: BTreeSet<_> = resource.configuration_keys.iter().flatten().collect();
-            let is_requested = |entry: &ConfigEntry| keys.is_empty() || keys.contains(&entry.name);
+            let is_requested = |entry: &DescribeConfigsResourceResult| {
+                keys.is_empty() || keys.contains(&entry.name)
+            };
             DescribeConfigsResult {
                 error_code,
                 error_message,
                 resource_type: resource.resource_type,
                 resource_name: resource.resource_name.clone(),
-                configs: entries
-                    .into_iter()
-                    .filter(is_requested)
-                    .map(|entry| result(entry, &request))
-                    .collect(),
+                configs: entries.into_iter().filter(is_requested).collect(),
             }
         })
         .collect();
@@ -68,7 +71,7 @@ pub(super) async fn handle(
 /// The key for detecting duplicates. A broker id is parsed, since it has several spellings.
 fn dedup_key(resource: &DescribeConfigsResource) -> (i8, Option<i32>, &str) {
     let name = resource.resource_name.as_str();
-    let is_broker = ResourceType::from_code(resource.resource_type) == Some(ResourceType::Broker);
+    let is_broker = matches!(resource.resource_type, RESOURCE_BROKER | RESOURCE_BROKER_LOGGER);
     match name.parse() {
         Ok(id) if is_broker => (resource.resource_type, Some(id), ""),
         _ => (resource.resource_type, None, name),
@@ -81,16 +84,25 @@ fn describe(
     broker: &Broker,
     context: &RequestContext,
     resource: &DescribeConfigsResource,
-) -> Result<Vec<ConfigEntry>, DescribeError> {
+    request: &DescribeConfigsRequest,
+) -> Result<Vec<DescribeConfigsResourceResult>, DescribeError> {
     let name = resource.resource_name.as_str();
-    match ResourceType::from_code(resource.resource_type) {
+    if resource.resource_type == RESOURCE_BROKER_LOGGER {
+        return broker_loggers::describe(broker, context, name);
+    }
+    let entries = match ResourceType::from_code(resource.resource_type) {
+        Some(_) if context.connection.kind == ListenerKind::Controller => {
+            let message = "A controller listener describes only broker-loggers: ask a broker";
+            Err((ErrorCode::InvalidRequest, message.to_owned()))
+        }
         Some(ResourceType::Topic) => describe_topic_resource(broker, context, name),
         Some(ResourceType::Broker) => describe_broker_resource(broker, context, name),
         _ => {
             let message = format!("Unsupported resource type: {}", resource.resource_type);
             Err((ErrorCode::InvalidRequest, message))
         }
-    }
+    };
+    Ok(entries?.into_iter().map(|entry| result(entry, request)).collect())
 }
 
 fn describe_topic_resource(

@@ -1,4 +1,5 @@
-//! IncrementalAlterConfigs: changes single keys (KIP-339). Forwarded to the active controller.
+//! IncrementalAlterConfigs: changes single keys (KIP-339). Forwarded to the active controller,
+//! except for log levels.
 
 use std::sync::Arc;
 
@@ -6,23 +7,34 @@ use ::metadata::{ClusterImage, ConfigResource};
 use controller::Controller;
 use protocol::{
     ErrorCode,
-    api::incremental_alter_configs::{
-        APPEND, AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, DELETE,
-        IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, SET, SUBTRACT,
+    api::{
+        describe_configs::RESOURCE_BROKER_LOGGER,
+        incremental_alter_configs::{
+            APPEND, AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, DELETE,
+            IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, SET, SUBTRACT,
+        },
     },
 };
 
 use crate::api::{
-    Broker, RequestContext,
+    Broker, RequestContext, broker_loggers,
     config_alteration::{Alteration, alter},
 };
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
-    request: IncrementalAlterConfigsRequest,
+    mut request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    alter(&broker, &context, request).await
+    let is_logger = |it: &mut AlterConfigsResource| it.resource_type == RESOURCE_BROKER_LOGGER;
+    let loggers: Vec<_> = request.resources.extract_if(.., is_logger).collect();
+    let local = broker_loggers::alter(&broker, &context, &loggers, request.validate_only);
+    if request.resources.is_empty() && !local.is_empty() {
+        return IncrementalAlterConfigsRequest::response(local);
+    }
+    let mut response = alter(&broker, &context, request).await;
+    response.responses.extend(local);
+    response
 }
 
 impl Alteration for IncrementalAlterConfigsRequest {

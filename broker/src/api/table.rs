@@ -83,7 +83,7 @@ static APIS: &[Api] = &[
     api!(end_txn::handle, Brokers),
     api!(write_txn_markers::handle, Brokers),
     api!(txn_offset_commit::handle, Brokers),
-    api!(describe_configs::handle, Brokers),
+    api!(describe_configs::handle, Both),
     api!(alter_configs::handle, Both).forwardable(),
     api!(describe_log_dirs::handle, Brokers),
     api!(create_partitions::handle, Both).forwardable(),

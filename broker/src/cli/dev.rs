@@ -18,7 +18,11 @@ use self::{
     layout::Layout,
     node::{Event, NodeProcess},
 };
-use super::{Error, Process, start::example_commands};
+use super::{
+    Error, Process,
+    logging::{LogFormat, json_of_node},
+    start::example_commands,
+};
 use crate::{
     Env, FormatMode, InitialControllers, config::BrokerConfig, format_node, node::identity,
 };
@@ -218,9 +222,12 @@ impl Cluster {
         }
     }
 
-    /// Prints a node's log line with its coloured prefix. Write errors are ignored.
+    /// Prints a node's log line with the node's id. Write errors are ignored.
     fn print(&mut self, id: u16, text: &str) {
-        let _ = writeln!(self.process.warnings, "{} {text}", Prefix(id));
+        let _ = match LogFormat::current() {
+            LogFormat::Text => writeln!(self.process.warnings, "{} {text}", Prefix(id)),
+            LogFormat::Json => writeln!(self.process.warnings, "{}", json_of_node(id, text)),
+        };
     }
 
     fn print_welcome(&mut self) -> Result<(), Error> {

@@ -11,7 +11,9 @@ use crate::{
     node::advertised_check,
 };
 
-use super::{Error, Process, attached, configuration::Configuration, systemd::Systemd};
+use super::{
+    Error, Process, attached, configuration::Configuration, logging::LogFormat, systemd::Systemd,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -54,8 +56,10 @@ impl Start {
             process.stop = Box::pin(either(signal, attached::wait_for_stdin_close()));
         }
         // The welcome message is for first-time users: no configuration file, or a terminal.
-        let shows_welcome =
-            !self.attached && (self.configuration.config.is_none() || process.output_is_terminal);
+        // A container's collector reads standard output too, so a JSON log goes without it.
+        let is_trial =
+            self.configuration.config.is_none() && LogFormat::current() == LogFormat::Text;
+        let shows_welcome = !self.attached && (is_trial || process.output_is_terminal);
 
         let (version, commit) = (build_info::VERSION, build_info::commit());
         info!(node_id = config.node_id.0, %version, %commit, "starting");

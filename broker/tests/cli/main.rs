@@ -21,6 +21,7 @@ mod exit_codes;
 mod explain;
 mod groups;
 mod help;
+mod logging;
 mod man_pages;
 mod metadata_tree;
 mod metrics;

@@ -1,7 +1,8 @@
-//! `ottla config`: describes and changes topic and broker configurations.
+//! `ottla config`: describes and changes topic and broker configurations, and log levels.
 
 pub(crate) mod change;
 mod describe;
+mod loggers;
 mod resource;
 mod set;
 
@@ -19,7 +20,7 @@ pub struct Config {
 enum Action {
     /// Show a configuration, with the source of each value.
     Describe(describe::Describe),
-    /// Set keys of a topic, of a broker, or of all brokers.
+    /// Set keys of a topic, of a broker, or of all brokers, or a node's log levels.
     #[command(alias = "alter")]
     Set(set::Set),
     /// Reset keys to their defaults.

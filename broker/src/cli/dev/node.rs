@@ -9,7 +9,7 @@ use std::{
 
 use tokio::{sync::mpsc, time::Instant};
 
-use super::super::{Error, attached};
+use super::super::{Error, attached, logging::LogFormat};
 
 /// Output of a node's process.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl NodeProcess {
         self.restarts_at = None;
         self.is_serving = false;
         let mut command = Command::new(std::env::current_exe().map_err(Error::Process)?);
-        command.args(["start", "--attached"]);
+        command.args(["start", "--attached", "--log-format", LogFormat::current().name()]);
         if let Some(filter) = &self.log {
             command.args(["--log", filter]);
         }

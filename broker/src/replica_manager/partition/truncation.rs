@@ -123,7 +123,7 @@ impl Partition {
         let is_recovering = state.assignment.as_ref().is_some_and(|current| current.is_recovering);
         if let Some(offset) = requested.first_lost_offset(before, high_watermark, is_recovering) {
             warn!(
-                name: crate::runtime::log_bursts::DATA_LOSS,
+                name: crate::runtime::log_levels::DATA_LOSS,
                 partition = %self.name,
                 %leader_epoch,
                 from = %offset,

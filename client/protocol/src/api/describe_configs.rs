@@ -26,6 +26,8 @@ pub const SOURCE_DYNAMIC_DEFAULT_BROKER: i8 = 3;
 pub const SOURCE_STATIC_BROKER: i8 = 4;
 /// A `config_source`: the built-in default.
 pub const SOURCE_DEFAULT: i8 = 5;
+/// A `config_source`: a log level of a running broker.
+pub const SOURCE_DYNAMIC_BROKER_LOGGER: i8 = 6;
 
 crate::api! {
     key DescribeConfigs, versions 1..=4, flexible 4..;

@@ -2,9 +2,13 @@
 
 use clap::Args;
 use client::{Admin, ConfigResource};
-use protocol::api::describe_configs::{
-    DescribeConfigsResourceResult, DescribeConfigsSynonym, SOURCE_DEFAULT, SOURCE_DYNAMIC_BROKER,
-    SOURCE_DYNAMIC_DEFAULT_BROKER, SOURCE_STATIC_BROKER, SOURCE_TOPIC,
+use protocol::{
+    BrokerId,
+    api::describe_configs::{
+        DescribeConfigsResourceResult, DescribeConfigsSynonym, SOURCE_DEFAULT,
+        SOURCE_DYNAMIC_BROKER, SOURCE_DYNAMIC_BROKER_LOGGER, SOURCE_DYNAMIC_DEFAULT_BROKER,
+        SOURCE_STATIC_BROKER, SOURCE_TOPIC,
+    },
 };
 use serde::Serialize;
 
@@ -12,11 +16,12 @@ use crate::{
     Context, Error,
     advice::Keys,
     connect::Connect,
-    output::{Output, Table},
+    output::{Output, Table, optional_cell},
 };
 
 use super::{
     change,
+    loggers::Loggers,
     resource::{self, Target},
     set::require_topic_exists,
 };
@@ -27,12 +32,13 @@ Examples:
   ottla config describe topic orders --all
   ottla config describe topic orders retention.ms -o json
   ottla config describe broker 1
+  ottla config describe broker-loggers 1 --all
   ottla config describe --entity-type topics --entity-name orders";
 
 #[derive(Debug, Args)]
 #[command(
     after_help = EXAMPLES,
-    override_usage = "ottla config describe [OPTIONS] <topic NAME|broker ID|cluster> [KEY]..."
+    override_usage = "ottla config describe [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> [KEY]..."
 )]
 pub(super) struct Describe {
     #[command(flatten)]
@@ -69,6 +75,9 @@ struct SynonymView {
 
 impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        if let Some((node, names)) = self.target.loggers()? {
+            return self.describe_loggers(context, node, names).await;
+        }
         let (resource, keys) = self.target.parse()?;
         let cluster = self.connect.cluster(false).await?;
         let admin = Admin::new(cluster.clone());
@@ -105,6 +114,32 @@ impl Describe {
         })?;
         if context.output_is_terminal && keys.is_empty() && !self.all {
             context.note("--all shows the defaults, too");
+        }
+        Ok(())
+    }
+
+    async fn describe_loggers(
+        &self,
+        mut context: Context,
+        node: BrokerId,
+        names: &[String],
+    ) -> Result<(), Error> {
+        let loggers = Loggers::of(&self.connect, node).await?;
+        let shown = match names {
+            [] if self.all => loggers.all(),
+            [] => loggers.distinct(),
+            names => names.iter().map(|name| loggers.find(name)).collect::<Result<_, _>>()?,
+        };
+        let view: Vec<_> = shown.into_iter().cloned().map(ConfigView::from).collect();
+        self.output.print(&mut *context.output, &view, |view| {
+            let mut table = Table::new(["LOGGER", "LEVEL"]);
+            for logger in view {
+                table.row([logger.key.clone(), optional_cell(logger.value.as_ref())]);
+            }
+            table
+        })?;
+        if context.output_is_terminal && names.is_empty() && !self.all {
+            context.note("--all also shows the loggers that have their parent's level");
         }
         Ok(())
     }
@@ -153,7 +188,7 @@ impl From<DescribeConfigsSynonym> for SynonymView {
 fn source(source: i8) -> &'static str {
     match source {
         SOURCE_TOPIC => "topic",
-        SOURCE_DYNAMIC_BROKER => "broker",
+        SOURCE_DYNAMIC_BROKER | SOURCE_DYNAMIC_BROKER_LOGGER => "broker",
         SOURCE_DYNAMIC_DEFAULT_BROKER => "cluster",
         SOURCE_STATIC_BROKER => "file",
         SOURCE_DEFAULT => "default",

@@ -1,7 +1,8 @@
 //! Parses the config resource from the command line.
 //!
-//! The native syntax is `topic orders`, `broker 1`, or `cluster` for all brokers. Kafka's syntax is
-//! `--entity-type topics --entity-name orders`, or `--entity-type brokers --entity-default`.
+//! The native syntax is `topic orders`, `broker 1`, `broker-loggers 1`, or `cluster` for all
+//! brokers. Kafka's syntax is `--entity-type topics --entity-name orders`, or `--entity-type brokers
+//! --entity-default`.
 
 use clap::Args;
 use client::ConfigResource;
@@ -21,10 +22,10 @@ pub(super) fn keys<'k>(resource: &ConfigResource, broker_keys: &'k [&'k ConfigDe
 /// The resource, followed by keys or settings.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// `topic NAME`, `broker ID` or `cluster` (all brokers), followed by the keys.
+    /// `topic NAME`, `broker ID`, `broker-loggers ID` or `cluster` (all brokers), followed by the keys.
     #[arg(value_name = "RESOURCE", required_unless_present = "entity_type", num_args = 1..)]
     words: Vec<String>,
-    /// topics or brokers, as in kafka-configs.sh.
+    /// topics, brokers or broker-loggers, as in kafka-configs.sh.
     #[arg(long, value_name = "TYPE", hide_short_help = true)]
     entity_type: Option<String>,
     /// The topic name or the broker id.
@@ -36,6 +37,24 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// If the resource is a node's log levels: that node, and the remaining arguments.
+    pub(super) fn loggers(&self) -> Result<Option<(BrokerId, &[String])>, Error> {
+        let (kind, name, rest) = match (&self.entity_type, &self.words[..]) {
+            (Some(kind), rest) => (kind, self.entity_name.as_ref(), rest),
+            (None, [kind, name, rest @ ..]) => (kind, Some(name), rest),
+            (None, [kind]) => (kind, None, &[][..]),
+            (None, []) => return Ok(None),
+        };
+        match (kind.as_str(), name) {
+            ("broker-loggers" | "broker-logger", Some(name)) => Ok(Some((broker_id(name)?, rest))),
+            ("broker-loggers" | "broker-logger", None) => {
+                Err(Error::Usage("the node id is missing".to_owned())
+                    .with_tip("use `broker-loggers ID`: each node has its own log levels"))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Returns the resource and the remaining arguments.
     pub(super) fn parse(&self) -> Result<(ConfigResource, &[String]), Error> {
         if let Some(kind) = &self.entity_type {
@@ -53,24 +72,26 @@ impl Target {
     }
 }
 
+fn broker_id(name: &str) -> Result<BrokerId, Error> {
+    name.parse().map(BrokerId).map_err(|_| {
+        Error::Usage(format!("invalid broker id {name}: expected an integer"))
+            .with_tip("`ottla cluster` lists the brokers")
+    })
+}
+
 fn resource(kind: &str, name: Option<&str>, is_default: bool) -> Result<ConfigResource, Error> {
     match (kind, name) {
         ("topic" | "topics", Some(name)) => Ok(ConfigResource::Topic(name.into())),
         ("topic" | "topics", None) => {
             Err(Error::Usage("the topic name is missing".to_owned()).with_tip("use `topic NAME`"))
         }
-        ("broker" | "brokers", Some(name)) => {
-            let id = name.parse().map_err(|_| {
-                Error::Usage(format!("invalid broker id {name}: expected an integer"))
-                    .with_tip("`ottla cluster` lists the brokers")
-            })?;
-            Ok(ConfigResource::Broker(BrokerId(id)))
-        }
+        ("broker" | "brokers", Some(name)) => Ok(ConfigResource::Broker(broker_id(name)?)),
         ("broker" | "brokers", None) if is_default => Ok(ConfigResource::EveryBroker),
         ("broker" | "brokers", None) => Err(Error::Usage("the broker id is missing".to_owned())
             .with_tip("use `broker ID` for one broker, or `cluster` for all")),
-        _ => Err(Error::Usage(format!("unsupported resource type {kind}"))
-            .with_tip("use `topic NAME`, `broker ID`, or `cluster` for all brokers")),
+        _ => Err(Error::Usage(format!("unsupported resource type {kind}")).with_tip(
+            "use `topic NAME`, `broker ID`, `broker-loggers ID`, or `cluster` for all brokers",
+        )),
     }
 }
 

@@ -1,7 +1,10 @@
 //! `ottla config set` and `ottla config unset`.
 
+use std::fmt;
+
 use clap::Args;
 use client::{Admin, ConfigResource, admin::ConfigChange};
+use protocol::BrokerId;
 
 use crate::{
     Context, Error,
@@ -13,6 +16,7 @@ use crate::{
 
 use super::{
     change::{Changed, alter, as_pair, describe_change},
+    loggers::Loggers,
     resource::{Target, keys},
 };
 
@@ -20,18 +24,20 @@ const SET_EXAMPLES: &str = "\
 Examples:
   ottla config set topic orders retention.ms=60000 cleanup.policy=compact,delete
   ottla config set broker 1 message.max.bytes=2097152
+  ottla config set broker-loggers 1 broker.network=DEBUG
   ottla config set cluster log.retention.ms=86400000
   ottla config set --entity-type topics --entity-name orders --add-config retention.ms=60000";
 
 const UNSET_EXAMPLES: &str = "\
 Examples:
   ottla config unset topic orders retention.ms
+  ottla config unset broker-loggers 1 broker.network
   ottla config unset --entity-type topics --entity-name orders --delete-config retention.ms";
 
 #[derive(Debug, Args)]
 #[command(
     after_help = SET_EXAMPLES,
-    override_usage = "ottla config set [OPTIONS] <topic NAME|broker ID|cluster> KEY=VALUE..."
+    override_usage = "ottla config set [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> KEY=VALUE..."
 )]
 pub(super) struct Set {
     #[command(flatten)]
@@ -49,7 +55,7 @@ pub(super) struct Set {
 #[derive(Debug, Args)]
 #[command(
     after_help = UNSET_EXAMPLES,
-    override_usage = "ottla config unset [OPTIONS] <topic NAME|broker ID|cluster> KEY..."
+    override_usage = "ottla config unset [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> KEY..."
 )]
 pub(super) struct Unset {
     #[command(flatten)]
@@ -72,9 +78,33 @@ pub(super) struct ChangeOptions {
     output: Output,
 }
 
+/// The subject of a change. The client library's [`ConfigResource`] has no log levels.
+enum Resource {
+    Config(ConfigResource),
+    Loggers(BrokerId),
+}
+
+impl Resource {
+    fn parse(target: &Target) -> Result<(Self, &[String]), Error> {
+        match target.loggers()? {
+            Some((node, words)) => Ok((Self::Loggers(node), words)),
+            None => target.parse().map(|(resource, words)| (Self::Config(resource), words)),
+        }
+    }
+}
+
+impl fmt::Display for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Config(resource) => resource.fmt(f),
+            Self::Loggers(node) => write!(f, "broker-loggers {node}"),
+        }
+    }
+}
+
 impl Set {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = self.target.parse()?;
+        let (resource, words) = Resource::parse(&self.target)?;
         let usage = |word: &str, error: String| Error::Usage(format!("{word}: {error}"));
         let mut set: Vec<Setting> = Vec::new();
         for word in words {
@@ -92,7 +122,7 @@ impl Set {
 
 impl Unset {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = self.target.parse()?;
+        let (resource, words) = Resource::parse(&self.target)?;
         let keys = words.iter().chain(&self.delete_config);
         let changes: Vec<_> = keys.map(ConfigChange::delete).collect();
         self.how.change(context, &resource, &changes, "KEY").await
@@ -103,7 +133,7 @@ impl ChangeOptions {
     async fn change(
         &self,
         mut context: Context,
-        resource: &ConfigResource,
+        resource: &Resource,
         changes: &[ConfigChange],
         expected_argument: &str,
     ) -> Result<(), Error> {
@@ -111,13 +141,21 @@ impl ChangeOptions {
             let tip = format!("add {expected_argument} after the resource");
             return Err(Error::Usage(format!("nothing to change for {resource}")).with_tip(tip));
         }
-        let admin = Admin::new(self.connect.cluster(false).await?);
-        require_topic_exists(&admin, resource).await?;
-        let keys = keys(resource, &context.broker_keys);
-        alter(&admin, resource, keys, changes, self.validate_only).await?;
-        for warning in keys.no_effect_warnings(changes.iter().map(as_pair)) {
-            context.warn(warning);
-        }
+        let changes = match resource {
+            Resource::Config(resource) => {
+                let admin = Admin::new(self.connect.cluster(false).await?);
+                require_topic_exists(&admin, resource).await?;
+                let keys = keys(resource, &context.broker_keys);
+                alter(&admin, resource, keys, changes, self.validate_only).await?;
+                for warning in keys.no_effect_warnings(changes.iter().map(as_pair)) {
+                    context.warn(warning);
+                }
+                changes.to_vec()
+            }
+            Resource::Loggers(node) => {
+                Loggers::of(&self.connect, *node).await?.alter(changes, self.validate_only).await?
+            }
+        };
         let suffix = if self.validate_only { " (validated only)" } else { "" };
         let line = |change| format!("{resource}: {}{suffix}\n", describe_change(change));
         let changed = changes.iter().map(|change| Changed::new(change, self.validate_only));
