@@ -8,6 +8,7 @@ mod attached;
 mod completions;
 mod configuration;
 mod dev;
+mod doctor;
 mod error;
 mod exit;
 mod format;
@@ -53,6 +54,8 @@ enum Command {
     Dev(dev::Dev),
     /// Format a node's directories for a cluster.
     Format(format::Format),
+    /// Check this machine and a node's configuration for common faults.
+    Doctor(doctor::Doctor),
     /// Print a random id, for example for `ottla format --cluster-id`.
     RandomUuid,
     #[command(flatten)]
@@ -140,6 +143,7 @@ impl Cli {
             Command::Start(start) => Box::pin(start.run(process)).await,
             Command::Dev(dev) => Box::pin(dev.run(process, self.log)).await,
             Command::Format(format) => format.run(process),
+            Command::Doctor(doctor) => Box::pin(doctor.run(process)).await,
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
             Command::ManPages(pages) => pages.run(process),

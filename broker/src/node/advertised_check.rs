@@ -13,8 +13,11 @@ use client::{
     protocol::{
         BrokerId, ErrorCode,
         api::{
-            describe_cluster::DescribeClusterRequest,
-            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, RESOURCE_BROKER},
+            describe_cluster::{DescribeClusterRequest, ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS},
+            describe_configs::{
+                DescribeConfigsRequest, DescribeConfigsResource, RESOURCE_BROKER,
+                RESOURCE_BROKER_LOGGER,
+            },
         },
     },
 };
@@ -23,6 +26,7 @@ use tracing::{debug, warn};
 
 use crate::{
     config::{Address, BrokerConfig, Listener},
+    network::ListenerKind,
     node::Node,
 };
 
@@ -37,14 +41,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The node that is expected at the address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Identity {
-    cluster_id: String,
-    node_id: BrokerId,
+pub(crate) struct Identity {
+    pub(crate) cluster_id: String,
+    pub(crate) node_id: BrokerId,
 }
 
 /// Why a client would fail at an advertised address.
 #[derive(Debug)]
-enum CheckFailure {
+pub(crate) enum CheckFailure {
     /// The host name does not resolve.
     Unresolvable(io::Error),
     /// The connection is refused.
@@ -59,6 +63,8 @@ enum CheckFailure {
     OtherCluster(String),
     /// The peer is another node of this cluster.
     OtherNode,
+    /// The peer is a controller listener instead of a broker listener, or the reverse.
+    OtherKind,
 }
 
 /// Checks each advertised listener, and warns about those that do not lead to this node.
@@ -91,7 +97,7 @@ fn addresses(config: &BrokerConfig, bound: &[(String, SocketAddr)]) -> Vec<(Stri
 async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), CheckFailure> {
     let mut attempt = 1;
     loop {
-        match probe(net, address, identity).await {
+        match probe(net, address, ListenerKind::Broker, identity).await {
             Err(
                 CheckFailure::Unresolvable(_)
                 | CheckFailure::Refused
@@ -104,21 +110,39 @@ async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<
     }
 }
 
-async fn probe(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), CheckFailure> {
+/// Checks once whether an address leads to a listener of this kind on the node.
+pub(crate) async fn probe(
+    net: &dyn Net,
+    address: &Address,
+    kind: ListenerKind,
+    identity: &Identity,
+) -> Result<(), CheckFailure> {
     let options = ConnectionOptions {
         connect_timeout: ATTEMPT_TIME_MAX,
         request_timeout: ATTEMPT_TIME_MAX,
         ..ConnectionOptions::default()
     };
     let connection = Connection::open(net, &address.host, address.port, &options).await?;
-    let cluster = connection.call(&DescribeClusterRequest::default()).await?;
+    let (endpoint_type, resource_type) = match kind {
+        ListenerKind::Broker => (ENDPOINT_BROKERS, RESOURCE_BROKER),
+        ListenerKind::Controller => (ENDPOINT_CONTROLLERS, RESOURCE_BROKER_LOGGER),
+    };
+    let cluster =
+        connection.call(&DescribeClusterRequest { endpoint_type, ..Default::default() }).await?;
+    if cluster.error_code == ErrorCode::MismatchedEndpointType {
+        return Err(CheckFailure::OtherKind);
+    }
     // An error response has no cluster id to compare.
     if cluster.error_code.is_none() && cluster.cluster_id != identity.cluster_id {
         return Err(CheckFailure::OtherCluster(cluster.cluster_id));
     }
-    // A broker rejects DescribeConfigs for any broker id but its own.
+    // An older controller does not serve DescribeConfigs.
+    if connection.version_of::<DescribeConfigsRequest>().is_err() {
+        return Ok(());
+    }
+    // A node rejects DescribeConfigs for any node id but its own.
     let own = DescribeConfigsResource {
-        resource_type: RESOURCE_BROKER,
+        resource_type,
         resource_name: identity.node_id.to_string(),
         configuration_keys: Some(vec!["node.id".to_owned()]),
     };
@@ -159,6 +183,9 @@ impl fmt::Display for CheckFailure {
                 write!(f, "the address belongs to a node of another cluster ({id})")
             }
             Self::OtherNode => f.write_str("the address belongs to another node of this cluster"),
+            Self::OtherKind => {
+                f.write_str("the ports of a broker and a controller listener are mixed up")
+            }
         }
     }
 }
@@ -175,6 +202,7 @@ fn warning(listener: &str, address: &Address, failure: &CheckFailure) -> String 
         CheckFailure::Refused
         | CheckFailure::TimedOut
         | CheckFailure::Unreachable(_)
+        | CheckFailure::OtherKind
         | CheckFailure::NotABroker(_) => {
             "advertise the address at which clients reach this node, or forward it to this \
              node's port"

@@ -17,6 +17,7 @@ mod completions;
 mod configs;
 mod consume;
 mod dev;
+mod doctor;
 mod exit_codes;
 mod explain;
 mod groups;

@@ -1,0 +1,174 @@
+//! `ottla doctor`: checks a machine and a node's configuration, with the node running or stopped.
+//!
+//! Each submodule gathers facts, and has pure rules that turn them into findings. No check changes
+//! a directory or the cluster, and none connects to an address that the configuration lacks.
+#![allow(clippy::disallowed_methods)] // The checks inspect the real machine, and are not simulated.
+
+mod clock;
+mod controllers;
+mod directory;
+mod file_system;
+mod finding;
+mod fsync;
+mod limits;
+mod listeners;
+mod lock;
+mod resolver;
+
+use std::{io, time::Duration};
+
+use clap::{Args, ValueEnum};
+use futures_util::future::join_all;
+use tokio::time::timeout;
+
+use self::{
+    directory::Directory,
+    finding::{Finding, Report},
+};
+use super::{Error, Process, configuration::Configuration};
+use crate::{
+    config::{BrokerConfig, Loaded},
+    runtime::blocking,
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla doctor
+  sudo -u ottla ottla doctor --config /etc/ottla/server.properties
+  ottla doctor --config server.properties -o json
+
+Give it the configuration, the environment and the user of the node, which may be running.
+The exit code is 1 if a check fails. Warnings do not change it.";
+
+/// How long a check waits for a file system. The quorum tolerates syncs that take this long.
+const DISK_TIME_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Doctor {
+    #[command(flatten)]
+    configuration: Configuration,
+    /// Output format.
+    #[arg(long, short, value_name = "FORMAT", default_value = "table")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Format {
+    /// Human-readable text.
+    Table,
+    /// JSON, for scripts.
+    Json,
+}
+
+/// The node of the configuration, as its directories show it.
+#[derive(Clone, Debug, Default)]
+struct NodeState {
+    /// Whether a process holds the lock of one of its directories.
+    is_running: bool,
+    cluster_id: Option<String>,
+}
+
+impl Doctor {
+    pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
+        let loaded = self.configuration.load(&process);
+        let findings = match &loaded {
+            Ok(loaded) => tokio::select! {
+                biased;
+                () = &mut process.stop => return Err(Error::Interrupted),
+                findings = Box::pin(check(loaded, &process.environment)) => findings,
+            },
+            Err(error) => {
+                let finding = Finding::of("configuration", "")
+                    .failure(error, "correct the configuration, on which the other checks depend");
+                vec![finding]
+            }
+        };
+        let report = Report::new(findings);
+        let text = match self.output {
+            Format::Table => report.to_string(),
+            Format::Json => serde_json::to_string_pretty(&report).map_err(io::Error::from)?,
+        };
+        // The exit code is the verdict, even if the reader has closed the pipe.
+        match writeln!(process.output, "{text}").and_then(|()| process.output.flush()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => return Err(error.into()),
+            _ => {}
+        }
+        loaded?;
+        match report.failures {
+            0 => Ok(()),
+            1 => Err(Error::Ended("1 check failed".to_owned())),
+            count => Err(Error::Ended(format!("{count} checks failed"))),
+        }
+    }
+}
+
+async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding> {
+    let config = &loaded.config;
+    let directories = directory::inspect_all(config).await;
+    let inspected: Vec<&Directory> = directories.iter().flatten().collect();
+    let formatted = inspected.iter().find_map(|dir| dir.meta.as_ref().ok()?.as_ref());
+    let node = NodeState {
+        is_running: inspected.iter().any(|dir| dir.holder.is_some()),
+        cluster_id: formatted.map(|meta| meta.cluster_id.clone()),
+    };
+    let pid = inspected.iter().find_map(|dir| dir.holder?.pid);
+    let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
+
+    let (syncs, listeners, (controllers, skews)) = tokio::join!(
+        join_all(inspected.iter().map(|dir| fsync::check(dir))),
+        listeners::check(config, &node),
+        controllers::check(config, &node),
+    );
+    let mut findings = check_configuration(loaded);
+    findings.extend(limits::check(config, pid));
+    for (directory, sync) in inspected.iter().zip(syncs) {
+        findings.extend(directory.findings(config, &node).into_iter().chain(sync));
+    }
+    findings.extend(directories.iter().filter_map(|dir| dir.as_ref().err().cloned()));
+    findings.extend(clock::check(last_write, environment, &skews));
+    findings.extend(listeners.into_iter().chain(controllers));
+    findings
+}
+
+fn check_configuration(Loaded { config, warnings }: &Loaded) -> Vec<Finding> {
+    let about = Finding::of("configuration", "");
+    let BrokerConfig { node_id, roles, .. } = config;
+    let roles = match (roles.broker, roles.controller) {
+        (true, true) => "a broker and a controller",
+        (true, false) => "a broker",
+        (false, _) => "a controller",
+    };
+    let valid = about.ok(format_args!("node {node_id} is {roles}"));
+    let warning = |text| about.warning(text, "correct the setting, or remove it");
+    [valid].into_iter().chain(warnings.iter().map(warning)).collect()
+}
+
+/// Runs a job that may hang, such as a call to a dead file server. `None` if it has not returned in
+/// time: its thread then ends with the process.
+async fn bounded<T: Send + 'static>(
+    limit: Duration,
+    job: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let joined = timeout(limit, blocking::spawn(job)).await.ok()?;
+    Some(joined.expect("a check doesn't panic"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Sources;
+
+    /// A single node with these settings.
+    pub(super) fn config(sets: &[&str]) -> BrokerConfig {
+        let sets = sets.iter().map(|&set| set.to_owned()).collect();
+        BrokerConfig::load(&Sources { sets, ..Sources::default() }).unwrap().config
+    }
+
+    #[tokio::test]
+    async fn hanging_job_does_not_hold_up_the_command() {
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        assert_eq!(bounded(Duration::from_millis(1), move || released.recv()).await, None);
+        drop(release);
+    }
+}
