@@ -3,16 +3,20 @@
 //! `clients/workload.py`.
 
 mod at_defaults;
+mod broker_loggers;
 mod cli;
 mod java;
 mod kill;
+mod mirror_maker;
 mod shipped_config;
 mod tour;
 pub(crate) mod transactions;
 
+pub(crate) use broker_loggers::broker_loggers;
 pub(crate) use cli::cli_commands;
 pub(crate) use java::{client as java, dump_log_segments};
 pub(crate) use kill::kill_under_load;
+pub(crate) use mirror_maker::mirror_maker;
 pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 

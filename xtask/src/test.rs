@@ -64,6 +64,8 @@ const STEPS: &[Step] = &[
     Step { name: "segments: DumpLogSegments", level: Standard, run: clients::dump_log_segments },
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },
+    Step { name: "broker-loggers", level: Full, run: clients::broker_loggers },
+    Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Standard, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
     Step { name: "release: purity", level: Full, run: purity::check_release },

@@ -1,0 +1,222 @@
+//! Migrates from Apache Kafka to a cluster with MirrorMaker 2, by the file and the steps of
+//! `docs/mirrormaker.md`.
+
+use super::{ottla, with_cluster};
+use crate::kafka::{Kafka, KafkaCluster};
+use crate::maven::{self, FAST_START_OPTIONS};
+use crate::step::{Outcome, StepContext};
+use crate::step_log::wait;
+use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// How long MirrorMaker may take to copy a change, including its own start.
+const COPY_TIMEOUT: Duration = Duration::from_secs(240);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The partition count of `orders`.
+const PARTITIONS: usize = 3;
+
+/// How many of the first 600 records the lagging group reads.
+const LAGGING_RECORDS: usize = 350;
+
+pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let kafka = match Kafka::prepare(context) {
+        Ok(kafka) => kafka,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+    let directory = context.project.target.join("mirror-maker");
+    let pom = context.project.clients().join("mirror-maker/pom.xml");
+    let class_path = maven::class_path(context, &pom, &directory.join("jars"))?;
+    let page = std::fs::read_to_string(context.project.root.join("docs/mirrormaker.md"))?;
+    let binary = ottla(context)?;
+    let source = KafkaCluster::start(&kafka, &mut context.log, &directory.join("source"), 1, &[])?;
+    let commands =
+        |bootstrap| Commands { binary: binary.clone(), bootstrap, input: directory.join("input") };
+    let mut summary = String::new();
+    with_cluster(context, "mirror-maker", &[], |_, cluster| {
+        let (source, target) = (commands(source.bootstrap()), commands(cluster.bootstraps()));
+        let properties = properties(&page, &source.bootstrap, &target.bootstrap)?;
+        let start = || MirrorMaker::start(&class_path, &directory, &properties);
+        summary = migrate(&source, &target, start)
+            .with_context(|| format!("MirrorMaker's log is in {}", directory.display()))?;
+        Ok(())
+    })?;
+    Ok(Outcome::Passed(summary))
+}
+
+/// The page's `mm2.properties`, with these addresses.
+fn properties(page: &str, kafka: &str, ottla: &str) -> Result<String> {
+    let (_, block) = page.split_once("```properties\n").context("the page has no properties")?;
+    let lines = block.lines().take_while(|line| *line != "```");
+    let with_address = |line: &str| match line.split_once(" = ") {
+        Some((key @ "kafka.bootstrap.servers", _)) => format!("{key} = {kafka}\n"),
+        Some((key @ "ottla.bootstrap.servers", _)) => format!("{key} = {ottla}\n"),
+        _ => format!("{line}\n"),
+    };
+    Ok(lines.map(with_address).collect())
+}
+
+fn migrate(
+    source: &Commands,
+    target: &Commands,
+    start: impl FnOnce() -> Result<MirrorMaker>,
+) -> Result<String> {
+    source.run("topic create orders --partitions 3 --config retention.ms=987654321")?;
+    source.run("topic create prices --partitions 1 --config cleanup.policy=compact")?;
+    source.produce("prices -Z", "tea:3\nmilk:2\nrye:\n")?;
+    // Transaction markers take offsets only in Kafka, so the groups' offsets need translating.
+    source.produce("orders --transactional-id shop --transaction-records 50", &orders(0..300))?;
+    source.produce("orders -z zstd -H origin=shop --timestamp 1h", &orders(300..600))?;
+    let lagging_read = source.read_as("lagging", &format!("--count {LAGGING_RECORDS}"))?;
+
+    let mut mirror = start()?;
+    mirror.until("the first records", || has_same_records(source, target, "orders"))?;
+    source.produce("orders -z lz4", &orders(600..900))?;
+    source.run("config set topic orders max.message.bytes=2000000")?;
+    let mirrored = source.read_as("current", "--exit")?;
+    ensure!(mirrored.len() == 900, "Kafka returned {} of 900 records", mirrored.len());
+    for topic in ["orders", "prices"] {
+        mirror.until(topic, || has_same_records(source, target, topic))?;
+        mirror.until("the topic configs", || {
+            let describe = format!("config describe topic {topic}");
+            let (expected, found) = (source.run(&describe)?, target.run(&describe)?);
+            ensure!(expected == found, "Kafka has\n{expected}and Ottla has\n{found}");
+            Ok(())
+        })?;
+    }
+    mirror.until("the groups' offsets", || {
+        let lags = target.lags("current")?;
+        ensure!(lags == [0; PARTITIONS], "the current group lags by {lags:?}");
+        ensure!(!target.lags("lagging")?.is_empty(), "the lagging group has no offsets");
+        Ok(())
+    })?;
+    mirror.stop()?;
+    let topics = source.run("topic list")?;
+    ensure!(!topics.contains("internal") && !topics.contains("heartbeats"), "Kafka has {topics}");
+
+    target.produce("orders", &orders(900..930))?;
+    let resumed = target.read_as("current", "--exit")?;
+    ensure!(resumed == (900..930).collect(), "the current group resumed with {resumed:?}");
+    let resumed = target.read_as("lagging", "--exit")?;
+    let lost: Vec<_> =
+        (0..930).filter(|n| !lagging_read.contains(n) && !resumed.contains(n)).collect();
+    ensure!(lost.is_empty(), "the lagging group skipped {lost:?}");
+    let repeated = lagging_read.intersection(&resumed).count();
+    ensure!(repeated < LAGGING_RECORDS, "the lagging group started from the beginning");
+    Ok(format!("900 records; the lagging group read {repeated} of {LAGGING_RECORDS} again"))
+}
+
+/// Lines of `key:number`.
+fn orders(numbers: Range<usize>) -> String {
+    numbers.map(|number| format!("customer-{}:{number}\n", number % 20)).collect()
+}
+
+/// Compares everything but the offsets, in the order of each partition.
+fn has_same_records(source: &Commands, target: &Commands, topic: &str) -> Result<()> {
+    let records = |commands: &Commands| {
+        let flags = r"--from-beginning --exit --read-committed -f %p/%T/%k/%S/%s/%h\n";
+        let printed = commands.run(&format!("consume {topic} {flags}"))?;
+        let mut lines: Vec<String> = printed.lines().map(str::to_owned).collect();
+        lines.sort_by_key(|line| line.split('/').next().map(str::to_owned));
+        anyhow::Ok(lines)
+    };
+    let (expected, found) = (records(source)?, records(target)?);
+    let difference = expected.iter().zip(&found).find(|(expected, found)| expected != found);
+    let counts = (expected.len(), found.len());
+    ensure!(expected == found, "Kafka and Ottla have {counts:?} records: {difference:?}");
+    Ok(())
+}
+
+/// The `ottla` client commands, against either cluster.
+struct Commands {
+    binary: PathBuf,
+    bootstrap: String,
+    /// The file from which `produce` reads.
+    input: PathBuf,
+}
+
+impl Commands {
+    fn run(&self, line: &str) -> Result<String> {
+        self.run_with(line, Stdio::null())
+    }
+
+    fn run_with(&self, line: &str, input: Stdio) -> Result<String> {
+        let mut command = Command::new(&self.binary);
+        command.args(line.split(' ')).args(["--bootstrap", &self.bootstrap, "--timeout", "60"]);
+        let output = command.stdin(input).output().context("running ottla")?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "ottla {line}, at {}: {errors}", self.bootstrap);
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    fn produce(&self, arguments: &str, lines: &str) -> Result<()> {
+        std::fs::write(&self.input, lines).context("writing the input")?;
+        let input = File::open(&self.input).context("opening the input")?;
+        self.run_with(&format!("produce {arguments} -K :"), input.into()).map(drop)
+    }
+
+    /// The numbers that a group reads from `orders`. It commits them.
+    fn read_as(&self, group: &str, until: &str) -> Result<BTreeSet<usize>> {
+        let line =
+            format!("consume orders --group {group} --from-beginning --read-committed {until}");
+        self.run(&line)?.lines().map(|number| Ok(number.parse()?)).collect()
+    }
+
+    /// A group's lag in each partition for which it has an offset.
+    fn lags(&self, group: &str) -> Result<Vec<i64>> {
+        let groups: Value =
+            serde_json::from_str(&self.run(&format!("group describe {group} -o json"))?)?;
+        let partitions = groups[0]["partitions"].as_array().into_iter().flatten();
+        Ok(partitions.filter_map(|partition| partition["lag"].as_i64()).collect())
+    }
+}
+
+/// The JVM of `connect-mirror-maker.sh`, killed when it is dropped.
+struct MirrorMaker(Child);
+
+impl MirrorMaker {
+    fn start(class_path: &str, directory: &Path, properties: &str) -> Result<Self> {
+        let file = directory.join("mm2.properties");
+        std::fs::write(&file, properties).context("writing mm2.properties")?;
+        let log = File::create(directory.join("mm2.log")).context("creating MirrorMaker's log")?;
+        let mut command = Command::new("java");
+        command.args(FAST_START_OPTIONS).args(["-Xmx512m", "-XX:-UsePerfData", "-cp", class_path]);
+        command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file);
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        Ok(Self(command.spawn().context("starting MirrorMaker")?))
+    }
+
+    /// Repeats a check until it passes.
+    fn until(&mut self, subject: &str, check: impl Fn() -> Result<()>) -> Result<()> {
+        let deadline = Instant::now() + COPY_TIMEOUT;
+        while let Err(error) = check() {
+            if let Some(status) = self.0.try_wait().context("polling MirrorMaker")? {
+                bail!("MirrorMaker exited with {status}");
+            }
+            ensure!(Instant::now() < deadline, "waiting for the copy of {subject}: {error:#}");
+            std::thread::sleep(Duration::from_secs(1));
+        }
+        Ok(())
+    }
+
+    fn stop(mut self) -> Result<()> {
+        Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status()?;
+        let status = wait(&mut self.0, SHUTDOWN_TIMEOUT)?;
+        ensure!(status.is_some(), "MirrorMaker did not stop within {SHUTDOWN_TIMEOUT:?}");
+        Ok(())
+    }
+}
+
+impl Drop for MirrorMaker {
+    fn drop(&mut self) {
+        // It may have exited already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
