@@ -87,7 +87,7 @@ fn running_node_is_recognised_and_keeps_serving() {
         report.assert("listener", "ok", &format!("{address}\" \"held by this node"));
         report.assert("advertised", "ok", &format!("{address}\" \"leads to this node"));
     }
-    report.assert("quorum", "ok", "controller 1 is the leader");
+    report.assert("quorum", "ok", "controller 1 is active");
 
     let report = Report::of(node.directory(), &[&listeners(controller, broker), "node.id=2"]);
     report.assert("format", "failure", "but node.id is 2");

@@ -1,11 +1,11 @@
-//! Checks that the configured controllers respond, belong to this node's cluster, and have a leader.
+//! Checks that the configured controllers respond, belong to this node's cluster, and that one is active.
 
 use client::{
     Connection, ConnectionOptions,
     env::{Clock as _, SystemClock},
     net::Tcp,
 };
-use controller::metadata_poll::MetadataPollRequest;
+use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use futures_util::future::join_all;
 use protocol::{
     BrokerId, ErrorCode, Timestamp,
@@ -24,7 +24,12 @@ use crate::config::{Address, BrokerConfig};
 /// The result of contacting one controller.
 #[derive(Clone, Debug)]
 enum Contact {
-    Controller { cluster_id: String, leader: Option<BrokerId>, time: Option<Sample> },
+    /// `leader` is the active controller, if this one can vouch for it.
+    Controller {
+        cluster_id: String,
+        leader: Option<BrokerId>,
+        time: Option<Sample>,
+    },
     BrokerListener,
     Unreachable(String),
 }
@@ -40,7 +45,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Findi
     let addresses: Vec<_> =
         config.controllers().into_iter().map(address).filter(is_asked).collect();
     let contacts = addresses.iter().map(|address| async move {
-        match timeout(NETWORK_TIME_MAX, contact(address, config.node_id)).await {
+        match timeout(NETWORK_TIME_MAX, contact(address, config)).await {
             Ok(contact) => contact.unwrap_or_else(|error| Contact::Unreachable(error.to_string())),
             Err(_) => {
                 Contact::Unreachable(format!("no response in {} s", NETWORK_TIME_MAX.as_secs()))
@@ -64,7 +69,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Findi
     (findings, samples.filter(|sample| Some(&sample.controller) != own.as_ref()).collect())
 }
 
-async fn contact(address: &Address, node_id: BrokerId) -> Result<Contact, client::Error> {
+async fn contact(address: &Address, config: &BrokerConfig) -> Result<Contact, client::Error> {
     let options = ConnectionOptions::default();
     let connection = Connection::open(&Tcp, &address.host, address.port, &options).await?;
     let request =
@@ -78,18 +83,19 @@ async fn contact(address: &Address, node_id: BrokerId) -> Result<Contact, client
     // A poll for no bytes returns at once with the controller's time, and changes nothing.
     let poll = MetadataPollRequest {
         cluster_id: cluster.cluster_id.clone(),
-        broker_id: node_id,
+        broker_id: config.node_id,
         max_bytes: 0,
         ..MetadataPollRequest::default()
     };
     let sent_at = SystemClock.now();
     let polled = connection.call(&poll).await.ok().filter(|polled| polled.error_code.is_none());
     let received_at = SystemClock.now();
+    let leader = polled.as_ref().and_then(|polled| leader(polled, &config.controllers()));
     // Older controllers do not report their time.
     let remote = polled.map(|polled| polled.wall_clock).filter(|time| *time >= Timestamp(0));
     Ok(Contact::Controller {
         cluster_id: cluster.cluster_id,
-        leader: Some(cluster.controller_id).filter(|id| id.0 >= 0),
+        leader,
         time: remote.map(|remote| Sample {
             controller: address.clone(),
             sent_at,
@@ -97,6 +103,14 @@ async fn contact(address: &Address, node_id: BrokerId) -> Result<Contact, client
             received_at,
         }),
     })
+}
+
+/// A controller keeps naming a leader that has died or lost its majority, so only the leader's own
+/// word counts. The exception is a leader that is not `configured`, and is therefore not asked.
+fn leader(polled: &MetadataPollResponse, configured: &[(String, u16)]) -> Option<BrokerId> {
+    let endpoint = polled.active_endpoint.as_ref()?;
+    let is_asked = configured.contains(&(endpoint.host.clone(), endpoint.port));
+    (polled.is_active || !is_asked).then_some(polled.active_controller)
 }
 
 fn judge(address: &Address, contact: &Contact, own_cluster: Option<&str>) -> Finding {
@@ -131,10 +145,10 @@ fn judge_quorum(contacts: &[Contact], own_cluster: Option<&str>, may_be_founder:
         _ => None,
     });
     match leader {
-        Some(leader) => about.ok(format_args!("controller {leader} is the leader")),
+        Some(leader) => about.ok(format_args!("controller {leader} is active")),
         None => about.problem(
             if may_be_founder { Status::Warning } else { Status::Failure },
-            "no controller that responds knows a leader",
+            "no controller is active",
             "start a majority of the controllers, or all of them for a new cluster",
         ),
     }
@@ -147,6 +161,20 @@ mod tests {
     fn controller(cluster_id: &str, leader: Option<i32>) -> Contact {
         let (cluster_id, leader) = (cluster_id.to_owned(), leader.map(BrokerId));
         Contact::Controller { cluster_id, leader, time: None }
+    }
+
+    #[test]
+    fn leader_that_lost_its_majority_does_not_count() {
+        let polled = |is_active| MetadataPollResponse {
+            active_controller: BrokerId(1),
+            active_endpoint: Some(controller::VoterEndpoint { host: "a".to_owned(), port: 1 }),
+            is_active,
+            ..MetadataPollResponse::default()
+        };
+        let configured = [("a".to_owned(), 1)];
+        assert_eq!(leader(&polled(true), &configured), Some(BrokerId(1)));
+        assert_eq!(leader(&polled(false), &configured), None);
+        assert_eq!(leader(&polled(false), &[]), Some(BrokerId(1)));
     }
 
     #[test]
@@ -164,6 +192,6 @@ mod tests {
         assert_eq!(judge_quorum(&contacts, Some("a"), false).status, Status::Failure);
         assert_eq!(judge_quorum(&contacts, Some("a"), true).status, Status::Warning);
         contacts.push(controller("a", Some(3)));
-        assert_eq!(judge_quorum(&contacts, Some("a"), false).message, "controller 3 is the leader");
+        assert_eq!(judge_quorum(&contacts, Some("a"), false).message, "controller 3 is active");
     }
 }
