@@ -93,11 +93,17 @@ fn level_decides_which_lines_are_written_and_whether_bursts_are_summarised() {
         let is_wanted = |line: &&str| line.contains("leader epoch started") && line.contains(topic);
         node.log().lines().filter(is_wanted).count()
     };
-    run(&node, "topic create before --partitions 8");
+    run(&node, "topic create before --partitions 24");
+    run(&node, "topic delete before");
+    node.wait_for_log(&["INFO broker::replica_manager::", "log deleted: ", "times, for before-"]);
     run(&node, "config set broker-loggers 1 broker.replica_manager=DEBUG");
     run(&node, "topic create during --partitions 8");
     for partition in 0..8 {
         node.wait_for_log(&["DEBUG", "leader epoch started", &format!("during-{partition}")]);
+    }
+    run(&node, "topic delete during");
+    for partition in 0..8 {
+        node.wait_for_log(&[&format!("log deleted partition=during-{partition}")]);
     }
     run(&node, "config unset broker-loggers 1 broker.replica_manager");
     run(&node, "topic create after --partitions 8");
