@@ -19,9 +19,6 @@ use std::time::{Duration, Instant};
 const COPY_TIMEOUT: Duration = Duration::from_secs(240);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The partition count of `orders`.
-const PARTITIONS: usize = 3;
-
 /// How many of the first 600 records the lagging group reads.
 const LAGGING_RECORDS: usize = 350;
 
@@ -73,13 +70,13 @@ fn migrate(
     // Transaction markers take offsets only in Kafka, so the groups' offsets need translating.
     source.produce("orders --transactional-id shop --transaction-records 50", &orders(0..300))?;
     source.produce("orders -z zstd -H origin=shop --timestamp 1h", &orders(300..600))?;
-    let lagging_read = source.read_as("lagging", &format!("--count {LAGGING_RECORDS}"))?;
+    let lagging_read = source.read_as("lagging", LAGGING_RECORDS)?;
 
     let mut mirror = start()?;
     mirror.until("the first records", || has_same_records(source, target, "orders"))?;
     source.produce("orders -z lz4", &orders(600..900))?;
     source.run("config set topic orders max.message.bytes=2000000")?;
-    let mirrored = source.read_as("current", "--exit")?;
+    let mirrored = source.read_as("current", 900)?;
     ensure!(mirrored.len() == 900, "Kafka returned {} of 900 records", mirrored.len());
     for topic in ["orders", "prices"] {
         mirror.until(topic, || has_same_records(source, target, topic))?;
@@ -91,9 +88,9 @@ fn migrate(
         })?;
     }
     mirror.until("the groups' offsets", || {
-        let lags = target.lags("current")?;
-        ensure!(lags == [0; PARTITIONS], "the current group lags by {lags:?}");
-        ensure!(!target.lags("lagging")?.is_empty(), "the lagging group has no offsets");
+        let committed = target.committed("current")?;
+        ensure!(committed == 900, "the current group is at record {committed} of 900");
+        ensure!(target.committed("lagging")? > 0, "the lagging group is at the beginning");
         Ok(())
     })?;
     mirror.stop()?;
@@ -101,9 +98,9 @@ fn migrate(
     ensure!(!topics.contains("internal") && !topics.contains("heartbeats"), "Kafka has {topics}");
 
     target.produce("orders", &orders(900..930))?;
-    let resumed = target.read_as("current", "--exit")?;
+    let resumed = target.read_as("current", 930 - target.committed("current")?)?;
     ensure!(resumed == (900..930).collect(), "the current group resumed with {resumed:?}");
-    let resumed = target.read_as("lagging", "--exit")?;
+    let resumed = target.read_as("lagging", 930 - target.committed("lagging")?)?;
     let lost: Vec<_> =
         (0..930).filter(|n| !lagging_read.contains(n) && !resumed.contains(n)).collect();
     ensure!(lost.is_empty(), "the lagging group skipped {lost:?}");
@@ -161,19 +158,20 @@ impl Commands {
         self.run_with(&format!("produce {arguments} -K :"), input.into()).map(drop)
     }
 
-    /// The numbers that a group reads from `orders`. It commits them.
-    fn read_as(&self, group: &str, until: &str) -> Result<BTreeSet<usize>> {
-        let line =
-            format!("consume orders --group {group} --from-beginning --read-committed {until}");
+    /// The numbers of the next `count` records that a group reads from `orders`. It commits them.
+    fn read_as(&self, group: &str, count: usize) -> Result<BTreeSet<usize>> {
+        let flags = "--from-beginning --read-committed --timeout-ms 120000";
+        let line = format!("consume orders --group {group} --count {count} {flags}");
         self.run(&line)?.lines().map(|number| Ok(number.parse()?)).collect()
     }
 
-    /// A group's lag in each partition for which it has an offset.
-    fn lags(&self, group: &str) -> Result<Vec<i64>> {
-        let groups: Value =
-            serde_json::from_str(&self.run(&format!("group describe {group} -o json"))?)?;
+    /// The sum of a group's offsets. The copy has no gaps, so that is a number of records.
+    fn committed(&self, group: &str) -> Result<usize> {
+        let described = self.run(&format!("group describe {group} -o json"))?;
+        let groups: Value = serde_json::from_str(&described)?;
         let partitions = groups[0]["partitions"].as_array().into_iter().flatten();
-        Ok(partitions.filter_map(|partition| partition["lag"].as_i64()).collect())
+        let sum: u64 = partitions.filter_map(|partition| partition["offset"].as_u64()).sum();
+        Ok(usize::try_from(sum)?)
     }
 }
 
