@@ -104,7 +104,7 @@ impl Directory {
         }
         if let Some(system) = &self.file_system {
             let is_log_dir = config.roles.broker && config.log_dirs.contains(&self.path);
-            let reserve = if is_log_dir { config.log_dir_free_bytes_min } else { 0 };
+            let reserve = if is_log_dir { config.log_dir_reserve().bytes(system.total) } else { 0 };
             findings.extend(system.judge_kind(&self.path));
             findings.push(system.judge_space(&self.path, reserve));
         }
