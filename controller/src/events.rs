@@ -145,6 +145,10 @@ impl EventLog {
         }
     }
 
+    pub(crate) fn retained(&self) -> Vec<ClusterEvent> {
+        self.state().events.iter().cloned().collect()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

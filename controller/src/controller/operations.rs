@@ -5,7 +5,7 @@ use protocol::ErrorCode;
 use super::Controller;
 use crate::{
     DecisionCounts,
-    events::{ClusterEventsRequest, ClusterEventsResponse},
+    events::{ClusterEvent, ClusterEventsRequest, ClusterEventsResponse},
 };
 
 impl Controller {
@@ -20,6 +20,12 @@ impl Controller {
     ) -> Result<ClusterEventsResponse, ErrorCode> {
         self.quorum.lease_term().ok_or(ErrorCode::NotController)?;
         Ok(self.events.respond(request))
+    }
+
+    /// All events that this controller retains, oldest first, whether or not it is active.
+    #[must_use]
+    pub fn retained_events(&self) -> Vec<ClusterEvent> {
+        self.events.retained()
     }
 
     /// The elections and fencings that this node has decided as the active controller.
