@@ -3,6 +3,8 @@
 
 mod catalog;
 mod collectors;
+#[cfg(feature = "cli")]
+mod console;
 mod exposition;
 pub(crate) mod hanging_transactions;
 mod health;

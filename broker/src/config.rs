@@ -7,6 +7,7 @@
 //! config providers and for host names in `max.connections.per.ip.overrides`.
 
 mod cluster_id;
+mod console;
 mod defaults;
 mod describe;
 mod endpoints;
@@ -37,6 +38,7 @@ use metadata::config::Overrides;
 use protocol::BrokerId;
 
 pub use cluster_id::ClusterId;
+pub use console::{ConsoleSettings, RecordsAccess};
 pub use describe::{describe_broker, describe_cluster_default};
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
@@ -78,6 +80,8 @@ pub struct BrokerConfig {
     pub admin_listener: Option<Address>,
     /// The time from which a request is logged as slow. `None` if none is.
     pub request_slow_time: Option<Duration>,
+    /// The settings of the web console on the admin port.
+    pub console: ConsoleSettings,
     /// The listeners to bind.
     pub listeners: Vec<Listener>,
     /// The endpoints advertised to clients and other brokers.
@@ -252,6 +256,12 @@ impl BrokerConfig {
         let quorum = Quorum::from_settings(settings, node_id, roles, &endpoints)?;
         rules::check(settings)?;
         let admin_listener = endpoints.admin_listener(settings)?;
+        let console = ConsoleSettings::from_settings(
+            settings,
+            &endpoints,
+            admin_listener.as_ref(),
+            &sources.hostname,
+        )?;
         let log_dirs = log_dirs(settings)?;
         let metadata_log_dir = match settings.text("metadata.log.dir") {
             Some(dir) => PathBuf::from(dir),
@@ -283,6 +293,7 @@ impl BrokerConfig {
             admin_listener,
             // The only negative value is -1.
             request_slow_time: settings.millis("ottla.request.slow.ms").ok(),
+            console,
             listeners: endpoints.listeners,
             advertised_listeners,
             advertised_controller_listeners,

@@ -1,5 +1,6 @@
 //! The `lint` step: the usual linters of Python, JavaScript and Go. `ruff.toml` and
-//! `eslint.config.js` hold the rules, and list the files that predate them.
+//! `eslint.config.js` hold the rules, and list the files that predate them. TypeScript checks the
+//! JSDoc types of each folder that has a `jsconfig.json`.
 
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
@@ -12,18 +13,19 @@ use std::process::Command;
 
 const RUFF: &str = "ruff==0.17.8";
 const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
+const TYPESCRIPT: &str = "typescript@7.1.2";
 
 /// Runs every linter whose language is installed. The step is skipped if any language is missing.
 pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let files = tracked_files(&context.project.root)?;
     let mut missing = Vec::new();
-    for linter in [ruff, eslint, gofmt, go_vet] {
+    for linter in [ruff, eslint, tsc, gofmt, go_vet] {
         if let Err(error) = linter(context, &files) {
             missing.push(error.downcast::<Missing>()?.to_string());
         }
     }
     if missing.is_empty() {
-        Ok(Outcome::Passed("ruff, ESLint, gofmt, go vet".to_owned()))
+        Ok(Outcome::Passed("ruff, ESLint, tsc, gofmt, go vet".to_owned()))
     } else {
         Ok(Outcome::Skipped(format!("{}; the other linters passed", missing.join(", "))))
     }
@@ -45,6 +47,16 @@ fn eslint(context: &mut StepContext<'_>, files: &[String]) -> Result<()> {
     command.current_dir(&context.project.root).env("NODE_PATH", &modules);
     command.args(["--max-warnings=0", "--no-warn-ignored"]);
     context.build(command.args(with_extension(files, &["js", "cjs", "mjs"])))
+}
+
+fn tsc(context: &mut StepContext<'_>, files: &[String]) -> Result<()> {
+    let modules = npm::modules(context, "typescript", &[TYPESCRIPT])?;
+    for project in files.iter().filter(|file| Path::new(file).ends_with("jsconfig.json")) {
+        let mut command = Command::new(modules.join(".bin/tsc"));
+        command.current_dir(&context.project.root).args(["--project", project]);
+        context.build(command.args(["--checkJs", "--strict", "--noEmit"]))?;
+    }
+    Ok(())
 }
 
 fn gofmt(context: &mut StepContext<'_>, files: &[String]) -> Result<()> {

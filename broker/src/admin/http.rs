@@ -16,6 +16,7 @@ const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) head: Parts,
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console reads it.
     pub(super) peer: SocketAddr,
 }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use hyper::{Method, StatusCode, header::ACCEPT};
 
+#[cfg(feature = "cli")]
+use super::console::Console;
 use super::{
     collectors::{EndOffsetClient, scrape},
     exposition::Format,
@@ -15,11 +17,18 @@ use crate::api::Broker;
 pub(super) struct Routes {
     broker: Arc<Broker>,
     end_offsets: EndOffsetClient,
+    #[cfg(feature = "cli")]
+    console: Console,
 }
 
 impl Routes {
     pub(super) fn new(broker: Arc<Broker>) -> Self {
-        Self { broker, end_offsets: EndOffsetClient::default() }
+        Self {
+            #[cfg(feature = "cli")]
+            console: Console::start(Arc::clone(&broker)),
+            broker,
+            end_offsets: EndOffsetClient::default(),
+        }
     }
 
     pub(super) async fn respond(&self, request: Request) -> Response {
@@ -27,6 +36,8 @@ impl Routes {
         match request.head.uri.path() {
             "/metrics" if is_read => self.metrics(&request).await,
             "/metrics" => http::method_not_allowed("GET, HEAD"),
+            #[cfg(feature = "cli")]
+            path if Console::serves(path) => self.console.respond(&request).await,
             _ => http::text(StatusCode::NOT_FOUND, "404 Not Found"),
         }
     }

@@ -55,7 +55,7 @@ pub(super) struct Dev {
     #[arg(long, short, value_name = "DIR", default_value = "ottla-dev")]
     dir: PathBuf,
     /// Port of the first node; the other nodes use the following ports. Controllers listen 1000
-    /// higher, and metrics are served 2000 higher.
+    /// higher, and the console and metrics are served 2000 higher.
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     base_port: u16,
     /// Restart a node that exits or is killed.
@@ -234,16 +234,18 @@ impl Cluster {
         let bootstrap = self.layout.bootstrap();
         let pids: Vec<_> = self.nodes.iter().filter_map(NodeProcess::pid).collect();
         let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
+        let console = self.layout.console()?.map(|url| format!("The console is on {url}\n"));
         let output = &mut self.process.output;
         writeln!(
             output,
             "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
              Their process ids are {}: kill -9 one to see a failover.\n\
-             Their metrics are on {}.\n{}",
+             Their metrics are on {}.\n{}{}",
             self.nodes.len(),
             self.layout.dir().display(),
             pids.join(", "),
             self.layout.metrics().join(", "),
+            console.unwrap_or_default(),
             example_commands(&bootstrap, &self.process.program),
         )?;
         Ok(output.flush()?)

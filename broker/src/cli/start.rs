@@ -77,7 +77,9 @@ impl Start {
         };
         systemd.ready(config.node_id, node.cluster_id());
         // A failed write must not end the node: the terminal may have closed during startup.
-        if shows_welcome && let Some(welcome) = welcome(&config, node.addresses(), &process.program)
+        if shows_welcome
+            && let Some(welcome) =
+                welcome(&config, node.addresses(), node.admin_address(), &process.program)
         {
             let _ = writeln!(process.output, "{welcome}");
         }
@@ -106,7 +108,12 @@ impl Start {
 /// The welcome message, with example commands. `None` if no client listener is advertised.
 ///
 /// `bound` holds the actual ports of listeners that were configured with port 0.
-fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str) -> Option<String> {
+fn welcome(
+    config: &BrokerConfig,
+    bound: &[(String, SocketAddr)],
+    admin: Option<SocketAddr>,
+    program: &str,
+) -> Option<String> {
     let listener = config.advertised_listeners.first()?;
     let bound_listener = bound.iter().find(|(name, _)| *name == listener.name);
     let port = match listener.port {
@@ -115,11 +122,24 @@ fn welcome(config: &BrokerConfig, bound: &[(String, SocketAddr)], program: &str)
     };
     let address = Address::new(&listener.host, port);
     let data: Vec<_> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
+    let console = admin.filter(|_| config.console.is_enabled).map(|admin| {
+        let url = console_url(&Address::new(&admin.ip().to_string(), admin.port()));
+        format!("Its console is on {url}\n")
+    });
     Some(format!(
-        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}",
+        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}{}",
         data.join(", "),
+        console.unwrap_or_default(),
         example_commands(&address.to_string(), program),
     ))
+}
+
+/// The console's URL for a browser on this machine.
+pub(super) fn console_url(admin: &Address) -> String {
+    match admin.host.as_str() {
+        "" | "0.0.0.0" | "::" => format!("http://127.0.0.1:{}/", admin.port),
+        _ => format!("http://{admin}/"),
+    }
 }
 
 /// Example commands for a first produce and consume.
@@ -153,9 +173,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn welcome_names_the_console_if_it_is_served() {
+        let mut config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let admin = "[::]:9644".parse().ok();
+        let text = |config: &BrokerConfig, admin| welcome(config, &[], admin, "ottla").unwrap();
+        assert!(text(&config, admin).contains("\nIts console is on http://127.0.0.1:9644/\n"));
+        assert!(!text(&config, None).contains("console"));
+        config.console.is_enabled = false;
+        assert!(!text(&config, admin).contains("console"));
+    }
+
+    #[test]
     fn welcome_has_runnable_commands() {
         let config = BrokerConfig::load(&Sources::default()).unwrap().config;
-        let text = welcome(&config, &[], "target/release/ottla").unwrap();
+        let text = welcome(&config, &[], None, "target/release/ottla").unwrap();
         let lines: Vec<_> = text.lines().filter(|line| line.starts_with("  ")).collect();
         assert_eq!(
             lines,

@@ -15,6 +15,7 @@ mod advertised;
 mod cluster;
 mod completions;
 mod configs;
+mod console;
 mod consume;
 mod dev;
 mod doctor;

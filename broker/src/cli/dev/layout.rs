@@ -5,13 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::super::Error;
+use super::super::{Error, start::console_url};
 use crate::config::{BrokerConfig, Sources};
 
 /// The offset of a node's controller port from its broker port.
 const CONTROLLER_PORT_OFFSET: u16 = 1000;
 
-/// The offset of a node's admin (metrics) port from its broker port.
+/// The offset of a node's admin port from its broker port.
 const ADMIN_PORT_OFFSET: u16 = 2000;
 
 /// A larger quorum tolerates more failures, which is of no use on one machine.
@@ -81,6 +81,12 @@ impl Layout {
     /// The nodes' metrics URLs.
     pub(super) fn metrics(&self) -> Vec<String> {
         self.ids().map(|id| format!("http://{}/metrics", self.admin_address(id))).collect()
+    }
+
+    /// The URL of the first node's console, unless a `--set` turns it off.
+    pub(super) fn console(&self) -> Result<Option<String>, Error> {
+        let config = self.config(1)?;
+        Ok(config.admin_listener.as_ref().filter(|_| config.console.is_enabled).map(console_url))
     }
 
     fn admin_address(&self, id: u16) -> String {
@@ -157,6 +163,7 @@ mod tests {
     fn three_nodes_default_to_replication_factor_three() {
         let three = layout(3);
         assert_eq!(three.bootstrap(), "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094");
+        assert_eq!(three.console().unwrap().unwrap(), "http://127.0.0.1:11092/");
         for id in three.ids() {
             let config = three.config(id).unwrap();
             assert!(config.roles.broker && config.roles.controller);

@@ -22,6 +22,15 @@ metadata::config_keys! {
     /// The time from which a request is logged as slow, in milliseconds; -1 logs none. It excludes
     /// the waits that the client asked for, such as long polls, and the sending of the response.
     "ottla.request.slow.ms": Long = "1000", at_least(-1);
+    /// Whether the admin port serves the web console. Metrics and probes do not depend on it.
+    "ottla.console.enable": Boolean = "true";
+    /// The clients that may read records in the console: `loopback` for those on this machine that
+    /// use no proxy, `all` for every client that reaches the admin port, or `none`.
+    "ottla.console.records.access": String = "loopback", one_of(&["loopback", "all", "none"]);
+    /// Further host names under which the console is served, such as that of a proxy.
+    /// `*.example.com` matches every name below that domain. IP addresses, `localhost`, the
+    /// machine's name and the hosts of the node's listeners are always accepted.
+    "ottla.console.allowed.hosts": List = "";
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
     /// The ids of the broker-only nodes that must be up, and have no data, before the controllers of

@@ -1,0 +1,191 @@
+//! The web console: a read-only view of the whole cluster, served by any node.
+//!
+//! The pages in `console/web` are embedded in the binary, and render the JSON of `/api/`. Each
+//! request reads one local metadata image, and queries other nodes for the rest. A node that does not
+//! respond adds a warning to the response, and does not fail it.
+
+mod assets;
+mod error;
+mod events;
+mod groups;
+mod guard;
+mod history;
+mod listing;
+mod logs;
+mod overview;
+mod peers;
+mod problems;
+mod query;
+mod quorum;
+mod records;
+mod source;
+mod topics;
+mod transactions;
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use hyper::{
+    Method, StatusCode,
+    header::{
+        CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderName, HeaderValue, REFERRER_POLICY,
+        RETRY_AFTER, X_FRAME_OPTIONS,
+    },
+};
+use serde_json::{Value, json};
+use tokio::{sync::Semaphore, time::timeout};
+
+use self::{
+    error::ApiError, history::History, peers::Peers, query::Query, quorum::Voters, source::Source,
+};
+use super::http::{self, Request, Response};
+use crate::{api::Broker, runtime::build_info};
+
+/// The limit on concurrent API requests. Further ones are refused rather than queued, because a
+/// waiting request holds one of the server's connections, which the probes need too.
+const REQUESTS_MAX: usize = 16;
+
+/// The limit on concurrent record reads, each of which may hold tens of megabytes.
+const RECORD_READS_MAX: usize = 2;
+
+/// The timeout of an API request. It is below the server's, so that the client gets an error.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// Pages load only the console's own files, and no script can turn a string into markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+const JSON: &str = "application/json";
+
+/// The state that console requests share.
+pub(super) struct Console {
+    broker: Arc<Broker>,
+    peers: Peers,
+    /// The voters of the last DescribeQuorum response, for a time without an active controller.
+    last_voters: Mutex<Voters>,
+    history: Arc<History>,
+    requests: Semaphore,
+    record_reads: Semaphore,
+}
+
+impl Console {
+    /// Starts sampling the node's metrics for the charts, unless the console is off.
+    pub(super) fn start(broker: Arc<Broker>) -> Self {
+        let history = Arc::<History>::default();
+        if broker.config.console.is_enabled {
+            tokio::spawn(Arc::clone(&history).run(
+                Arc::clone(&broker.metrics),
+                Arc::clone(&broker.env.clock),
+                broker.shutdown.closing.clone(),
+            ));
+        }
+        Self {
+            peers: Peers::new(Arc::clone(&broker.env.net)),
+            last_voters: Mutex::default(),
+            history,
+            requests: Semaphore::new(REQUESTS_MAX),
+            record_reads: Semaphore::new(RECORD_READS_MAX),
+            broker,
+        }
+    }
+
+    /// Whether a path belongs to the console.
+    pub(super) fn serves(path: &str) -> bool {
+        path == "/" || path.starts_with("/console/") || path.starts_with("/api/")
+    }
+
+    pub(super) async fn respond(&self, request: &Request) -> Response {
+        let path = request.head.uri.path();
+        let mut response = if !self.broker.config.console.is_enabled {
+            http::text(StatusCode::NOT_FOUND, "the console is off: ottla.console.enable=false")
+        } else if !matches!(request.head.method, Method::GET | Method::HEAD) {
+            http::method_not_allowed("GET, HEAD")
+        } else if let Some(route) = path.strip_prefix("/api/") {
+            json_response(self.api(route, request).await)
+        } else {
+            match guard::check_page(&request.head, &self.broker.config.console) {
+                Ok(()) => assets::respond(path),
+                Err(refusal) => http::text(StatusCode::FORBIDDEN, &refusal.to_string()),
+            }
+        };
+        for (name, value) in [
+            (CONTENT_SECURITY_POLICY, POLICY),
+            (X_FRAME_OPTIONS, "DENY"),
+            (REFERRER_POLICY, "no-referrer"),
+            (CACHE_CONTROL, "no-store"),
+            (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+        ] {
+            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        }
+        response
+    }
+
+    async fn api(&self, route: &str, request: &Request) -> Result<Value, ApiError> {
+        guard::check_api(&request.head, &self.broker.config.console)?;
+        let Ok(_permit) = self.requests.try_acquire() else {
+            let message = format!("the console is already serving {REQUESTS_MAX} requests");
+            return Err(ApiError::unavailable(message));
+        };
+        let source = Source::new(&self.broker, &self.peers);
+        let routed = timeout(REQUEST_TIMEOUT, Box::pin(self.route(route, request, &source))).await;
+        let late = |_| ApiError::unavailable(format!("no result within {REQUEST_TIMEOUT:?}"));
+        let mut body = routed.map_err(late)??;
+        body["warnings"] = json!(source.into_warnings());
+        Ok(body)
+    }
+
+    /// Every handler returns a JSON object.
+    async fn route(
+        &self,
+        route: &str,
+        request: &Request,
+        source: &Source<'_>,
+    ) -> Result<Value, ApiError> {
+        let query = &Query::parse(request.head.uri.query().unwrap_or_default());
+        match route {
+            "node" => Ok(self.node()),
+            "history" => Ok(self.history.to_json()),
+            "cluster" => Ok(overview::describe(source, &self.last_voters).await),
+            "degraded" => topics::list_degraded(source, query),
+            "topics" => topics::list(source, query).await,
+            "topic" => topics::describe(source, query).await,
+            "configs" => topics::configs(source, query),
+            "groups" => groups::list(source, query).await,
+            "group" => groups::describe(source, query).await,
+            "transactions" => transactions::list(source, query).await,
+            "events" => events::list(source, query, &self.last_voters).await,
+            "records" => {
+                let access = self.broker.config.console.records_access;
+                guard::check_records(&request.head, request.peer.ip(), access)?;
+                let _permit = self.record_reads.acquire().await;
+                records::read(source, query).await
+            }
+            _ => Err(ApiError::not_found("no such route")),
+        }
+    }
+
+    fn node(&self) -> Value {
+        json!({
+            "id": self.broker.id().0,
+            "cluster_id": self.broker.cluster.cluster_id,
+            "is_broker": self.broker.config.roles.broker,
+            "version": build_info::VERSION,
+            "commit": build_info::commit(),
+        })
+    }
+}
+
+fn json_response(result: Result<Value, ApiError>) -> Response {
+    let (status, body) = match result {
+        Ok(body) => (StatusCode::OK, body),
+        Err(ApiError { status, message }) => (status, json!({ "error": message })),
+    };
+    let mut response = http::response(status, JSON, body.to_string());
+    if status == StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    response
+}

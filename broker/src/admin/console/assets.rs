@@ -1,0 +1,53 @@
+//! The console's page, scripts and style sheets, which are part of the binary.
+
+use hyper::StatusCode;
+
+use crate::admin::http::{self, Response};
+
+macro_rules! embed {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("web/", $name)))),*]
+    };
+}
+
+const PAGE: &str = include_str!("web/index.html");
+
+/// The files under `/console/`, by name.
+const FILES: &[(&str, &str)] = embed![
+    "api.js",
+    "chart.js",
+    "dom.js",
+    "format.js",
+    "icon.svg",
+    "layout.css",
+    "main.js",
+    "pages/events.js",
+    "pages/groups.js",
+    "pages/overview.js",
+    "pages/record.js",
+    "pages/records.js",
+    "pages/topics.js",
+    "pages/transactions.js",
+    "reader.js",
+    "route.js",
+    "table.js",
+    "theme.css",
+    "widgets.css",
+    "widgets.js",
+];
+
+pub(super) fn respond(path: &str) -> Response {
+    if path == "/" {
+        return http::response(StatusCode::OK, "text/html; charset=utf-8", PAGE);
+    }
+    let found = FILES.iter().find(|(name, _)| path.strip_prefix("/console/") == Some(*name));
+    let Some((name, text)) = found else {
+        return http::text(StatusCode::NOT_FOUND, "404 Not Found: the console is at /");
+    };
+    let content_type = match name.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        _ => "image/svg+xml",
+    };
+    http::response(StatusCode::OK, content_type, *text)
+}

@@ -1,0 +1,177 @@
+//! `/api/cluster`: the nodes, the quorum, and the partitions by state.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Mutex,
+};
+
+use client::Endpoint;
+use futures_util::future::join_all;
+use metadata::{BrokerRegistration, record::FenceReason};
+use protocol::{
+    BrokerId,
+    api::{
+        api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+        describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
+        describe_quorum::DescribeQuorumPartitionResult,
+    },
+};
+use serde_json::{Value, json};
+
+use super::{
+    listing::Long,
+    problems::{self, BrokerStatus, LogDir, NodeStatus, State, VoterStatus},
+    quorum::{self, Voters},
+    source::Source,
+    topics::PartitionCounts,
+};
+use crate::runtime::build_info;
+
+/// A voter responds to its leader several times a second.
+const VOTER_SILENCE_MS_MAX: i64 = 5_000;
+
+pub(super) async fn describe(source: &Source<'_>, last_voters: &Mutex<Voters>) -> Value {
+    let described = quorum::describe(source, last_voters).await;
+    let voters = quorum::known_voters(source, last_voters);
+    let mut ids: BTreeSet<_> = source.image.brokers().iter().map(|broker| broker.id).collect();
+    ids.extend(voters.keys());
+    let mut probes = Vec::new();
+    for id in ids {
+        probes.push(probe(source, id, voters.get(&id), described.as_ref()));
+    }
+    let mut nodes = join_all(probes).await;
+    count_replicas(source, &mut nodes);
+    let partitions = PartitionCounts::of_cluster(source);
+    let features: BTreeMap<_, _> = source.image.features().iter().collect();
+    json!({
+        "problems": problems::find(&nodes, described.is_some(), &partitions),
+        "nodes": nodes,
+        "quorum": described.map(|quorum| json!({
+            "leader": quorum.leader_id.0,
+            "epoch": quorum.leader_epoch.0,
+            "high_watermark": Long(quorum.high_watermark.0),
+        })),
+        "topics": source.image.topics().len(),
+        "partitions": partitions,
+        "features": features,
+    })
+}
+
+/// Contacts a node in each of its roles.
+async fn probe(
+    source: &Source<'_>,
+    id: BrokerId,
+    voter: Option<&Endpoint>,
+    quorum: Option<&DescribeQuorumPartitionResult>,
+) -> NodeStatus {
+    let registration = source.image.brokers().get(id);
+    let address = source.endpoint(id);
+    // A fenced broker is known to be out of service, and waiting for it would delay the page.
+    let unfenced = address.as_ref().filter(|_| registration.is_some_and(|it| !it.fenced));
+    let (as_broker, as_voter, log_dirs) = tokio::join!(
+        api_versions(source, unfenced),
+        api_versions(source, voter),
+        log_dirs(source, unfenced),
+    );
+    let software = [&as_broker, &as_voter].into_iter().find_map(|it| it.as_ref()?.as_ref().ok());
+    let known = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    NodeStatus {
+        id: id.0,
+        version: software.and_then(|it| known(&it.software_version)),
+        commit: software.and_then(|it| known(&it.software_commit)),
+        broker: registration.map(|registration| {
+            let (state, reason) = broker_state(registration, as_broker.and_then(Result::err));
+            BrokerStatus {
+                address: address.map(|address| address.to_string()),
+                rack: registration.rack.clone(),
+                state,
+                reason,
+                leaders: 0,
+                replicas: 0,
+                log_dirs,
+            }
+        }),
+        voter: voter.map(|at| voter_status(id, at, as_voter.and_then(Result::err), quorum)),
+    }
+}
+
+async fn api_versions(
+    source: &Source<'_>,
+    at: Option<&Endpoint>,
+) -> Option<Result<ApiVersionsResponse, String>> {
+    let request = ApiVersionsRequest {
+        // A node reports its version only to this client name.
+        client_software_name: "ottla".into(),
+        client_software_version: build_info::VERSION.into(),
+    };
+    Some(source.peers.call(at?, &request).await)
+}
+
+async fn log_dirs(source: &Source<'_>, at: Option<&Endpoint>) -> Vec<LogDir> {
+    let Some(at) = at else { return Vec::new() };
+    // No topics: only the directories themselves.
+    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
+    let Ok(response) = source.peers.call(at, &request).await else { return Vec::new() };
+    let log_dir = |dir: DescribeLogDirsResult| LogDir {
+        is_failed: !dir.error_code.is_none(),
+        is_full: dir.is_full,
+        total_bytes: u64::try_from(dir.total_bytes).ok(),
+        free_bytes: u64::try_from(dir.usable_bytes).ok(),
+        path: dir.log_dir,
+    };
+    response.results.into_iter().map(log_dir).collect()
+}
+
+fn broker_state(broker: &BrokerRegistration, failure: Option<String>) -> (State, Option<String>) {
+    match (broker.fenced, broker.fence_reason) {
+        (true, FenceReason::Starting) => (State::Starting, None),
+        (true, FenceReason::Unknown) => (State::Fenced, None),
+        (true, reason) => (State::Fenced, Some(reason.to_string())),
+        (false, _) if broker.in_controlled_shutdown => (State::Stopping, None),
+        (false, _) if failure.is_some() => (State::Unreachable, failure),
+        (false, _) => (State::Up, None),
+    }
+}
+
+fn voter_status(
+    id: BrokerId,
+    address: &Endpoint,
+    failure: Option<String>,
+    quorum: Option<&DescribeQuorumPartitionResult>,
+) -> VoterStatus {
+    let find = |id| quorum?.current_voters.iter().find(|voter| voter.replica_id == id);
+    let is_leader = quorum.is_some_and(|quorum| quorum.leader_id == id);
+    let (own, leader) = (find(id), quorum.and_then(|quorum| find(quorum.leader_id)));
+    let log_end = own.map(|own| own.log_end_offset.0).filter(|end| *end >= 0);
+    // The leader is always caught up, so that timestamp is its clock.
+    let silent_ms = own.zip(leader).and_then(|(own, leader)| {
+        let fetched_at = Some(own.last_fetch_timestamp.0).filter(|at| *at >= 0)?;
+        Some(leader.last_caught_up_timestamp.0.saturating_sub(fetched_at).max(0))
+    });
+    let is_silent =
+        quorum.is_some() && !is_leader && silent_ms.is_none_or(|ms| ms > VOTER_SILENCE_MS_MAX);
+    let reason =
+        failure.or_else(|| is_silent.then(|| "the active controller gets no response".to_owned()));
+    VoterStatus {
+        address: address.to_string(),
+        state: if reason.is_some() { State::Unreachable } else { State::Up },
+        reason,
+        is_leader,
+        log_end: log_end.map(Long),
+        lag: log_end.zip(leader).map(|(end, it)| Long((it.log_end_offset.0 - end).max(0))),
+        silent_ms,
+    }
+}
+
+fn count_replicas(source: &Source<'_>, nodes: &mut [NodeStatus]) {
+    let mut brokers: BTreeMap<_, _> =
+        nodes.iter_mut().filter_map(|node| Some((node.id, node.broker.as_mut()?))).collect();
+    for (_, partition) in source.image.topics().iter().flat_map(|topic| topic.partitions()) {
+        for replica in &partition.replicas {
+            if let Some(broker) = brokers.get_mut(&replica.0) {
+                broker.replicas += 1;
+                broker.leaders += usize::from(partition.leader == Some(*replica));
+            }
+        }
+    }
+}

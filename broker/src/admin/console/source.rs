@@ -1,0 +1,111 @@
+//! The data of one API request: a metadata image, the nodes that it names, and the warnings about
+//! those that did not respond.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use client::Endpoint;
+use futures_util::future::join_all;
+use metadata::{ClusterImage, Topic};
+use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
+
+use super::{error::ApiError, peers::Peers};
+use crate::api::Broker;
+
+const WARNINGS_MAX: usize = 10;
+
+pub(super) struct Source<'a> {
+    pub(super) broker: &'a Broker,
+    pub(super) peers: &'a Peers,
+    pub(super) image: Arc<ClusterImage>,
+    warnings: Mutex<BTreeSet<String>>,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn new(broker: &'a Broker, peers: &'a Peers) -> Self {
+        let image = match &broker.controller {
+            // A controller-only node, or one whose broker is still starting, has no other image.
+            Some(controller) if broker.cluster.metadata.index() < 0 => controller.image(),
+            _ => broker.cluster.metadata.owned_image(),
+        };
+        Self { broker, peers, image, warnings: Mutex::default() }
+    }
+
+    pub(super) fn topic(&self, name: &str) -> Result<&Topic, ApiError> {
+        let missing = || ApiError::not_found(format!("topic {name} does not exist"));
+        self.image.topics().get(name).ok_or_else(missing)
+    }
+
+    pub(super) fn leader(&self, of: &TopicPartition) -> Option<BrokerId> {
+        self.image.topics().get(of.topic.as_str())?.partition(of.partition)?.leader
+    }
+
+    /// The brokers that lead a partition of a coordinator's topic. Warns if a partition is offline,
+    /// because its groups or transactions are then missing from a list.
+    pub(super) fn coordinators(&self, topic: &str) -> BTreeSet<BrokerId> {
+        let Some(found) = self.image.topics().get(topic) else { return BTreeSet::new() };
+        if found.partitions().any(|(_, partition)| partition.leader.is_none()) {
+            self.warn(format!("the list may be incomplete: {topic} has offline partitions"));
+        }
+        found.partitions().filter_map(|(_, partition)| partition.leader).collect()
+    }
+
+    /// A broker's inter-broker endpoint. A controller may not know that listener's name, and then
+    /// uses the broker's first.
+    pub(super) fn endpoint(&self, id: BrokerId) -> Option<Endpoint> {
+        let registration = self.image.brokers().get(id)?;
+        let named = registration.endpoint(&self.broker.config.inter_broker_listener_name);
+        let found = named.or_else(|| registration.endpoints.first())?;
+        Some(Endpoint { host: found.host.clone(), port: found.port })
+    }
+
+    pub(super) async fn call<R: Request>(
+        &self,
+        id: BrokerId,
+        request: &R,
+    ) -> Result<R::Response, String> {
+        let endpoint = self.endpoint(id).ok_or("it is not registered")?;
+        self.peers.call(&endpoint, request).await
+    }
+
+    /// Sends the requests concurrently. Returns the responses, and warns about each failure.
+    pub(super) async fn call_each<R: Request>(
+        &self,
+        requests: Vec<(BrokerId, R)>,
+    ) -> Vec<(BrokerId, R::Response)> {
+        let mut calls = Vec::new();
+        for (id, request) in &requests {
+            calls.push(self.call(*id, request));
+        }
+        let results = join_all(calls).await;
+        let mut responses = Vec::new();
+        for ((id, _), result) in requests.iter().zip(results) {
+            match result {
+                Ok(response) => responses.push((*id, response)),
+                Err(cause) => self.warn(format!("broker {id} is unreachable: {cause}")),
+            }
+        }
+        responses
+    }
+
+    /// Whether a response has no error. Warns if it has one.
+    pub(super) fn is_ok(&self, from: BrokerId, api: &str, code: ErrorCode) -> bool {
+        if !code.is_none() {
+            self.warn(format!("broker {from} responded to {api} with {code}"));
+        }
+        code.is_none()
+    }
+
+    pub(super) fn warn(&self, warning: String) {
+        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        if warnings.len() < WARNINGS_MAX {
+            warnings.insert(warning);
+        }
+    }
+
+    pub(super) fn into_warnings(self) -> BTreeSet<String> {
+        self.warnings.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,183 @@
+// The frame around the pages: navigation, refreshing, the theme and the keyboard.
+
+/** @import { Cluster, OwnNode } from './responses' */
+/** @import { Page } from './widgets.js' */
+import { Resource } from './api.js'
+import { h, patch } from './dom.js'
+import { clockTime } from './format.js'
+import { eventsPage } from './pages/events.js'
+import { groupPage, groupsPage } from './pages/groups.js'
+import { health, overviewPage } from './pages/overview.js'
+import { recordDialog } from './pages/record.js'
+import { topicPage, topicsPage } from './pages/topics.js'
+import { transactionsPage } from './pages/transactions.js'
+import { href, route } from './route.js'
+import { badge, empty, heading, notice } from './widgets.js'
+
+const TICK_MS = 1000
+const TICKS_PER_REFRESH = 2
+const THEMES = ['auto', 'light', 'dark']
+
+/** Each section's label, its icon, and the paths of its pages. @type {[string, string, string[]][]} */
+const SECTIONS = [
+  ['Overview', 'M2 8h2.5l2-5 3 10 2-5H14', ['']],
+  ['Topics', 'M2.5 4h11M2.5 8h11M2.5 12h7', ['topics', 'topic']],
+  ['Groups', 'M2 8h5m0 0 3-4.5h4M7 8h7M7 8l3 4.5h4', ['groups', 'group']],
+  ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
+  ['Events', 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2m0 3v3l2 1.5', ['events']],
+]
+
+const sidebar = /** @type {HTMLElement} */ (document.getElementById('sidebar'))
+const main = /** @type {HTMLElement} */ (document.getElementById('page'))
+const dialog = recordDialog(/** @type {HTMLDialogElement} */ (document.getElementById('record')))
+
+/** @type {Resource<OwnNode>} */
+const node = new Resource('node')
+/** @type {Resource<Cluster>} */
+const cluster = new Resource('cluster')
+
+let page = openPage()
+/** The path and the subject of `page`, and those with its tab. */
+let [subject, view] = identify()
+let isPaused = false
+let ticks = 0
+let frame = 0
+
+/** @returns {Page} */
+function openPage() {
+  const { path, params } = route()
+  switch (path) {
+    case '': return overviewPage(node, cluster)
+    case 'topics': return topicsPage()
+    case 'topic': return topicPage(params.name ?? '', params.tab)
+    case 'groups': return groupsPage()
+    case 'group': return groupPage(params.id ?? '', params.tab)
+    case 'transactions': return transactionsPage()
+    case 'events': return eventsPage()
+  }
+  const link = h('a', { href: href('') }, 'Go to the overview')
+  const content = () => [heading('Not found'), h('div.card', {}, empty('There is no such page', link))]
+  return { title: 'Not found', load() {}, view: content }
+}
+
+function identify() {
+  const { path, params } = route()
+  const subject = JSON.stringify([path, params.name, params.id])
+  return [subject, `${subject} ${params.tab}`]
+}
+
+function navigate() {
+  const [newSubject, newView] = identify()
+  if (newView !== view) page = openPage()
+  if (newSubject !== subject) {
+    main.replaceChildren()
+    scrollTo(0, 0)
+    main.focus({ preventScroll: true })
+  }
+  subject = newSubject
+  view = newView
+  page.load()
+  dialog.load()
+  render()
+}
+
+function tick() {
+  if (isPaused || document.hidden) return
+  page.tick?.()
+  if (++ticks % TICKS_PER_REFRESH === 0) refresh()
+}
+
+function refresh() {
+  node.load()
+  cluster.load()
+  if (!page.tick) page.load()
+}
+
+function render() {
+  document.title = `${page.title} · Ottla`
+  patch(sidebar, sidebarView())
+  patch(main, [clusterNotice(), page.view()])
+  dialog.render()
+}
+
+/** A notice about a failure that makes every page stale. */
+function clusterNotice() {
+  if (node.error?.status === 0) {
+    const age = node.data ? ` This is the state at ${clockTime(node.loadedAt)}.` : ''
+    return notice('critical', `This node does not respond.${age} Any other node has a console too.`)
+  }
+  const hasNoQuorum = cluster.data && !cluster.data.quorum && route().path !== ''
+  return hasNoQuorum && notice('critical', 'No active controller is reachable, so this page may be stale.')
+}
+
+function sidebarView() {
+  const { path } = route()
+  const links = SECTIONS.map(([label, icon, paths]) =>
+    h('a', { href: href(paths[0]), 'aria-current': paths.includes(path) && 'page' },
+      h('svg.icon', { viewBox: '0 0 16 16', 'aria-hidden': 'true' }, h('path', { d: icon })),
+      label,
+    ),
+  )
+  const own = node.data
+  return [
+    h('button.skip', { type: 'button', onclick: () => main.focus() }, 'Skip to the content'),
+    h('a.brand', { href: href('') }, h('img', { src: 'console/icon.svg', alt: '' }), 'Ottla'),
+    h('nav', { 'aria-label': 'Sections' }, links),
+    h('a.health', { href: href(''), title: "The cluster's health" }, badge(...health(cluster))),
+    own && h('p.own-node', {}, `Node ${own.id}`, h('br'), `${own.version} (${own.commit})`),
+    h('div.controls', {},
+      h('button', { type: 'button', title: 'Pause or resume refreshing', onclick: togglePause },
+        isPaused ? 'Resume' : 'Pause'),
+      h('button', { type: 'button', title: 'Change the theme', onclick: nextTheme },
+        `Theme: ${document.documentElement.dataset.theme}`),
+    ),
+  ]
+}
+
+function togglePause() {
+  isPaused = !isPaused
+  document.body.classList.toggle('paused', isPaused)
+  if (!isPaused) refresh()
+  render()
+}
+
+function nextTheme() {
+  const { dataset } = document.documentElement
+  const theme = THEMES[(THEMES.indexOf(dataset.theme ?? '') + 1) % THEMES.length]
+  dataset.theme = theme
+  withStorage((storage) => storage.setItem('theme', theme))
+  render()
+}
+
+/** @template T @param {(storage: Storage) => T} use */
+function withStorage(use) {
+  try {
+    return use(localStorage)
+  } catch {
+    // The browser blocks storage, so the theme lasts until the page is closed.
+    return null
+  }
+}
+
+/** @param {KeyboardEvent} event */
+function onKey(event) {
+  const isTyping = event.target instanceof HTMLInputElement
+  if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return
+  const field = main.querySelector('input[type=search]')
+  if (event.key === '/' && field instanceof HTMLInputElement) {
+    event.preventDefault()
+    field.select()
+  }
+}
+
+document.documentElement.dataset.theme = withStorage((it) => it.getItem('theme')) ?? THEMES[0]
+addEventListener('hashchange', navigate)
+addEventListener('keydown', onKey)
+addEventListener('redraw', () => {
+  cancelAnimationFrame(frame)
+  frame = requestAnimationFrame(render)
+})
+document.addEventListener('visibilitychange', () => !document.hidden && !isPaused && refresh())
+setInterval(tick, TICK_MS)
+refresh()
+navigate()

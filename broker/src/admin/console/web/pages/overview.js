@@ -1,0 +1,177 @@
+// The overview: the cluster's health, this node's charts, the nodes and the quorum.
+
+/** @import { Cluster, History, LogDir, NodeStatus, OwnNode, Paged, Partition } from '../responses' */
+/** @import { Layout } from '../table.js' */
+/** @import { Page, Tone } from '../widgets.js' */
+import { Resource } from '../api.js'
+import { chart } from '../chart.js'
+import { h } from '../dom.js'
+import { NONE, bytes, compact, count, duration, integer } from '../format.js'
+import { pagedTable, table, tableParams } from '../table.js'
+import { badge, empty, figures, heading, loaded, muted, notice, section } from '../widgets.js'
+import { DEGRADED } from './topics.js'
+
+/** @type {Record<string, [Tone, string]>} */
+const STATES = {
+  up: ['good', 'Up'],
+  starting: ['info', 'Starting'],
+  stopping: ['warning', 'Stopping'],
+  fenced: ['critical', 'Fenced'],
+  unreachable: ['critical', 'Unreachable'],
+}
+
+/** @type {Layout<NodeStatus>} */
+const NODES = {
+  label: 'Nodes',
+  key: (node) => node.id,
+  columns: [
+    { label: 'Node', cell: (node) => h('b', {}, node.id) },
+    { label: 'State', cell: (node) => stateBadge(node.broker ?? node.voter) },
+    { label: 'Roles', cell: (it) => [it.broker && 'broker', it.voter && 'controller'].filter(Boolean).join(', ') },
+    {
+      label: 'Address',
+      kind: 'wide',
+      cell: ({ broker, voter }) =>
+        [h('code', {}, broker?.address ?? voter?.address), broker?.rack && muted(` rack ${broker.rack}`)],
+    },
+    { label: 'Version', cell: (it) => it.version ? [it.version, ' ', muted(it.commit ?? '')] : muted() },
+    { label: 'Leaders', kind: 'number', cell: (node) => integer(node.broker?.leaders) },
+    { label: 'Replicas', kind: 'number', cell: (node) => integer(node.broker?.replicas) },
+    { label: 'Disk', cell: ({ broker }) => broker?.log_dirs.length ? broker.log_dirs.map(disk) : muted() },
+  ],
+}
+
+/** @type {Layout<NodeStatus>} */
+const VOTERS = {
+  label: 'Voters',
+  key: (node) => node.id,
+  columns: [
+    { label: 'Node', cell: (node) => h('b', {}, node.id) },
+    { label: 'State', cell: (node) => stateBadge(node.voter) },
+    { label: 'Role', cell: ({ voter }) => voter?.is_leader ? badge('info', 'Active') : 'Standby' },
+    { label: 'Address', kind: 'wide', cell: ({ voter }) => h('code', {}, voter?.address) },
+    { label: 'Log end', kind: 'number', cell: ({ voter }) => integer(voter?.log_end) },
+    { label: 'Lag', kind: 'number', cell: ({ voter }) => integer(voter?.lag) },
+    { label: 'Last contact', kind: 'number', cell: ({ voter }) => duration(voter?.silent_ms ?? null) },
+  ],
+}
+
+/** @param {Resource<Cluster>} cluster @returns {[Tone, string]} */
+export function health({ data, error }) {
+  if (error) return ['neutral', 'Unknown']
+  if (!data) return ['neutral', 'Checking']
+  if (data.problems.some((problem) => problem.is_critical)) return ['critical', 'Critical']
+  return data.problems.length > 0 ? ['warning', 'Degraded'] : ['good', 'Healthy']
+}
+
+/** @param {Resource<OwnNode>} node @param {Resource<Cluster>} cluster @returns {Page} */
+export function overviewPage(node, cluster) {
+  /** @type {Resource<History>} */
+  const history = new Resource('history')
+  /** @type {Resource<Paged<Partition>>} */
+  const degraded = new Resource('degraded')
+  return {
+    title: 'Overview',
+    load() {
+      history.load()
+      degraded.load({ ...tableParams(), limit: 10 })
+    },
+    view: () => [
+      heading('Overview', null, [
+        badge(...health(cluster)),
+        node.data && h('span.id', {}, 'Cluster ', h('code', {}, node.data.cluster_id)),
+      ]),
+      loaded(cluster, (data) => [
+        problems(data),
+        summary(data),
+        node.data?.is_broker === false && notice('info',
+          `Node ${node.data.id} is only a controller. A broker's console charts that broker's traffic.`),
+        node.data?.is_broker && section(`Traffic of node ${node.data.id}`,
+          'Clients of this node only. Each broker charts its own.', loaded(history, charts)),
+        section('Nodes', '', h('div.card', {}, table(NODES, data.nodes))),
+        degraded.data?.total ? section('Degraded partitions', '', pagedTable(DEGRADED, degraded.data, null)) : null,
+        section('Controller quorum', quorumNote(data),
+          h('div.card', {}, table(VOTERS, data.nodes.filter((it) => it.voter)))),
+      ]),
+    ],
+  }
+}
+
+/** @param {Cluster} cluster */
+function problems({ problems }) {
+  if (problems.length === 0) return null
+  const items = problems.map((it) => h('li', {}, it.is_critical ? h('strong', {}, it.text) : it.text))
+  return notice(problems[0].is_critical ? 'critical' : 'warning', h('ul', {}, items))
+}
+
+/** @param {Cluster} cluster */
+function summary({ nodes, quorum, topics, partitions }) {
+  /** @param {'broker' | 'voter'} role */
+  const up = (role) => {
+    const states = nodes.flatMap((node) => node[role]?.state ?? [])
+    return [states.filter((state) => state === 'up').length, muted(` / ${states.length}`)]
+  }
+  /** @param {number} value @param {Tone} tone */
+  const alarming = (value, tone) => h(value > 0 ? `span.${tone}` : 'span', {}, integer(value))
+  const { total, offline, under_min_isr, under_replicated } = partitions
+  return figures([
+    ['Brokers up', up('broker')],
+    ['Controllers up', up('voter'), quorum ? `node ${quorum.leader} is active` : 'none is active'],
+    ['Partitions', integer(total), `in ${count(topics, 'topic')}`],
+    ['Under-replicated', alarming(under_replicated, 'warning')],
+    ['Under min ISR', alarming(under_min_isr, 'critical')],
+    ['Offline', alarming(offline, 'critical')],
+  ])
+}
+
+/** @param {History} history */
+function charts(history) {
+  if (history.samples.length === 0) return h('div.card', {}, empty('The first sample is not ready yet'))
+  return h('div.charts', {},
+    chart({
+      title: 'Throughput',
+      format: (value) => `${bytes(value)}/s`,
+      series: [['In', (it) => it.bytes_in], ['Out', (it) => it.bytes_out]],
+    }, history),
+    chart({
+      title: 'Produced',
+      format: (value) => `${compact(value)}/s`,
+      series: [['Records', (it) => it.records_in], ['Requests', (it) => it.produce.rate]],
+    }, history),
+    chart({
+      title: 'Produce latency',
+      format: duration,
+      series: [['p50', (it) => it.produce.p50_ms], ['p99', (it) => it.produce.p99_ms]],
+    }, history),
+    chart({
+      title: 'Fetch latency',
+      note: 'includes waiting for records',
+      format: duration,
+      series: [['p50', (it) => it.fetch.p50_ms], ['p99', (it) => it.fetch.p99_ms]],
+    }, history),
+  )
+}
+
+/** @param {Cluster} cluster */
+function quorumNote({ quorum, features }) {
+  const levels = Object.entries(features).map(([feature, level]) => `${feature} ${level}`)
+  const state = quorum ? `Epoch ${quorum.epoch}` : 'No leader'
+  return [state, ...levels].join(' · ')
+}
+
+/** @param {{ state: string, reason: string | null } | null} role */
+function stateBadge(role) {
+  return role ? badge(...STATES[role.state], role.reason) : NONE
+}
+
+/** @param {LogDir} dir */
+function disk({ path, is_failed, is_full, total_bytes, free_bytes }) {
+  if (is_failed || is_full) return h('div', {}, badge('critical', is_failed ? 'Failed' : 'Full', path))
+  if (!total_bytes || free_bytes === null) return h('div', { title: path }, muted())
+  const used = 1 - free_bytes / total_bytes
+  return h('div.disk', { title: `${path}: ${Math.round(100 * used)}% of ${bytes(total_bytes)} used` },
+    h(used > 0.9 ? 'svg.meter.warning' : 'svg.meter', { 'aria-hidden': 'true' },
+      h('rect', { width: `${Math.round(100 * used)}%`, height: '100%' })),
+    `${bytes(free_bytes)} free`,
+  )
+}

@@ -1,0 +1,193 @@
+// The list of topics, and one topic with its partitions, records, groups and configuration.
+
+/** @import { Config, Paged, Partition, PartitionCounts, Topic, TopicDetail } from '../responses' */
+/** @import { Column, Layout } from '../table.js' */
+/** @import { Page, Tone } from '../widgets.js' */
+import { Resource } from '../api.js'
+import { h } from '../dom.js'
+import { bytes, count, duration, integer } from '../format.js'
+import { href } from '../route.js'
+import { pagedTable, tableParams } from '../table.js'
+import {
+  badge, choices, empty, figures, filterField, heading, loaded, muted, tabs, toolbar, topicLink,
+} from '../widgets.js'
+import { groupList } from './groups.js'
+import { recordBrowser } from './records.js'
+
+const RECORDS_HINT = 'The number of offsets, which includes transaction markers and compacted records'
+const SIZE_HINT = "The size of the leader's log, without the other replicas"
+
+/** @type {Record<string, [Tone, string]>} */
+const STATES = {
+  'healthy': ['good', 'In sync'],
+  'under-replicated': ['warning', 'Under-replicated'],
+  'under-min-isr': ['critical', 'Under min ISR'],
+  'offline': ['critical', 'Offline'],
+}
+
+/** @type {Layout<Topic>} */
+const TOPICS = {
+  label: 'Topics',
+  key: (topic) => topic.name,
+  defaultSort: 'name',
+  columns: [
+    { label: 'Topic', sort: 'name', kind: 'wide', cell: (it) => [topicLink(it.name), it.is_internal && muted(' internal')] },
+    { label: 'State', sort: 'state', cell: (topic) => topicState(topic.partitions) },
+    { label: 'Partitions', sort: 'partitions', kind: 'number', cell: (it) => integer(it.partitions.total) },
+    { label: 'Replicas', kind: 'number', cell: (topic) => topic.replication_factor },
+    { label: 'Retention', cell: retention },
+    { label: 'Records', sort: 'records', kind: 'number', hint: RECORDS_HINT, cell: (it) => integer(it.records) },
+    { label: 'Size', sort: 'size', kind: 'number', hint: SIZE_HINT, cell: (topic) => bytes(topic.size) },
+  ],
+}
+
+/** @type {Column<Partition>[]} */
+const REPLICATION = [
+  { label: 'State', sort: 'state', cell: (partition) => badge(...STATES[partition.state]) },
+  { label: 'Leader', sort: 'leader', cell: (it) => [it.leader ?? 'none', muted(` epoch ${it.leader_epoch}`)] },
+  { label: 'Replicas and ISR', kind: 'wide', hint: 'A struck-out replica is not in the ISR', cell: replicas },
+]
+
+/** @type {Layout<Partition>} */
+const PARTITIONS = {
+  label: 'Partitions',
+  key: (partition) => partition.partition,
+  defaultSort: 'partition',
+  columns: [
+    {
+      label: 'Partition',
+      sort: 'partition',
+      cell: ({ topic, partition }) => {
+        const link = href('topic', { name: topic, tab: 'records', partitions: partition })
+        return h('a.name', { href: link, title: "This partition's records" }, partition)
+      },
+    },
+    ...REPLICATION,
+    { label: 'Start offset', kind: 'number', cell: (it) => integer(it.start) },
+    { label: 'End offset', sort: 'end', kind: 'number', hint: 'The high watermark', cell: (it) => integer(it.end) },
+    { label: 'Records', sort: 'records', kind: 'number', hint: RECORDS_HINT, cell: (it) => integer(it.records) },
+    { label: 'Size', sort: 'size', kind: 'number', hint: SIZE_HINT, cell: (it) => bytes(it.size) },
+  ],
+}
+
+/** @type {Layout<Partition>} */
+export const DEGRADED = {
+  label: 'Degraded partitions',
+  key: (it) => `${it.topic} ${it.partition}`,
+  defaultSort: 'state',
+  columns: [
+    { label: 'Topic', sort: 'partition', cell: (it) => topicLink(it.topic) },
+    { label: 'Partition', cell: (it) => it.partition },
+    ...REPLICATION,
+  ],
+}
+
+/** @type {Layout<Config>} */
+const CONFIGS = {
+  label: 'Configuration',
+  key: (config) => config.name,
+  defaultSort: 'source',
+  columns: [
+    { label: 'Key', sort: 'name', cell: (config) => h('code', {}, config.name) },
+    { label: 'Value', cell: (it) => it.is_sensitive ? muted('hidden') : it.value ? h('code.name', { title: it.value }, it.value) : muted() },
+    { label: 'Source', sort: 'source', cell: (it) => it.source === 'default' ? muted('default') : badge('info', it.source) },
+    { label: 'Description', kind: 'text', cell: (it) => muted(it.documentation.replaceAll('`', '')) },
+  ],
+}
+
+/** @returns {Page} */
+export function topicsPage() {
+  /** @type {Resource<Paged<Topic>>} */
+  const topics = new Resource('topics')
+  const none = () => empty('No topics yet', ['Create one with ', h('code', {}, 'ottla topic create NAME')])
+  return {
+    title: 'Topics',
+    load: () => topics.load(tableParams()),
+    view: () => [
+      heading('Topics', null, topics.data && muted(count(topics.data.total, 'topic'))),
+      toolbar(
+        filterField('Filter by name'),
+        choices('show', 'Show', { user: 'User topics', all: 'All', degraded: 'Degraded' }),
+      ),
+      loaded(topics, (data) => pagedTable(TOPICS, data, none())),
+    ],
+  }
+}
+
+/** @param {string} name @param {string} tab @returns {Page} */
+export function topicPage(name, tab = 'partitions') {
+  const views = { partitions: partitionList, records: recordBrowser, groups: groupList, configuration }
+  const [current, open] = Object.entries(views).find(([key]) => key === tab) ?? ['partitions', partitionList]
+  const content = open(name)
+  return {
+    ...content,
+    title: name,
+    view: () => [
+      heading(name, ['Topics', href('topics')]),
+      tabs(Object.keys(views).map((key) => {
+        const link = href('topic', { name, tab: key === 'partitions' ? null : key })
+        return [key[0].toUpperCase() + key.slice(1), link, key === current]
+      })),
+      h('div.stack', { 'data-key': current }, content.view()),
+    ],
+  }
+}
+
+/** @param {string} name @returns {Omit<Page, 'title'>} */
+function partitionList(name) {
+  /** @type {Resource<TopicDetail>} */
+  const detail = new Resource('topic')
+  return {
+    load: () => detail.load({ name, ...tableParams() }),
+    view: () => loaded(detail, (data) => [
+      figures([
+        ['Partitions', integer(data.topic.partitions.total), topicState(data.topic.partitions)],
+        ['Replicas', data.topic.replication_factor, `min ISR ${data.topic.min_isr}`],
+        ['Records', integer(data.topic.records)],
+        ['Size', bytes(data.topic.size), 'of one replica'],
+        ['Retention', retention(data.topic)],
+      ]),
+      toolbar(
+        filterField('Filter by partition number'),
+        choices('show', 'Show', { all: 'All', degraded: 'Degraded' }),
+        h('span.id', {}, 'Topic id ', h('code', {}, data.topic_id)),
+      ),
+      pagedTable(PARTITIONS, data, null),
+    ]),
+  }
+}
+
+/** @param {string} name @returns {Omit<Page, 'title'>} */
+function configuration(name) {
+  /** @type {Resource<Paged<Config>>} */
+  const configs = new Resource('configs')
+  return {
+    load: () => configs.load({ name, ...tableParams() }),
+    view: () => [toolbar(filterField('Filter by key')), loaded(configs, (it) => pagedTable(CONFIGS, it, null))],
+  }
+}
+
+/** The worst state of a topic's partitions. @param {PartitionCounts} counts */
+function topicState({ offline, under_min_isr, under_replicated }) {
+  if (offline > 0) return badge('critical', `${integer(offline)} offline`)
+  if (under_min_isr > 0) return badge('critical', `${integer(under_min_isr)} under min ISR`)
+  if (under_replicated > 0) return badge('warning', `${integer(under_replicated)} under-replicated`)
+  return badge(...STATES.healthy)
+}
+
+/** @param {Topic} topic */
+function retention({ deletes, compacts, retention_ms }) {
+  const time = deletes && retention_ms !== null && duration(retention_ms)
+  return [compacts && 'compacted', time].filter(Boolean).join(', ') || 'no time limit'
+}
+
+/** @param {Partition} partition */
+function replicas({ replicas, isr, elr, leader }) {
+  return replicas.map((id) => {
+    if (id === leader) return h('span.replica.leader', { title: `Broker ${id} is the leader` }, id)
+    if (isr.includes(id)) return h('span.replica', { title: `Broker ${id} is in the ISR` }, id)
+    const isEligible = elr.includes(id)
+    const title = `Broker ${id} is not in the ISR${isEligible ? ', but is an eligible leader' : ''}`
+    return h('span.replica.critical', { title }, h('s', {}, id), isEligible && ' ELR')
+  })
+}

@@ -1,0 +1,240 @@
+// The JSON of /api/, for type checking. This file is not served.
+
+/** A decimal integer that may exceed 2^53. */
+export type Long = string
+
+export interface Response {
+  warnings: string[]
+}
+
+export interface Paged<Row> extends Response {
+  rows: Row[]
+  total: number
+  page: number
+  limit: number
+}
+
+export interface OwnNode extends Response {
+  id: number
+  cluster_id: string
+  is_broker: boolean
+  version: string
+  commit: string
+}
+
+export interface Cluster extends Response {
+  problems: { is_critical: boolean; text: string }[]
+  nodes: NodeStatus[]
+  quorum: { leader: number; epoch: number; high_watermark: Long } | null
+  topics: number
+  partitions: PartitionCounts
+  features: Record<string, number>
+}
+
+export interface NodeStatus {
+  id: number
+  version: string | null
+  commit: string | null
+  broker: {
+    address: string | null
+    rack: string | null
+    state: string
+    reason: string | null
+    leaders: number
+    replicas: number
+    log_dirs: LogDir[]
+  } | null
+  voter: {
+    address: string
+    state: string
+    reason: string | null
+    is_leader: boolean
+    log_end: Long | null
+    lag: Long | null
+    silent_ms: number | null
+  } | null
+}
+
+export interface LogDir {
+  path: string
+  is_failed: boolean
+  is_full: boolean
+  total_bytes: number | null
+  free_bytes: number | null
+}
+
+export interface PartitionCounts {
+  total: number
+  offline: number
+  under_min_isr: number
+  under_replicated: number
+}
+
+export interface PartitionSet {
+  count: number
+  topics: [string, string][]
+  topics_left_out: number
+}
+
+export interface History extends Response {
+  interval_ms: number
+  samples: Sample[]
+}
+
+export interface Sample {
+  timestamp: number
+  bytes_in: number
+  bytes_out: number
+  records_in: number
+  produce: Requests
+  fetch: Requests
+}
+
+export interface Requests {
+  rate: number
+  p50_ms: number | null
+  p99_ms: number | null
+}
+
+export interface Topic {
+  name: string
+  is_internal: boolean
+  partitions: PartitionCounts
+  replication_factor: number
+  min_isr: number
+  deletes: boolean
+  compacts: boolean
+  retention_ms: number | null
+  records: Long | null
+  size: number | null
+}
+
+export interface TopicDetail extends Paged<Partition> {
+  topic: Topic
+  topic_id: string
+}
+
+export interface Partition {
+  topic: string
+  partition: number
+  state: string
+  leader: number | null
+  leader_epoch: number
+  replicas: number[]
+  isr: number[]
+  elr: number[]
+  start: Long | null
+  end: Long | null
+  records: Long | null
+  size: number | null
+}
+
+export interface Config {
+  name: string
+  value: string | null
+  is_sensitive: boolean
+  source: string
+  documentation: string
+}
+
+export interface Group {
+  id: string
+  state: string
+  protocol: string
+  coordinator: number
+  members: number | null
+  partitions: PartitionSet | null
+  lag: Long | null
+}
+
+export interface GroupDetail<Row> extends Paged<Row> {
+  group: {
+    id: string
+    state: string
+    protocol_type: string
+    assignor: string
+    coordinator: number
+    members: number
+    partitions: number
+    lag: Long | null
+  }
+}
+
+export interface GroupOffset {
+  topic: string
+  partition: number
+  committed: Long | null
+  end: Long | null
+  lag: Long | null
+  member: string | null
+  client_id: string | null
+}
+
+export interface Member {
+  id: string
+  instance_id: string | null
+  client_id: string
+  host: string
+  assignment: PartitionSet
+  lag: Long | null
+}
+
+export interface Transaction {
+  id: string
+  state: string
+  is_open: boolean
+  coordinator: number
+  producer_id: Long
+  producer_epoch: number | null
+  timeout_ms: number | null
+  open_ms: number | null
+  partitions: PartitionSet
+}
+
+export interface ClusterEvent {
+  index: Long
+  timestamp: number | null
+  kind: string
+  text: string
+  because: string | null
+  partitions: PartitionSet
+}
+
+export interface Payload {
+  size: number
+  is_text: boolean
+  is_truncated: boolean
+  data: string
+}
+
+export interface LogRecord {
+  partition: number
+  offset: Long
+  timestamp: number
+  kind: string
+  key: Payload | null
+  value: Payload | null
+  headers: [Payload, Payload | null][]
+  header_count: number
+  compression: string | null
+  producer_id: Long | null
+  error: string | null
+}
+
+export interface Position {
+  partition: number
+  log_start: Long
+  log_end: Long
+  first: Long
+  next: Long
+  until: Long
+}
+
+export interface Records extends Response {
+  records: LogRecord[]
+  stopped: 'end' | 'failure' | 'limit' | 'records' | 'bytes' | 'time'
+  scanned_records: number
+  scanned_bytes: number
+  partitions: Position[]
+  partition_count: number
+}
