@@ -9,6 +9,7 @@ mod applications;
 mod bench;
 mod clients;
 mod cluster;
+mod console;
 mod containers;
 mod dist;
 mod fix;
