@@ -12,6 +12,7 @@ mod doctor;
 mod error;
 mod exit;
 mod format;
+mod import;
 mod logging;
 mod man_pages;
 mod start;
@@ -56,6 +57,8 @@ enum Command {
     Format(format::Format),
     /// Check this machine and a node's configuration for common faults.
     Doctor(doctor::Doctor),
+    /// Create a new cluster from the log directories of a stopped Kafka cluster.
+    Import(Box<import::Import>),
     /// Print a random id, for example for `ottla format --cluster-id`.
     RandomUuid,
     #[command(flatten)]
@@ -144,6 +147,7 @@ impl Cli {
             Command::Dev(dev) => Box::pin(dev.run(process, self.log)).await,
             Command::Format(format) => format.run(process),
             Command::Doctor(doctor) => Box::pin(doctor.run(process)).await,
+            Command::Import(import) => Box::pin(import.run(process)).await,
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
             Command::ManPages(pages) => pages.run(process),

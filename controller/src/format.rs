@@ -73,6 +73,20 @@ pub fn format(stores: &dyn Stores, dir: &Path, format: &Format) -> Result<(), Er
     write(stores, dir, format, Batch::new())
 }
 
+/// Like [`format()`], for a cluster whose log starts with `records` instead of the feature levels
+/// alone. Every initial voter needs the same records.
+///
+/// # Errors
+/// Those of [`format()`].
+pub fn format_with_records(
+    stores: &dyn Stores,
+    dir: &Path,
+    format: &Format,
+    records: &[MetadataRecord],
+) -> Result<(), Error> {
+    write_with_records(stores, dir, format, records, Batch::new())
+}
+
 /// Formats the store of a newcomer: a node that is not an initial voter, or one that has lost its
 /// disk. It does not vote until it has caught up with the committed log.
 ///
@@ -113,7 +127,17 @@ pub(crate) fn become_newcomer(store: &dyn Store, known: DirectoryId) -> Result<(
     Ok(store.write(batch, Durability::Synced)?)
 }
 
-fn write(stores: &dyn Stores, dir: &Path, format: &Format, mut batch: Batch) -> Result<(), Error> {
+fn write(stores: &dyn Stores, dir: &Path, format: &Format, batch: Batch) -> Result<(), Error> {
+    write_with_records(stores, dir, format, &ClusterImage::bootstrap_records(), batch)
+}
+
+fn write_with_records(
+    stores: &dyn Stores,
+    dir: &Path,
+    format: &Format,
+    records: &[MetadataRecord],
+    mut batch: Batch,
+) -> Result<(), Error> {
     if !format.voters.is_empty() && !format.voters.contains_key(&format.key) {
         return Err(Error::Settings(format!("{} is not among the voters", format.key)));
     }
@@ -126,8 +150,7 @@ fn write(stores: &dyn Stores, dir: &Path, format: &Format, mut batch: Batch) -> 
     let voters = voters
         .map(|(key, endpoint)| FormatVoter { key: *key, endpoint: endpoint.clone() })
         .collect();
-    let bootstrap =
-        RecordBatch::pack(&ClusterImage::bootstrap_records(), MetadataVersion::LATEST).to_bytes();
+    let bootstrap = RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
     let stored =
         StoredFormat { cluster_id: format.cluster_id.clone(), key: format.key, voters, bootstrap };
     batch.put(keys::FORMAT, stored.to_bytes());

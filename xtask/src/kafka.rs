@@ -107,7 +107,7 @@ impl KafkaCluster {
             let arguments = ["format", "-t", CLUSTER_ID, "-c", &file.to_string_lossy()];
             kafka.tool(log, "kafka.tools.StorageTool", &arguments)?;
         }
-        cluster.restart()?;
+        cluster.start_nodes(&Vec::from_iter(1..=nodes))?;
         Ok(cluster)
     }
 
@@ -158,16 +158,14 @@ impl KafkaCluster {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    /// Starts the nodes that are not running, and waits until every node lists all of them.
-    pub(crate) fn restart(&mut self) -> Result<()> {
-        for node in self.nodes() {
-            if self.processes[usize::from(node - 1)].is_none() {
-                self.processes[usize::from(node - 1)] = Some(self.spawn(node)?);
-            }
+    /// Starts these nodes of a stopped cluster, and waits until each of them lists them all.
+    pub(crate) fn start_nodes(&mut self, nodes: &[u16]) -> Result<()> {
+        for node in nodes {
+            self.processes[usize::from(node - 1)] = Some(self.spawn(*node)?);
         }
         let deadline = Instant::now() + STARTUP_TIMEOUT;
-        let all = u32::from(*self.nodes().end());
-        while self.nodes().any(|node| listed_brokers(self.port_of(node)) < all) {
+        let all = u32::try_from(nodes.len())?;
+        while nodes.iter().any(|node| listed_brokers(self.port_of(*node)) < all) {
             for child in self.processes.iter_mut().flatten() {
                 if let Some(status) = child.try_wait().context("polling Kafka")? {
                     bail!("Kafka exited with {status}: see {}", self.directory.display());

@@ -14,7 +14,7 @@ mod containers;
 mod dist;
 mod fix;
 mod go;
-#[allow(dead_code)]
+mod import;
 mod kafka;
 mod layers;
 mod libclang;

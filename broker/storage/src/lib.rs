@@ -6,6 +6,7 @@ mod config;
 mod deleted_files;
 pub mod disk;
 mod error;
+pub mod formats;
 mod leader_epoch_cache;
 mod log;
 mod log_dir;

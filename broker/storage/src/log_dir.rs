@@ -36,11 +36,11 @@ use crate::{
 use checkpoint::Checkpoint;
 pub use stopped::{StoppedLog, StoppedLogDir};
 
-const LOCK: &str = ".lock";
-const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
-const LOG_START_OFFSETS: &str = "log-start-offset-checkpoint";
-const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
-const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
+pub(crate) const LOCK: &str = ".lock";
+pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
+pub(crate) const LOG_START_OFFSETS: &str = "log-start-offset-checkpoint";
+pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 
 /// The suffix of a partition directory that is being deleted.
 const DELETED: &str = "-delete";
@@ -661,7 +661,7 @@ fn create_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
 }
 
 /// Parses a partition directory name.
-fn parse_log_name(name: &str) -> Option<TopicPartition> {
+pub(crate) fn parse_log_name(name: &str) -> Option<TopicPartition> {
     let (topic, partition) = name.rsplit_once('-')?;
     let well_formed = !topic.is_empty() && partition.bytes().all(|byte| byte.is_ascii_digit());
     if !well_formed || topic == CLUSTER_METADATA {

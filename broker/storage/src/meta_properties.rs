@@ -9,6 +9,7 @@ use protocol::{BrokerId, DirectoryId};
 use crate::{
     Error,
     disk::{Disk, read_file, replace_file},
+    formats::INCOMPLETE_IMPORT,
     properties,
 };
 
@@ -58,6 +59,10 @@ impl MetaProperties {
 
     fn parse(path: &Path, bytes: &[u8]) -> Result<Self, Error> {
         let malformed = |reason: String| Error::Malformed { path: path.to_owned(), reason };
+        if bytes == INCOMPLETE_IMPORT.as_bytes() {
+            let reason = "an import into this directory has not finished: run `ottla import` again";
+            return Err(malformed(reason.to_owned()));
+        }
         let parsed = properties::parse(&properties::decode(bytes))
             .map_err(|bad| malformed(format!("line {} has a malformed escape", bad.line)))?;
         let properties: BTreeMap<&str, &str> = parsed

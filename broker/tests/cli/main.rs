@@ -23,6 +23,7 @@ mod exit_codes;
 mod explain;
 mod groups;
 mod help;
+mod import;
 mod logging;
 mod man_pages;
 mod metadata_tree;

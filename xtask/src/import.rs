@@ -1,0 +1,230 @@
+//! `ottla import` against Apache Kafka: three brokers are filled, stopped and imported into three
+//! nodes, which must then show a Java client the same data.
+
+use crate::cluster::{CONTROLLER_PORT_OFFSET, NODES, free_ports};
+use crate::kafka::{Kafka, KafkaCluster};
+use crate::node::wait_for_brokers;
+use crate::step::{Outcome, StepContext};
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::SystemTime;
+
+const KAFKA_SETTINGS: [&str; 5] = [
+    "log.dirs={dir},{dir}-b",
+    // The default of the new cluster would delete the records from 2020.
+    "log.retention.ms=-1",
+    "log.cleaner.backoff.ms=500",
+    "offsets.topic.num.partitions=5",
+    "transaction.state.log.num.partitions=3",
+];
+
+/// The output of `Migration resume`. Each partition of `orders` has 100 records, of ten producers.
+const RESUMED: &str = "\
+resumed classic [21, 21, 21]
+resumed consumer [71, 71, 71]
+wrote new at 100, higher epoch true, 10 of 11 producer ids are lower
+wrote new at 100, higher epoch true, 10 of 11 producer ids are lower
+wrote new at 100, higher epoch true, 10 of 11 producer ids are lower
+";
+
+pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let kafka = match Kafka::prepare(context) {
+        Ok(kafka) => kafka,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+    let ottla = crate::clients::ottla(context)?;
+    let directory = context.project.target.join("import");
+    let mut source =
+        KafkaCluster::start(&kafka, &mut context.log, &directory, NODES, &KAFKA_SETTINGS)?;
+    let log_dirs = (1..=NODES).map(|node| source.log_dir(node));
+    let sources = log_dirs.flat_map(|dir| [PathBuf::from(format!("{}-b", dir.display())), dir]);
+    let test = Test { kafka, ottla, directory, sources: sources.collect(), port: free_ports()? };
+    let bootstrap = source.bootstrap();
+
+    test.java(context, "create", &bootstrap)?;
+    // Its partitions get new leaders, and its replicas stay shorter than the others.
+    source.stop_node(3)?;
+    test.java(context, "extend", &bootstrap)?;
+    let expected = test.java(context, "dump", &bootstrap)?;
+    test.describe(context, &bootstrap)?;
+    test.expect_refusal(context, "all.txt", &["is locked by a running broker"])?;
+    source.stop()?;
+
+    let before = test.source_files()?;
+    test.expect_refusal(context, "dynamic.txt", &["topic archive inherits retention.ms"])?;
+    context.build(&mut test.import("all.txt")?)?;
+    ensure!(test.source_files()? == before, "the import changed the source");
+    let records = test.compare(context, &expected)?;
+
+    // Without node 2, node 3 becomes the unclean leader of `split`.
+    source.start_nodes(&[1, 3])?;
+    test.java(context, "spoil", &bootstrap)?;
+    source.stop()?;
+    for node in 1..=NODES {
+        std::fs::remove_dir_all(test.data(node)).context("removing an imported node")?;
+    }
+    let problems =
+        ["split-0: the replicas", "payments-0 has an open transaction", "id \"unfinished\""];
+    test.expect_refusal(context, "all.txt", &problems)?;
+    Ok(Outcome::Passed(format!("{records} records")))
+}
+
+struct Test {
+    kafka: Kafka,
+    ottla: PathBuf,
+    directory: PathBuf,
+    sources: Vec<PathBuf>,
+    /// The client port of the first new node.
+    port: u16,
+}
+
+/// The new nodes, which are killed when this is dropped.
+struct Nodes(Vec<Child>);
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        for child in &mut self.0 {
+            // It may have exited already.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+impl Test {
+    fn java(
+        &self,
+        context: &mut StepContext<'_>,
+        command: &str,
+        bootstrap: &str,
+    ) -> Result<String> {
+        let program = context.project.clients().join("kafka/Migration.java");
+        self.kafka.tool(&mut context.log, &program.to_string_lossy(), &[command, bootstrap])
+    }
+
+    /// Saves the output of Kafka's tools, as docs/migration.md tells an operator to.
+    fn describe(&self, context: &mut StepContext<'_>, bootstrap: &str) -> Result<()> {
+        for (file, tool, arguments) in [
+            ("all.txt", "ConfigCommand", &["--entity-type", "topics", "--all"][..]),
+            ("dynamic.txt", "ConfigCommand", &["--entity-type", "topics"]),
+            ("topics.txt", "TopicCommand", &[]),
+        ] {
+            let arguments = [&["--bootstrap-server", bootstrap, "--describe"], arguments].concat();
+            let class = format!("org.apache.kafka.tools.{tool}");
+            let text = self.kafka.tool(&mut context.log, &class, &arguments)?;
+            std::fs::write(self.directory.join(file), text).context("saving a description")?;
+        }
+        Ok(())
+    }
+
+    fn data(&self, node: u16) -> PathBuf {
+        self.directory.join(format!("ottla-{node}"))
+    }
+
+    /// Writes a new node's configuration, and returns its path.
+    fn config(&self, node: u16) -> Result<PathBuf> {
+        let controller =
+            |node| format!("127.0.0.1:{}", self.port + node - 1 + CONTROLLER_PORT_OFFSET);
+        let voters: Vec<_> =
+            (1..=NODES).map(|node| format!("{node}@{}", controller(node))).collect();
+        let lines = [
+            format!("node.id={node}"),
+            "process.roles=broker,controller".to_owned(),
+            format!(
+                "listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://{}",
+                self.port + node - 1,
+                controller(node)
+            ),
+            "controller.listener.names=CONTROLLER".to_owned(),
+            format!("controller.quorum.voters={}", voters.join(",")),
+            format!("log.dirs={}", self.data(node).display()),
+            "min.insync.replicas=2".to_owned(),
+            "group.initial.rebalance.delay.ms=0".to_owned(),
+            // Retention gets its chance to delete too much.
+            "log.retention.check.interval.ms=100".to_owned(),
+            "ottla.log.dir.free.bytes.min=0".to_owned(),
+        ];
+        let path = self.data(node).with_extension("properties");
+        std::fs::write(&path, lines.join("\n")).context("writing a configuration")?;
+        Ok(path)
+    }
+
+    fn import(&self, configs: &str) -> Result<Command> {
+        let mut command = Command::new(&self.ottla);
+        command.current_dir(&self.directory).arg("import").args(&self.sources);
+        command.args(["--topic-configs", configs, "--topics", "topics.txt"]);
+        for node in 1..=NODES {
+            command.arg("--config").arg(self.config(node)?);
+        }
+        Ok(command)
+    }
+
+    fn expect_refusal(
+        &self,
+        context: &mut StepContext<'_>,
+        configs: &str,
+        problems: &[&str],
+    ) -> Result<()> {
+        let output = self.import(configs)?.output().context("running ottla import")?;
+        let text = String::from_utf8_lossy(&output.stderr);
+        context.log.note(&text)?;
+        ensure!(output.status.code() == Some(1), "the import was not refused: {}", output.status);
+        for problem in problems {
+            ensure!(text.contains(problem), "the refusal does not say {problem:?}");
+        }
+        ensure!((1..=NODES).all(|node| !self.data(node).exists()), "a refused import wrote");
+        Ok(())
+    }
+
+    /// Starts the new nodes, and compares them with the source. Returns the number of records.
+    fn compare(&self, context: &mut StepContext<'_>, expected: &str) -> Result<usize> {
+        let mut nodes = Nodes(Vec::new());
+        for node in 1..=NODES {
+            let mut start = Command::new(&self.ottla);
+            nodes.0.push(
+                context.log.start(start.args(["start", "--config"]).arg(self.config(node)?))?,
+            );
+        }
+        for (child, port) in nodes.0.iter_mut().zip(self.port..) {
+            wait_for_brokers(child, port, NODES.into())?;
+        }
+        let bootstrap = format!("127.0.0.1:{}", self.port);
+        let found = self.java(context, "dump", &bootstrap)?;
+        let difference = expected.lines().zip(found.lines()).find(|(kafka, ottla)| kafka != ottla);
+        ensure!(found == expected, "Kafka and Ottla differ, first in {difference:?}");
+        let count = |start, part| {
+            found.lines().filter(|it| it.starts_with(start) && it.contains(part)).count()
+        };
+        let aborted = [count("read_uncommitted", "aborted"), count("read_committed", "aborted")];
+        ensure!(aborted == [12, 0], "the aborted records by isolation level are {aborted:?}");
+        ensure!(count("group", "OffsetAndMetadata") == 4, "not all four groups have offsets");
+        let resumed = self.java(context, "resume", &bootstrap)?;
+        ensure!(resumed == RESUMED, "the clients resumed with\n{resumed}");
+        Ok(count("read_uncommitted", ""))
+    }
+
+    /// The modification time and the content of everything in the source.
+    fn source_files(&self) -> Result<BTreeMap<PathBuf, (SystemTime, Vec<u8>)>> {
+        let (mut files, mut paths) = (BTreeMap::new(), self.sources.clone());
+        while let Some(path) = paths.pop() {
+            let content =
+                read(&path, &mut paths).with_context(|| format!("reading {}", path.display()))?;
+            files.insert(path, content);
+        }
+        Ok(files)
+    }
+}
+
+/// Reads a file, or adds a directory's entries to `paths`.
+fn read(path: &Path, paths: &mut Vec<PathBuf>) -> Result<(SystemTime, Vec<u8>)> {
+    let modified = path.metadata()?.modified()?;
+    if !path.is_dir() {
+        return Ok((modified, std::fs::read(path)?));
+    }
+    for entry in path.read_dir()? {
+        paths.push(entry?.path());
+    }
+    Ok((modified, Vec::new()))
+}
