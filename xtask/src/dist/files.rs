@@ -46,8 +46,8 @@ pub(super) fn install(
     ] {
         write(&prefix.join(target), layout.relocate(&read(&deploy.join(source))?))?;
     }
-    for directory in ["prometheus", "grafana"] {
-        copy(&deploy.join(directory), &prefix.join("share/ottla").join(directory))?;
+    for file in ["prometheus/prometheus.yml", "prometheus/alerts.yml", "grafana/ottla.json"] {
+        copy(&deploy.join(file), &prefix.join("share/ottla").join(file))?;
     }
 
     let zsh = match layout {
