@@ -181,6 +181,7 @@ impl Controller {
         let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
         let initial_voters: Vec<_> = format.voters.keys().copied().collect();
+        quorum_bootstrap::warn_if_voters_differ(&initial_voters, &config.listed_voters);
         let quorum_config = QuorumConfig {
             cluster_id: cluster_id.clone(),
             key: format.key,

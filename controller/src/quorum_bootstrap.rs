@@ -328,6 +328,23 @@ fn check_identity(
     })
 }
 
+/// Warns if `controller.quorum.voters` has changed since the store was formatted with its voters. A
+/// former single node that is given a cluster's file would otherwise remain its own cluster unnoticed.
+pub(crate) fn warn_if_voters_differ(
+    formatted: &[VoterKey],
+    listed: &BTreeMap<BrokerId, VoterEndpoint>,
+) {
+    let formatted: BTreeSet<_> = formatted.iter().map(|key| key.node_id).collect();
+    if !formatted.is_empty() && !listed.is_empty() && !formatted.iter().eq(listed.keys()) {
+        tracing::warn!(
+            configured = join_ids(listed.keys().copied()),
+            formatted = join_ids(formatted),
+            "controller.quorum.voters differs from the voters that this node was formatted with, \
+             which stay in effect; to join another cluster, format a new directory"
+        );
+    }
+}
+
 fn join_ids(ids: impl IntoIterator<Item = BrokerId>) -> String {
     let ids: Vec<_> = ids.into_iter().map(|id| id.to_string()).collect();
     ids.join(", ")

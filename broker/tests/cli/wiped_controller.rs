@@ -1,4 +1,4 @@
-//! A controller that formats itself loses its disk, while a broker keeps its logs.
+//! A controller that formats itself loses its disk, or meets the configuration of another quorum.
 //! `cargo xtask test "wiped volumes"` has the cases with three controllers.
 
 use std::{
@@ -83,4 +83,18 @@ fn broker_keeps_its_logs_from_a_second_quorum_and_prevents_its_bootstrap() {
     restarted.wait_for_log("belongs to an earlier quorum");
     assert_eq!(restarted.child.wait().unwrap().code(), Some(1));
     assert!(log.exists(), "the log was renamed as stray");
+}
+
+#[test]
+fn former_single_node_warns_that_further_voters_have_no_effect() {
+    let root = tempfile::tempdir().unwrap();
+    let host = if cfg!(target_os = "linux") { "127.0.0.27:0" } else { "127.0.0.1:0" };
+    let sockets = [(); 2].map(|()| TcpListener::bind(host).unwrap());
+    let [voter, other] = sockets.map(|socket| socket.local_addr().unwrap());
+    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{voter}");
+    Process::start(root.path(), "node", voter, &[&listeners]).wait_for_log("broker is running");
+
+    let voters = format!("controller.quorum.voters=1@{voter},2@{other}");
+    let restarted = Process::start(root.path(), "node", voter, &[&listeners, &voters]);
+    restarted.wait_for_log("controller.quorum.voters differs from the voters");
 }
