@@ -1,5 +1,5 @@
-//! The step "rolling restart with probes": operates three nodes as the manual says, watched by a
-//! real Prometheus with the shipped rules.
+//! The step "rolling restart with probes": operates three nodes as the manual says, watched by the
+//! console and by a real Prometheus with the shipped rules.
 //!
 //! Under `acks=all` load, each node is restarted with no other guidance than `ottla probe`. No write
 //! may fail or be lost, and no critical alert may fire. Then a node is killed, and one must fire.
@@ -15,6 +15,9 @@ use anyhow::{Context, Result, bail, ensure};
 use load::Load;
 use nodes::Nodes;
 use prometheus::Prometheus;
+use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
@@ -23,6 +26,8 @@ const BINARY_VARIABLE: &str = "OTTLA_UNDER_TEST";
 
 /// The limit of each wait. It covers the `for` duration of the alert on a dead node.
 const WAIT_MAX: Duration = Duration::from_secs(180);
+
+const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -51,6 +56,12 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let prometheus = Prometheus::start(&prometheus, &deploy, &directory, &targets)?;
     let all_are_up = || Ok(prometheus.query(r#"up{job="ottla"} == 1"#)?.len() == targets.len());
     wait_until("Prometheus scrapes every node", all_are_up)?;
+    wait_until("the console shows every node, and no problem", || {
+        let cluster = get_json(&nodes.admin(1), "/api/cluster")?;
+        let count = |field: &str| cluster[field].as_array().map(Vec::len);
+        ensure!(count("nodes") == Some(targets.len()) && count("problems") == Some(0), "{cluster}");
+        Ok(true)
+    })?;
 
     let load = Load::start(log, &nodes, &directory)?;
     for id in 1..=NODES {
@@ -95,6 +106,17 @@ fn wait_until(condition: &str, mut holds: impl FnMut() -> Result<bool>) -> Resul
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+fn get_json(address: &str, path: &str) -> Result<Value> {
+    let mut stream =
+        TcpStream::connect(address).with_context(|| format!("connecting to {address}"))?;
+    stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let json = response.split_once("\r\n\r\n").and_then(|(_, body)| body.parse().ok());
+    json.with_context(|| format!("GET {path} on {address} returned no JSON: {response}"))
 }
 
 /// A child process that is killed on drop.

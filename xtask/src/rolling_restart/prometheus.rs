@@ -1,20 +1,16 @@
 //! A Prometheus server with the shipped configuration and alert rules.
 
-use super::Process;
+use super::{Process, get_json};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs::File;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
-
-const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Prometheus {
-    address: SocketAddr,
+    address: String,
     _process: Process,
 }
 
@@ -30,7 +26,7 @@ impl Prometheus {
         let configuration = adapt(&shipped.context("reading prometheus.yml")?, targets)?;
         std::fs::write(directory.join("prometheus.yml"), configuration)?;
         std::fs::copy(deploy.join("prometheus/alerts.yml"), directory.join("alerts.yml"))?;
-        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.to_string();
         let child = Command::new(program)
             .current_dir(directory)
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus.data"])
@@ -45,15 +41,8 @@ impl Prometheus {
     /// The labels of each series that an instant query returns.
     pub(super) fn query(&self, query: &str) -> Result<Vec<Value>> {
         let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        let mut stream = TcpStream::connect(self.address).context("connecting to Prometheus")?;
-        stream.set_read_timeout(Some(QUERY_TIMEOUT))?;
-        stream
-            .write_all(format!("GET /api/v1/query?query={encoded} HTTP/1.0\r\n\r\n").as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        let failed = || format!("the query {query} failed: {response}");
-        let (_, body) = response.split_once("\r\n\r\n").with_context(failed)?;
-        let body: Value = serde_json::from_str(body).with_context(failed)?;
+        let body = get_json(&self.address, &format!("/api/v1/query?query={encoded}"))?;
+        let failed = || format!("the query {query} failed: {body}");
         let series = body["data"]["result"].as_array().with_context(failed)?;
         Ok(series.iter().map(|series| series["metric"].clone()).collect())
     }
