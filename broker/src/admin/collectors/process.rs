@@ -2,7 +2,7 @@
 //! use. The values come from Linux's `/proc`; without it, those series are omitted.
 #![allow(clippy::disallowed_methods)] // `/proc` is no disk, and no decision depends on it.
 
-use std::{fs, time::Duration};
+use std::{fs, sync::OnceLock, time::Duration};
 
 use rustix::{
     param::{clock_ticks_per_second, page_size},
@@ -55,10 +55,12 @@ impl Stat {
 
 impl ProcessMetrics {
     pub(super) async fn collect() -> Self {
+        // Read once: it moves when the clock is set, which would look like a restart.
+        static BOOT_TIME: OnceLock<Option<Duration>> = OnceLock::new();
         let read = |path| fs::read_to_string(path).ok();
         Self {
             stat: read("/proc/self/stat").and_then(|text| Stat::parse(&text)),
-            boot_time: read("/proc/stat").and_then(|text| parse_boot_time(&text)),
+            boot_time: *BOOT_TIME.get_or_init(|| parse_boot_time(&read("/proc/stat")?)),
             open_files: count_open_files().await,
         }
     }
