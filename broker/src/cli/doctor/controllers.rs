@@ -80,10 +80,11 @@ async fn contact(address: &Address, config: &BrokerConfig) -> Result<Contact, cl
         ErrorCode::MismatchedEndpointType => return Ok(Contact::BrokerListener),
         code => return Ok(Contact::Unreachable(format!("DescribeCluster failed: {code}"))),
     }
-    // A poll for no bytes returns at once with the controller's time, and changes nothing.
+    // A poll for no bytes returns at once with the controller's time. It names no broker, so
+    // that the controller cannot take it for this node's report.
     let poll = MetadataPollRequest {
         cluster_id: cluster.cluster_id.clone(),
-        broker_id: config.node_id,
+        broker_id: BrokerId(-1),
         max_bytes: 0,
         ..MetadataPollRequest::default()
     };
