@@ -19,9 +19,6 @@ use std::time::{Duration, Instant};
 const COPY_TIMEOUT: Duration = Duration::from_secs(240);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How many of the first 600 records the lagging group reads.
-const LAGGING_RECORDS: usize = 350;
-
 pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
     let kafka = match Kafka::prepare(context) {
         Ok(kafka) => kafka,
@@ -70,10 +67,12 @@ fn migrate(
     // Transaction markers take offsets only in Kafka, so the groups' offsets need translating.
     source.produce("orders --transactional-id shop --transaction-records 50", &orders(0..300))?;
     source.produce("orders -z zstd -H origin=shop --timestamp 1h", &orders(300..600))?;
-    let lagging_read = source.read_as("lagging", LAGGING_RECORDS)?;
+    source.read_as("lagging", 600)?;
 
     let mut mirror = start()?;
     mirror.until("the first records", || has_same_records(source, target, "orders"))?;
+    // MirrorMaker translates only an offset near the end of its copy exactly.
+    mirror.until("the lagging group's offsets", || target.expect_committed("lagging", 600))?;
     source.produce("orders -z lz4", &orders(600..900))?;
     source.run("config set topic orders max.message.bytes=2000000")?;
     let mirrored = source.read_as("current", 900)?;
@@ -83,30 +82,25 @@ fn migrate(
         mirror.until("the topic configs", || {
             let describe = format!("config describe topic {topic}");
             let (expected, found) = (source.run(&describe)?, target.run(&describe)?);
-            ensure!(expected == found, "Kafka has\n{expected}and Ottla has\n{found}");
+            // Kafka lists the keys in no particular order.
+            let is_same =
+                expected.lines().collect::<BTreeSet<_>>() == found.lines().collect::<BTreeSet<_>>();
+            ensure!(is_same, "Kafka has\n{expected}and Ottla has\n{found}");
             Ok(())
         })?;
     }
-    mirror.until("the groups' offsets", || {
-        let committed = target.committed("current")?;
-        ensure!(committed == 900, "the current group is at record {committed} of 900");
-        ensure!(target.committed("lagging")? > 0, "the lagging group is at the beginning");
-        Ok(())
-    })?;
+    mirror.until("the current group's offsets", || target.expect_committed("current", 900))?;
     mirror.stop()?;
     let topics = source.run("topic list")?;
     ensure!(!topics.contains("internal") && !topics.contains("heartbeats"), "Kafka has {topics}");
 
     target.produce("orders", &orders(900..930))?;
-    let resumed = target.read_as("current", 930 - target.committed("current")?)?;
-    ensure!(resumed == (900..930).collect(), "the current group resumed with {resumed:?}");
-    let resumed = target.read_as("lagging", 930 - target.committed("lagging")?)?;
-    let lost: Vec<_> =
-        (0..930).filter(|n| !lagging_read.contains(n) && !resumed.contains(n)).collect();
-    ensure!(lost.is_empty(), "the lagging group skipped {lost:?}");
-    let repeated = lagging_read.intersection(&resumed).count();
-    ensure!(repeated < LAGGING_RECORDS, "the lagging group started from the beginning");
-    Ok(format!("900 records; the lagging group read {repeated} of {LAGGING_RECORDS} again"))
+    for (group, position) in [("current", 900), ("lagging", 600)] {
+        let resumed = target.read_as(group, 930 - position)?;
+        let expected: BTreeSet<usize> = (position..930).collect();
+        ensure!(resumed == expected, "the {group} group resumed with {resumed:?}");
+    }
+    Ok("900 records, 2 groups".to_owned())
 }
 
 /// Lines of `key:number`.
@@ -165,13 +159,14 @@ impl Commands {
         self.run(&line)?.lines().map(|number| Ok(number.parse()?)).collect()
     }
 
-    /// The sum of a group's offsets. The copy has no gaps, so that is a number of records.
-    fn committed(&self, group: &str) -> Result<usize> {
+    /// Checks the sum of a group's offsets. The copy has no gaps, so that is a number of records.
+    fn expect_committed(&self, group: &str, records: u64) -> Result<()> {
         let described = self.run(&format!("group describe {group} -o json"))?;
         let groups: Value = serde_json::from_str(&described)?;
         let partitions = groups[0]["partitions"].as_array().into_iter().flatten();
         let sum: u64 = partitions.filter_map(|partition| partition["offset"].as_u64()).sum();
-        Ok(usize::try_from(sum)?)
+        ensure!(sum == records, "the {group} group is at record {sum}, not {records}");
+        Ok(())
     }
 }
 
