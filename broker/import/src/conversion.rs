@@ -75,8 +75,8 @@ pub(crate) fn convert(
         }
     }
     if reduced > 0 {
-        let note = "topics had more replicas than the new cluster has brokers, and get";
-        findings.notes.push(format!("{reduced} {note} {brokers}"));
+        let note = "topics whose replication factor is lowered to the number of brokers";
+        findings.notes.push(format!("{note}: {reduced}"));
     }
     let facts = attach_offsets(groups, &mut topics, findings);
     let mut topics: Vec<_> = topics.into_values().collect();
@@ -165,12 +165,12 @@ fn attach_offsets(
     }
     groups.retain(|_, group| !group.offsets.is_empty());
     if dropped > 0 {
-        let note = "committed offsets of deleted or excluded topics are not imported";
-        findings.notes.push(format!("{dropped} {note}"));
+        let note = "committed offsets of deleted or excluded topics, which are not imported";
+        findings.notes.push(format!("{note}: {dropped}"));
     }
     if beyond_end > 0 {
-        let note = "committed offsets are beyond the end of their partitions";
-        findings.notes.push(format!("{beyond_end} {note}"));
+        let note = "committed offsets beyond the end of their partitions";
+        findings.notes.push(format!("{note}: {beyond_end}"));
     }
     hash
 }

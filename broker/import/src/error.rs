@@ -68,7 +68,7 @@ pub enum Problem {
     #[error("{flag} {value} matches nothing in the source: correct it, or leave it out")]
     Unmatched { flag: &'static str, value: String },
     #[error(
-        "{partition} has no replica in the source ({count} of the topic's partitions have none): \
+        "{partition} has no replica in the source (such partitions of the topic: {count}): \
          add the missing log directories, or pass --exclude-topic {}",
         partition.topic
     )]

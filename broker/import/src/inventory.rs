@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::validate_topic_name;
-use protocol::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use protocol::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 use storage::formats::parse_partition_name;
 
 use crate::{
@@ -74,6 +74,31 @@ pub(crate) fn check_directories(dirs: &[SourceDir], findings: &mut Findings) {
                 "{} was not shut down cleanly, or was copied from a running broker",
                 dir.path.display()
             ));
+        }
+    }
+}
+
+/// Compares a partition's end with the high watermarks of replicas that were not read, because
+/// their directories are missing or ignored.
+pub(crate) fn check_unread_replicas(
+    partition: &TopicPartition,
+    end: Offset,
+    dirs: &[SourceDir],
+    findings: &mut Findings,
+) {
+    for dir in dirs {
+        let Some(reached) = dir.high_watermarks.get(partition).copied().filter(|at| *at > end)
+        else {
+            continue;
+        };
+        let (partition, broker) = (partition.clone(), dir.broker);
+        if dir.subdirectories.contains(&partition.to_string()) {
+            findings.notes.push(format!(
+                "{partition} ends at offset {end}, but its ignored replica on broker {broker} had \
+                 committed records up to {reached}"
+            ));
+        } else {
+            findings.problems.push(Problem::MissingRecords { partition, end, broker, reached });
         }
     }
 }

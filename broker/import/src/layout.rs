@@ -31,7 +31,7 @@ pub struct Layout {
     /// The first producer id that the cluster allocates.
     pub next_producer_id: ProducerId,
     /// A hash of everything on which the nodes must agree.
-    fingerprint: Uuid,
+    pub fingerprint: Uuid,
 }
 
 /// A topic of the new cluster.

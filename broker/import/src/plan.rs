@@ -64,6 +64,9 @@ impl Plan {
         findings.refuse()?;
 
         scan_topics(&topics, &mut scanned, progress, &mut findings)?;
+        for (partition, log) in scanned.iter().flat_map(|topic| &topic.logs) {
+            inventory::check_unread_replicas(partition, log.end_offset, &sources, &mut findings);
+        }
         let mut groups = Groups::new();
         for topic in &mut scanned {
             match topic.name.as_str() {
@@ -177,8 +180,8 @@ fn describe(
     }
     if with_unknown_defaults > 0 {
         findings.notes.push(format!(
-            "{with_unknown_defaults} topics get the new brokers' retention or cleanup policy, which \
-             may differ from Kafka's: describe them with `kafka-configs.sh --all` to keep theirs"
+            "topics that get the new brokers' retention or cleanup policy, which may differ from \
+             Kafka's: {with_unknown_defaults}; describe them with `kafka-configs.sh --all` to keep theirs"
         ));
     }
     if request.topic_list.is_none() {

@@ -123,7 +123,7 @@ fn torn_write_is_left_out_only_at_the_end_of_an_unclean_log() {
     let (intact, third) = (two_records(), record(2, 0, "c"));
     let mut damaged = third.clone();
     *damaged.last_mut().unwrap() ^= 1;
-    for tail in [&third[..30], &third[..third.len() - 1], &damaged, &[0; 1000]] {
+    for tail in [&third[..30], &third[..third.len() - 2], &damaged, &[0; 1000]] {
         let source = Source::with_log(&intact);
         source.write_log(1, "orders-0", &[&intact, tail].concat());
         assert_refused(&source, "", &format!("is corrupt at byte {}", intact.len()));

@@ -113,3 +113,18 @@ fn directories_must_be_different_ones_of_one_cluster() {
     ];
     assert_eq!(findings.problems, expected);
 }
+
+#[test]
+fn high_watermark_of_an_unread_replica_reveals_lost_records() {
+    let check = |end, subdirectory: &str| {
+        let (mut dir, mut findings) = (SourceDir::default(), Findings::default());
+        dir.high_watermarks.insert(fixture::partition(), Offset(9));
+        dir.subdirectories.push(subdirectory.to_owned());
+        check_unread_replicas(&fixture::partition(), Offset(end), &[dir], &mut findings);
+        (findings.problems.len(), findings.notes.len())
+    };
+    assert_eq!(
+        [check(9, "other-0"), check(8, "other-0"), check(8, "t-0")],
+        [(0, 0), (1, 0), (0, 1)]
+    );
+}

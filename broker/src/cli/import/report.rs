@@ -15,6 +15,7 @@ const LINES_MAX: usize = 50;
 pub(super) struct Report {
     dry_run: bool,
     cluster_id: String,
+    plan_id: String,
     next_producer_id: i64,
     groups: usize,
     committed_offsets: usize,
@@ -69,6 +70,7 @@ impl Report {
         Self {
             dry_run,
             cluster_id: layout.cluster_id.clone(),
+            plan_id: layout.fingerprint.to_string(),
             next_producer_id: layout.next_producer_id.0,
             groups: plan.groups,
             committed_offsets: plan.committed_offsets,
@@ -84,13 +86,13 @@ impl Report {
         }
         let ids = |selected| {
             let nodes = self.nodes.iter().filter(|node| node.selected == selected);
-            nodes.map(|node| node.id.to_string()).collect::<Vec<_>>().join(", ")
+            nodes.map(|node| format!("node {}", node.id)).collect::<Vec<_>>().join(", ")
         };
         let next = match ids(false).as_str() {
             "" => "Start each node with `ottla start`.".to_owned(),
-            others => format!("The import of node {others} must show the same cluster id."),
+            others => format!("The import of {others} must show the same plan id."),
         };
-        format!("Imported node {} of cluster {}. {next}", ids(true), self.cluster_id)
+        format!("Imported {} of cluster {}. {next}", ids(true), self.cluster_id)
     }
 }
 
@@ -144,6 +146,7 @@ impl fmt::Display for Report {
         });
         table(f, ["NODE", "THIS RUN", "REPLICAS", "SIZE", "DIRECTORY"], directories)?;
         writeln!(f, "cluster id:        {}", self.cluster_id)?;
+        writeln!(f, "plan id:           {}", self.plan_id)?;
         writeln!(f, "groups:            {}", self.groups)?;
         writeln!(f, "committed offsets: {}", self.committed_offsets)?;
         writeln!(f, "first producer id: {}", self.next_producer_id)?;
