@@ -16,6 +16,7 @@ fn every_command_shows_examples() {
         "start",
         "dev",
         "format",
+        "import",
         "doctor",
         "topic create",
         "topic list",
