@@ -18,6 +18,9 @@ const VAGUE_NAMES: [&str; 5] = ["types", "utils", "util", "helpers", "misc"];
 /// Names of plans and notes, which belong in the issue tracker.
 const NOTE_NAMES: [&str; 5] = ["todo", "plan", "notes", "diary", "scratch"];
 
+/// Helm prints the file of this name after an installation.
+const HELM_NOTES: &str = "/templates/NOTES.txt";
+
 /// Documents outside the repository, which a reader cannot open. Each name is split so that this
 /// file passes the rule.
 const EXTERNAL_DOCUMENTS: [&str; 3] =
@@ -77,7 +80,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
     if is_source && VAGUE_NAMES.contains(&&*stem) {
         violations.push(format!("`{stem}` is too vague: name the file after its contents"));
     }
-    if NOTE_NAMES.contains(&&*stem) && !is_source {
+    if NOTE_NAMES.contains(&&*stem) && !is_source && !file.ends_with(HELM_NOTES) {
         violations.push("plans and notes belong in the issue tracker".to_owned());
     }
     let is_production = matches!(&*extension, "rs" | "toml")
