@@ -18,6 +18,7 @@ mod problems;
 mod query;
 mod quorum;
 mod records;
+mod replication;
 mod source;
 mod topics;
 mod transactions;

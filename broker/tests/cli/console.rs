@@ -162,13 +162,14 @@ fn reading_creates_nothing_and_bad_parameters_are_explained() {
 fn topics_and_groups_are_filtered_sorted_and_paged() {
     let console = Console::start(&[]);
     console.run("topic create orders --partitions 3 --config retention.ms=86400000", "");
-    console.run("topic create audit --partitions 1", "");
+    console.run("topic create audit --partitions 1 --config cleanup.policy=compact", "");
     console.run("produce orders --partition 1", "a\nb\nc\n");
     console.run("consume orders --group .. --from-beginning --count 3", "");
     console.run("produce orders --partition 1", "d\ne\n");
 
     let names = |query: &str| column(&console.api(&format!("topics?{query}"))["rows"], "/name");
     assert_eq!(names(""), json!(["audit", "orders"]));
+    assert_eq!(column(&console.api("topics")["rows"], "/compacts"), json!([true, false]));
     assert_eq!(names("q=ORD"), json!(["orders"]));
     assert_eq!(names("sort=records&order=desc&limit=1"), json!(["orders"]));
     assert_eq!(names("show=all&limit=2&page=2"), json!(["orders"]));

@@ -22,8 +22,8 @@ use super::{
     listing::Long,
     problems::{self, BrokerStatus, LogDir, NodeStatus, State, VoterStatus},
     quorum::{self, Voters},
+    replication::PartitionCounts,
     source::Source,
-    topics::PartitionCounts,
 };
 use crate::runtime::build_info;
 

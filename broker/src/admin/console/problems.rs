@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{listing::Long, topics::PartitionCounts};
+use super::{listing::Long, replication::PartitionCounts};
 
 #[derive(Debug, Serialize)]
 pub(super) struct NodeStatus {

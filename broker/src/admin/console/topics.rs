@@ -4,11 +4,12 @@ use std::cmp::Ordering;
 
 use metadata::{
     Partition, Topic,
-    config::{ConfigSource, TopicConfig, describe_topic},
+    config::{ConfigEntry, ConfigSource, describe_topic},
 };
 use protocol::{
     BrokerId, PartitionIndex, TopicPartition,
     api::list_offsets::{EARLIEST, LATEST},
+    effective_min_insync_replicas,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -18,71 +19,13 @@ use super::{
     listing::{Listing, Long},
     logs::{ByPartition, Logs, READ_UNCOMMITTED},
     query::Query,
+    replication::{MinIsr, PartitionCounts, State},
     source::Source,
 };
 use crate::{
     config::topic_config,
     coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
 };
-
-/// A partition's replication state, worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-enum State {
-    Offline,
-    UnderMinIsr,
-    UnderReplicated,
-    Healthy,
-}
-
-impl State {
-    fn of(partition: &Partition, config: &TopicConfig) -> Self {
-        if partition.leader.is_none() {
-            Self::Offline
-        } else if partition.isr.len() < partition.effective_min_insync_replicas(config) {
-            Self::UnderMinIsr
-        } else if partition.isr.len() < partition.replicas.len() {
-            Self::UnderReplicated
-        } else {
-            Self::Healthy
-        }
-    }
-}
-
-/// Partitions by state. Each counts only under its worst.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct PartitionCounts {
-    pub(super) total: usize,
-    pub(super) offline: usize,
-    pub(super) under_min_isr: usize,
-    pub(super) under_replicated: usize,
-}
-
-impl PartitionCounts {
-    pub(super) fn of_cluster(source: &Source<'_>) -> Self {
-        let mut counts = Self::default();
-        for topic in source.image.topics().iter() {
-            counts.add(topic, &config_of(source, topic));
-        }
-        counts
-    }
-
-    fn add(&mut self, topic: &Topic, config: &TopicConfig) {
-        for (_, partition) in topic.partitions() {
-            self.total += 1;
-            match State::of(partition, config) {
-                State::Offline => self.offline += 1,
-                State::UnderMinIsr => self.under_min_isr += 1,
-                State::UnderReplicated => self.under_replicated += 1,
-                State::Healthy => {}
-            }
-        }
-    }
-
-    fn degraded(&self) -> [usize; 3] {
-        [self.offline, self.under_min_isr, self.under_replicated]
-    }
-}
 
 #[derive(Serialize)]
 struct TopicRow<'a> {
@@ -102,24 +45,31 @@ struct TopicRow<'a> {
 }
 
 impl<'a> TopicRow<'a> {
-    fn new(source: &Source<'_>, topic: &'a Topic) -> Self {
-        let config = config_of(source, topic);
+    fn new(topic: &'a Topic, min_isr: usize) -> Self {
         let mut partitions = PartitionCounts::default();
-        partitions.add(topic, &config);
-        let first = topic.partition(PartitionIndex(0));
+        partitions.add(topic, min_isr);
+        let replication_factor =
+            topic.partition(PartitionIndex(0)).map_or(0, |first| first.replicas.len());
         Self {
             topic,
             name: topic.name.as_str(),
             is_internal: [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic.name.as_str()),
             partitions,
-            replication_factor: first.map_or(0, |first| first.replicas.len()),
-            min_isr: first.map_or(0, |first| first.effective_min_insync_replicas(&config)),
-            deletes: config.cleanup_policy.delete,
-            compacts: config.cleanup_policy.compact,
-            retention_ms: config.retention_ms,
+            replication_factor,
+            min_isr: effective_min_insync_replicas(min_isr, replication_factor),
+            deletes: false,
+            compacts: false,
+            retention_ms: None,
             records: None,
             size: None,
         }
+    }
+
+    fn set_retention(&mut self, source: &Source<'_>) {
+        let config = topic_config::resolve(&source.broker.config, &source.image, self.name);
+        self.deletes = config.cleanup_policy.delete;
+        self.compacts = config.cleanup_policy.compact;
+        self.retention_ms = config.retention_ms;
     }
 
     fn set_usage(&mut self, usage: &Usage) {
@@ -208,10 +158,10 @@ impl Usage {
 pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let listing = Listing::parse(query, &["name", "state", "partitions", "records", "size"])?;
     let show = query.choice("show", &["user", "all", "degraded"])?;
-    let mut rows = Vec::new();
+    let (mut rows, mut min_isr) = (Vec::new(), MinIsr::new(source));
     for topic in source.image.topics().iter() {
         if listing.matches(topic.name.as_str()) {
-            rows.push(TopicRow::new(source, topic));
+            rows.push(TopicRow::new(topic, min_isr.of(topic)));
         }
     }
     rows.retain(|row| match show {
@@ -234,6 +184,9 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
     if !sorts_by_usage {
         add_usage(source, &mut page.rows).await;
     }
+    for row in &mut page.rows {
+        row.set_retention(source);
+    }
     Ok(json!(page))
 }
 
@@ -252,12 +205,13 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let topic = source.topic(query.required("name")?)?;
     let partitions = partitions_of(topic).collect();
     let usage = Usage::fetch(source, partitions).await;
-    let mut summary = TopicRow::new(source, topic);
+    let min_isr = MinIsr::new(source).of(topic);
+    let mut summary = TopicRow::new(topic, min_isr);
+    summary.set_retention(source);
     summary.set_usage(&usage);
-    let config = config_of(source, topic);
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
-        let state = State::of(partition, &config);
+        let state = State::of(partition, min_isr);
         if (shows_all || state != State::Healthy) && listing.matches(&index.to_string()) {
             rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
         }
@@ -271,11 +225,11 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
 /// The partitions of all topics that are not fully replicated. It needs no other node.
 pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let listing = Listing::parse(query, &["state", "partition", "leader"])?;
-    let (mut rows, usage) = (Vec::new(), Usage::default());
+    let (mut rows, usage, mut min_isrs) = (Vec::new(), Usage::default(), MinIsr::new(source));
     for topic in source.image.topics().iter().filter(|it| listing.matches(it.name.as_str())) {
-        let config = config_of(source, topic);
+        let min_isr = min_isrs.of(topic);
         for (index, partition) in topic.partitions() {
-            let state = State::of(partition, &config);
+            let state = State::of(partition, min_isr);
             if state != State::Healthy {
                 rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
             }
@@ -291,7 +245,7 @@ pub(super) fn configs(source: &Source<'_>, query: &Query) -> Result<Value, ApiEr
         topic_config::with_layers(&source.broker.config, &source.image, name, describe_topic);
     entries.retain(|entry| listing.matches(&entry.name));
     entries.sort_by(|a, b| a.name.cmp(&b.name));
-    let row = |entry: metadata::config::ConfigEntry| {
+    let row = |entry: ConfigEntry| {
         let origin = match entry.source {
             ConfigSource::Topic => "topic",
             ConfigSource::DynamicBroker => "broker",
@@ -324,10 +278,6 @@ struct ConfigRow {
     is_sensitive: bool,
     source: &'static str,
     documentation: &'static str,
-}
-
-fn config_of(source: &Source<'_>, topic: &Topic) -> TopicConfig {
-    topic_config::resolve(&source.broker.config, &source.image, topic.name.as_str())
 }
 
 fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartition> {

@@ -1,0 +1,92 @@
+//! The replication state of partitions, according to the metadata image.
+
+use std::collections::BTreeMap;
+
+use metadata::{ConfigResource, Partition, Topic};
+use protocol::effective_min_insync_replicas;
+use serde::Serialize;
+
+use super::source::Source;
+use crate::config::topic_config;
+
+/// A partition's replication state, worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum State {
+    Offline,
+    UnderMinIsr,
+    UnderReplicated,
+    Healthy,
+}
+
+impl State {
+    pub(super) fn of(partition: &Partition, min_isr: usize) -> Self {
+        let (isr, replicas) = (partition.isr.len(), partition.replicas.len());
+        if partition.leader.is_none() {
+            Self::Offline
+        } else if isr < effective_min_insync_replicas(min_isr, replicas) {
+            Self::UnderMinIsr
+        } else if isr < replicas {
+            Self::UnderReplicated
+        } else {
+            Self::Healthy
+        }
+    }
+}
+
+/// Looks up topics' `min.insync.replicas`. Resolving the configuration of thousands of topics is
+/// slow, so it resolves one topic for each distinct override of that key.
+pub(super) struct MinIsr<'a> {
+    source: &'a Source<'a>,
+    by_override: BTreeMap<Option<&'a str>, usize>,
+}
+
+impl<'a> MinIsr<'a> {
+    pub(super) fn new(source: &'a Source<'a>) -> Self {
+        Self { source, by_override: BTreeMap::new() }
+    }
+
+    pub(super) fn of(&mut self, topic: &Topic) -> usize {
+        let (source, name) = (self.source, topic.name.as_str());
+        let set = source.image.configs().get(&ConfigResource::topic(name), "min.insync.replicas");
+        *self.by_override.entry(set).or_insert_with(|| {
+            topic_config::resolve(&source.broker.config, &source.image, name).min_insync_replicas
+        })
+    }
+}
+
+/// Partitions by state. Each counts only under its worst.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct PartitionCounts {
+    pub(super) total: usize,
+    pub(super) offline: usize,
+    pub(super) under_min_isr: usize,
+    pub(super) under_replicated: usize,
+}
+
+impl PartitionCounts {
+    pub(super) fn of_cluster(source: &Source<'_>) -> Self {
+        let (mut counts, mut min_isr) = (Self::default(), MinIsr::new(source));
+        for topic in source.image.topics().iter() {
+            counts.add(topic, min_isr.of(topic));
+        }
+        counts
+    }
+
+    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize) {
+        for (_, partition) in topic.partitions() {
+            self.total += 1;
+            match State::of(partition, min_isr) {
+                State::Offline => self.offline += 1,
+                State::UnderMinIsr => self.under_min_isr += 1,
+                State::UnderReplicated => self.under_replicated += 1,
+                State::Healthy => {}
+            }
+        }
+    }
+
+    /// The counts of the degraded states, worst first.
+    pub(super) fn degraded(&self) -> [usize; 3] {
+        [self.offline, self.under_min_isr, self.under_replicated]
+    }
+}
