@@ -26,7 +26,8 @@ async function joinGroup() {
 async function fillCluster() {
   await Promise.all([
     run(['topic', 'create', 'orders', '--partitions', '3', '--config', 'retention.ms=86400000']),
-    run(['topic', 'create', 'audit', 'payments', '--partitions', '1']),
+    run(['topic', 'create', 'audit', '--partitions', '1']),
+    run(['topic', 'create', 'payments', '--partitions', '1', '--config', 'min.insync.replicas=3']),
   ])
   client('produce', 'payments', '--transactional-id', TRANSACTION, '--transaction-timeout', '10m')
     .stdin.write('open\n')
@@ -70,6 +71,8 @@ async function topics(tab) {
   await tab.click('orders')
   await tab.hasColumn(5, ['5', '0', '0'])
   await tab.check('partitions')
+  await tab.page.getByRole('navigation', { name: 'Views' }).getByText('Groups').click()
+  await tab.hasColumn(0, [GROUP])
   await tab.click('Configuration')
   await tab.shows('86400000')
   await tab.check('configuration')
@@ -138,9 +141,11 @@ async function failures(tab, pids) {
   await tab.page.emulateMedia({ colorScheme: 'dark' })
   process.kill(pids[2], 'SIGKILL')
   await tab.visit('')
-  await tab.shows('Broker 3 is fenced', 'Degraded partitions')
+  await tab.shows('Broker 3 is fenced', '1 partition is under min ISR', '10 partitions are under-replicated')
+  await tab.page.getByRole('table', { name: 'Degraded partitions' }).scrollIntoViewIfNeeded()
   await tab.check('degraded')
   await tab.page.setViewportSize({ width: 390, height: 800 })
+  await tab.page.evaluate(() => scrollTo(0, 0))
   await tab.check('narrow')
   await tab.page.setViewportSize({ width: 1280, height: 800 })
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    metrics::{BUCKET_BOUNDS, Metrics},
+    metrics::{BUCKET_BOUNDS, Metrics, Phase, RequestKind},
     runtime::Shutdown,
 };
 
@@ -96,7 +96,11 @@ impl Totals {
             bytes_out: metrics.traffic.bytes_out.get(),
             records_in: metrics.traffic.messages_in.get(),
             produce: metrics.requests.total_time(ApiKey::Produce).counts,
-            fetch: metrics.requests.total_time(ApiKey::Fetch).counts,
+            // The total would mostly show how long consumers chose to wait for records.
+            fetch: metrics
+                .requests
+                .time(RequestKind::Api(ApiKey::Fetch), Some(Phase::Local))
+                .counts,
         }
     }
 

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use self::{
-    scan::{Reader, Scan},
+    scan::{Reader, Scan, Stop},
     selection::{Selection, Start},
 };
 use super::{
@@ -61,6 +61,8 @@ pub(super) async fn read(source: &Source<'_>, query: &Query) -> Result<Value, Ap
             break stop;
         }
     };
+    let is_missing_partition = scan.readers.len() < selection.partitions.len();
+    let stop = if stop == Stop::End && is_missing_partition { Stop::Failure } else { stop };
     let positions: Vec<_> = scan.readers.iter().map(position).collect();
     Ok(json!({
         "records": scan.rows,

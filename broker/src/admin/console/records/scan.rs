@@ -44,7 +44,7 @@ pub(super) struct Filter {
 pub(super) enum Stop {
     /// Every range was read to its end.
     End,
-    /// A fetch failed, and every other range was read to its end.
+    /// A partition could not be read, and every other range was read to its end.
     Failure,
     Limit,
     Records,

@@ -61,6 +61,7 @@ export class Resource {
   /** @type {AbortController | null} */
   #request = null
   #query = ''
+  #loadedQuery = ''
 
   /** @param {string} name */
   constructor(name) {
@@ -69,6 +70,11 @@ export class Resource {
 
   get isLoading() {
     return this.#request !== null
+  }
+
+  /** Whether data for other parameters is loading, rather than a refresh. */
+  get isChanging() {
+    return this.isLoading && this.#query !== this.#loadedQuery
   }
 
   /**
@@ -91,6 +97,7 @@ export class Resource {
       if (!this.error.isTransient) this.data = null
     } else {
       this.data = result
+      this.#loadedQuery = query
       this.error = null
       this.loadedAt = Date.now()
       accept?.(result)

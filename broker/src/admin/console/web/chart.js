@@ -37,10 +37,11 @@ export function chart({ title, note, series, format }, { samples, interval_ms })
   const paths = series.map(([, value], index) => {
     const runs = split(samples, value, 3 * interval_ms).map((run) =>
       run.map((it) => [SIZE * position(it), SIZE * (1 - (value(it) ?? 0) / top)].map(Math.round)))
-    // The repeated first point makes a run of one sample visible.
-    const line = runs.map((run) => `M${run[0]}L${run.join('L')}`).join('')
+    const line = runs.map((run) => `M${run.join('L')}`).join('')
+    const dots = runs.filter((run) => run.length === 1).map((run) => `M${run[0]}h0`).join('')
     const area = runs.map((run) => `M${run[0][0]},${SIZE}L${run.join('L')}V${SIZE}Z`).join('')
-    return [h(`path.area.series-${index}`, { d: area }), h(`path.line.series-${index}`, { d: line })]
+    return Object.entries({ area, line, 'line.dots': dots })
+      .map(([kind, d]) => h(`path.${kind}.series-${index}`, { d }))
   })
   const grid = [0, 0.5, 1].map((part) => {
     const y = `${100 * (1 - part)}%`

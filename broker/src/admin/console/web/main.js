@@ -124,7 +124,7 @@ function sidebarView() {
     h('a.brand', { href: href('') }, h('img', { src: 'console/icon.svg', alt: '' }), 'Ottla'),
     h('nav', { 'aria-label': 'Sections' }, links),
     h('a.health', { href: href(''), title: "The cluster's health" }, badge(...health(cluster))),
-    own && h('p.own-node', {}, `Node ${own.id}`, h('br'), `${own.version} (${own.commit})`),
+    own && h('p.own-node', { title: `Commit ${own.commit}` }, `Node ${own.id} · version ${own.version}`),
     h('div.controls', {},
       h('button', { type: 'button', title: 'Pause or resume refreshing', onclick: togglePause },
         isPaused ? 'Resume' : 'Pause'),

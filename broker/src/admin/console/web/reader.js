@@ -32,13 +32,28 @@ export class Reader {
     this.isSearch = Boolean(params.q)
   }
 
-  /** Whether the last request stopped before the end of its range. */
+  /** The offsets that the last request left unread in its range. */
+  get remaining() {
+    return [...this.positions.values()].reduce((sum, it) => sum + BigInt(it.until) - BigInt(it.next), 0n)
+  }
+
   get isCutShort() {
-    return this.resource.data !== null && this.resource.data.stopped !== 'end'
+    return this.remaining > 0n
+  }
+
+  /** Whether the last request could not read one of the partitions. */
+  get isIncomplete() {
+    return this.resource.data?.stopped === 'failure'
   }
 
   get hasOlder() {
     return [...this.positions.values()].some((it) => BigInt(it.first) > BigInt(it.log_start))
+  }
+
+  /** Whether to read again without being asked: to follow the log, or after a failed start. */
+  get isDue() {
+    const { error } = this.resource
+    return (!error || error.isTransient) && (this.isLive || this.positions.size === 0)
   }
 
   /** Reads the first records, or those after the ones read so far. */
@@ -46,11 +61,13 @@ export class Reader {
     const after = this.#cursor('next')
     if (this.isLive) {
       // A plain tail jumps to the newest records. A search must examine all of them.
-      const from = !this.isSearch ? 'newest' : this.hasStarted ? 'oldest' : 'end'
+      const from = !this.isSearch ? 'newest' : after ? 'oldest' : 'end'
       return this.#read({ from, after }, true)
     }
-    if (this.isNewestFirst && this.hasStarted) {
-      return this.#read({ from: 'oldest', after, before: this.#cursor('until') }, true)
+    if (this.isNewestFirst && this.isCutShort) {
+      // A partition that was offline has no position, and would be read from its start.
+      const partitions = [...this.positions.keys()].join(',')
+      return this.#read({ from: 'oldest', partitions, after, before: this.#cursor('until') }, true)
     }
     return this.#read({ after }, true)
   }
@@ -68,7 +85,7 @@ export class Reader {
   #read(params, isForward) {
     if (this.resource.isLoading) return
     this.resource.load({ ...this.#params, ...params }, (read) => this.#accept(read, isForward))
-    redraw()
+    if (!this.isLive) redraw()
   }
 
   /** @param {Records} read @param {boolean} isForward */

@@ -4,7 +4,7 @@
 /** @import { Paged } from './responses' */
 import { h } from './dom.js'
 import { integer } from './format.js'
-import { hrefWith, replaceParams, route } from './route.js'
+import { hrefWith, route } from './route.js'
 import { empty } from './widgets.js'
 
 /**
@@ -79,11 +79,12 @@ function pager({ rows, total, page, limit }) {
   /** A button at the end stays focusable. @param {string} label @param {number} target */
   const button = (label, target) => {
     const exists = target >= 1 && target <= pages
-    const onclick = () => exists && (location.hash = hrefWith({ page: target }))
+    /** @param {{ currentTarget: Element }} event */
+    const onclick = ({ currentTarget }) => exists && turnTo(target, currentTarget)
     return h('button', { type: 'button', 'aria-disabled': !exists && 'true', onclick }, label)
   }
   /** @param {{ target: HTMLInputElement }} event */
-  const onchange = ({ target }) => target.reportValidity() && replaceParams({ page: target.value })
+  const onchange = ({ target }) => target.reportValidity() && turnTo(target.valueAsNumber, target)
   return h('nav.card-footer', { 'aria-label': 'Pages' },
     h('span.grow', {}, `${integer(first)}–${integer(first + rows.length - 1)} of ${integer(total)}`),
     h('label', {}, 'Page ',
@@ -93,6 +94,13 @@ function pager({ rows, total, page, limit }) {
     button('Previous', page - 1),
     button('Next', page + 1),
   )
+}
+
+/** Opens a page of a table at its first row. @param {number} page @param {Element} control */
+function turnTo(page, control) {
+  const card = control.closest('.card')
+  if (card && card.getBoundingClientRect().top < 0) card.scrollIntoView()
+  location.hash = hrefWith({ page })
 }
 
 /** The URL's parameters for the page's table. */

@@ -1,7 +1,7 @@
 // The small parts that several pages share.
 
 /** @import { Child } from './dom.js' */
-/** @import { Resource } from './api.js' */
+/** @import { ApiError, Resource } from './api.js' */
 /** @import { PartitionSet, Response } from './responses' */
 import { h } from './dom.js'
 import { NONE, clockTime, count, sentence } from './format.js'
@@ -138,16 +138,13 @@ export function toolbar(...controls) {
  * @param {(data: T) => Child} view
  * @returns {Child}
  */
-export function loaded({ data, error, loadedAt }, view) {
-  if (!data) {
-    return error
-      ? h('div.card', { role: 'alert' }, empty(errorTitle(error.status), sentence(error.message)))
-      : h('div.card.loading', { role: 'status' }, 'Loading…')
-  }
+export function loaded({ data, error, loadedAt, isChanging }, view) {
+  if (!data) return placeholder(error)
   const age = `This is the state at ${clockTime(loadedAt)}.`
   return [
     // The whole page has one notice for a node that does not respond.
     error && error.status !== 0 && notice('critical', `${sentence(error.message)} ${age}`),
+    isChanging && h('div.progress', { role: 'progressbar', 'aria-label': 'Loading' }),
     warnings(data.warnings),
     view(data),
   ]
@@ -159,7 +156,9 @@ export function warnings(texts) {
   return texts.length > 0 && notice('warning', [h('strong', {}, 'Some data is missing'), lines])
 }
 
-/** @param {number} status */
-export function errorTitle(status) {
-  return { 400: 'Invalid request', 403: 'Not allowed', 404: 'Not found' }[status] ?? 'Unavailable'
+/** Stands in for data that is loading, or that failed to load. @param {ApiError | null} error */
+export function placeholder(error) {
+  if (!error) return h('div.card.loading', { role: 'status' }, 'Loading…')
+  const title = { 400: 'Invalid request', 403: 'Not allowed', 404: 'Not found' }[error.status]
+  return h('div.card', { role: 'alert' }, empty(title ?? 'Unavailable', sentence(error.message)))
 }

@@ -85,6 +85,15 @@ fn compacted_gap_ends_the_range() {
 }
 
 #[test]
+fn empty_fetch_skips_no_offset_that_the_leader_cannot_serve_yet() {
+    let mut reader = Reader::new(0, 0..10, 6, 0..10);
+    reader.skip_gap(10, 6);
+    assert_eq!((reader.next, reader.has_failed), (6, false));
+    reader.skip_gap(6, 6);
+    assert_eq!((reader.next, reader.has_failed), (6, true));
+}
+
+#[test]
 fn search_without_a_match_stops_at_the_record_limit() {
     let records = batch(&at(0), 0, &vec!["a"; SCANNED_RECORDS_MAX + 1]);
     let filter = Filter { search: Some(Regex::new("b").unwrap()), ..filter(10) };

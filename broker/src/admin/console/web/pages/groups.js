@@ -39,7 +39,12 @@ const OFFSETS = {
   columns: [
     { label: 'Topic', sort: 'partition', cell: (it) => topicLink(it.topic) },
     { label: 'Partition', cell: (it) => it.partition },
-    { label: 'Client', sort: 'client', kind: 'wide', cell: (it) => it.client_id === null ? muted('unassigned') : name(it.client_id) },
+    {
+      label: 'Client',
+      sort: 'client',
+      kind: 'wide',
+      cell: ({ client_id }) => client_id === null ? muted('unassigned') : name(client_id),
+    },
     { label: 'Committed', kind: 'number', cell: committed },
     { label: 'End offset', kind: 'number', cell: (it) => integer(it.end) },
     { label: 'Lag', sort: 'lag', kind: 'number', hint: LAG_HINT, cell: (it) => lag(it.lag) },
@@ -49,11 +54,16 @@ const OFFSETS = {
 /** @type {Layout<Member>} */
 const MEMBERS = {
   label: 'Members',
+  rowClass: () => 'member',
   key: (member) => member.id,
   defaultSort: 'client',
   columns: [
     { label: 'Client', sort: 'client', cell: (member) => name(member.client_id) },
-    { label: 'Member id', cell: (it) => muted([name(it.id), it.instance_id !== null && h('div', {}, 'instance ', name(it.instance_id))]) },
+    {
+      label: 'Member id',
+      cell: ({ id, instance_id }) =>
+        muted([name(id), instance_id !== null && h('div', {}, 'instance ', name(instance_id))]),
+    },
     { label: 'Host', cell: (member) => h('code', {}, member.host.replace(/^\//, '')) },
     { label: 'Assignment', kind: 'text', cell: (member) => partitionSet(member.assignment, true) },
     { label: 'Partitions', sort: 'partitions', kind: 'number', cell: (it) => integer(it.assignment.count) },
@@ -119,7 +129,7 @@ function groupTab(id, view, layout, filterLabel, whenEmpty) {
           ['Lag', integer(group.lag)],
           ['Members', integer(group.members)],
           ['Partitions', integer(group.partitions)],
-          ['Assignor', name(group.assignor || NONE), name(group.protocol_type || NONE)],
+          ['Assignor', name(group.assignor || NONE), group.protocol_type && name(`protocol type ${group.protocol_type}`)],
           ['Coordinator', `node ${group.coordinator}`],
         ]),
         toolbar(filterField(filterLabel)),

@@ -34,7 +34,11 @@ const NODES = {
       cell: ({ broker, voter }) =>
         [h('code', {}, broker?.address ?? voter?.address), broker?.rack && muted(` rack ${broker.rack}`)],
     },
-    { label: 'Version', cell: (it) => it.version ? [it.version, ' ', muted(it.commit ?? '')] : muted() },
+    {
+      label: 'Version',
+      cell: ({ version, commit }) =>
+        version ? [version, ' ', h('code.muted', { title: commit }, commit?.slice(0, 7))] : muted(),
+    },
     { label: 'Leaders', kind: 'number', cell: (node) => integer(node.broker?.leaders) },
     { label: 'Replicas', kind: 'number', cell: (node) => integer(node.broker?.replicas) },
     { label: 'Disk', cell: ({ broker }) => broker?.log_dirs.length ? broker.log_dirs.map(disk) : muted() },
@@ -145,7 +149,7 @@ function charts(history) {
     }, history),
     chart({
       title: 'Fetch latency',
-      note: 'includes waiting for records',
+      note: 'without waiting for records',
       format: duration,
       series: [['p50', (it) => it.fetch.p50_ms], ['p99', (it) => it.fetch.p99_ms]],
     }, history),

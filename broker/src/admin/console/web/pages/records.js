@@ -1,15 +1,15 @@
 // The record browser of a topic: newest or oldest records, by offset or time, live, and searched.
 
-/** @import { Child } from '../dom.js' */
+/** @import { Attributes, Child } from '../dom.js' */
 /** @import { LogRecord, Payload } from '../responses' */
 /** @import { Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
-import { h } from '../dom.js'
+import { h, redraw } from '../dom.js'
 import { bytes, count, dateTime, integer, localIso, sentence } from '../format.js'
 import { Reader } from '../reader.js'
-import { hrefWith, route } from '../route.js'
+import { hrefWith, replaceParams, route } from '../route.js'
 import { table } from '../table.js'
-import { choices, empty, errorTitle, muted, notice, toolbar, warnings } from '../widgets.js'
+import { choices, empty, muted, notice, placeholder, toolbar, warnings } from '../widgets.js'
 import { isMarker, kindBadge, spacedHex } from './record.js'
 
 const STARTS = { newest: 'Newest', live: 'Live', oldest: 'Oldest', offset: 'From offset', time: 'From time' }
@@ -19,6 +19,12 @@ const DEFAULT_AGE_MS = 15 * 60_000
 
 /** The positions of at most this many partitions are listed after a search. */
 const POSITIONS_MAX = 4
+
+/** The characters shown before a match, so that the match is within its cell. */
+const MATCH_CONTEXT_MAX = 20
+
+/** As in the node. */
+const PARTITIONS_MAX = 64
 
 /** @type {Record<string, string | undefined>} */
 const LIMITS = {
@@ -71,6 +77,7 @@ export function recordBrowser(topic) {
     reader.resource.cancel()
     reader = new Reader(selection())
     reader.readNext()
+    redraw()
   }
 
   /** @param {SubmitEvent & { currentTarget: HTMLFormElement }} event */
@@ -94,11 +101,14 @@ export function recordBrowser(topic) {
 
   return {
     load() {
-      if (JSON.stringify(selection()) !== selected) restart()
+      const { time } = selection()
+      // The default time goes into the URL, so that a link shows the same records later.
+      if (time !== undefined && time !== route().params.time) replaceParams({ time })
+      else if (JSON.stringify(selection()) !== selected) restart()
     },
     tick() {
-      const { error } = reader.resource
-      if (error ? error.isTransient && (reader.isLive || !reader.hasStarted) : reader.isLive) reader.readNext()
+      // A live tail waits while a record is open, so that its row is still there afterwards.
+      if (reader.isDue && !route().params.record) reader.readNext()
     },
     view() {
       if (reader.hasStarted || reader.resource.error) shown = reader
@@ -106,27 +116,41 @@ export function recordBrowser(topic) {
       if (error?.status === 403) return h('div.card', {}, empty('Records are hidden', sentence(error.message)))
       const { from, partitions, q, offset, time } = selection()
       const total = shown.resource.data?.partition_count ?? 0
-      const isPartial = !partitions && total > 64
+      const isPartial = !partitions && total > PARTITIONS_MAX
       return [
         toolbar(
           choices('from', 'Start', STARTS),
           choices('isolation', 'Isolation', { read_uncommitted: 'Everything', read_committed: 'Committed only' }),
         ),
         h('form.toolbar', { onsubmit },
-          field('Partitions', { name: 'partitions', value: partitions ?? '', placeholder: isPartial ? '0-63' : 'all', size: 8, title: 'Numbers and ranges, such as 0-3,7' }),
+          field('Partitions', {
+            name: 'partitions',
+            value: partitions ?? '',
+            placeholder: isPartial ? `0-${PARTITIONS_MAX - 1}` : 'all',
+            size: 8,
+            title: 'Numbers and ranges, such as 0-3,7',
+          }),
           from === 'offset' && field('Offset', { name: 'offset', value: offset, inputmode: 'numeric', size: 16 }),
-          from === 'time' && field('Time', { name: 'time', type: 'datetime-local', step: 'any', value: localIso(Number(time)) }),
-          h('input.grow', { type: 'search', name: 'q', value: q ?? '', placeholder: 'Search keys, values and headers', 'aria-label': 'Search' }),
+          from === 'time' &&
+            field('Time', { name: 'time', type: 'datetime-local', step: 'any', value: localIso(Number(time)) }),
+          h('input.grow', {
+            'type': 'search',
+            'name': 'q',
+            'value': q ?? '',
+            'placeholder': 'Search keys, values and headers',
+            'aria-label': 'Search',
+          }),
           h('button.primary', {}, 'Read'),
         ),
-        isPartial && notice('info', `This shows the first 64 of ${count(total, 'partition')}. Enter others above.`),
+        isPartial &&
+          notice('info', `This shows the first ${PARTITIONS_MAX} of ${count(total, 'partition')}. Enter others above.`),
         results(shown, shown !== reader),
       ]
     },
   }
 }
 
-/** @param {string} label @param {import('../dom.js').Attributes} attributes */
+/** @param {string} label @param {Attributes} attributes */
 function field(label, attributes) {
   return h('label.field', { 'data-key': label }, label, h('input', { autocomplete: 'off', ...attributes }))
 }
@@ -134,11 +158,7 @@ function field(label, attributes) {
 /** @param {Reader} reader @param {boolean} isStale @returns {Child} */
 function results(reader, isStale) {
   const { data, error } = reader.resource
-  if (!data) {
-    return error
-      ? h('div.card', { role: 'alert' }, empty(errorTitle(error.status), sentence(error.message)))
-      : h('div.card.loading', { role: 'status' }, 'Loading…')
-  }
+  if (!data) return placeholder(error)
   const hasRows = reader.rows.length > 0
   return [
     error && notice('critical', sentence(error.message)),
@@ -152,7 +172,8 @@ function results(reader, isStale) {
 }
 
 /** @param {Reader} reader */
-function emptyTitle({ isLive, isSearch, isCutShort }) {
+function emptyTitle({ isLive, isSearch, isCutShort, isIncomplete }) {
+  if (isIncomplete) return 'Nothing found in the available partitions'
   if (isLive) return isSearch ? 'Waiting for a match' : 'Waiting for records'
   if (isSearch) return isCutShort ? 'No match so far' : 'No match'
   return 'No records in this range'
@@ -160,7 +181,7 @@ function emptyTitle({ isLive, isSearch, isCutShort }) {
 
 /** @param {Reader} reader */
 function liveStatus(reader) {
-  const behind = remaining(reader)
+  const behind = reader.remaining
   return [
     h('span.live', {}, 'Live'),
     h('span.when-paused', {}, 'Paused'),
@@ -172,24 +193,22 @@ function liveStatus(reader) {
 
 /** Says how much was read, and where and why the last request stopped. @param {Reader} reader */
 function status(reader) {
+  const scanned = `${count(reader.scannedRecords, 'record')} (${bytes(reader.scannedBytes)})`
   const amount = reader.isSearch
-    ? `Searched ${count(reader.scannedRecords, 'record')} (${bytes(reader.scannedBytes)}), showing ${integer(reader.rows.length)}.`
+    ? `Searched ${scanned}, showing ${integer(reader.rows.length)}.`
     : `Showing ${count(reader.rows.length, 'record')}.`
   if (!reader.isCutShort) {
+    if (reader.isIncomplete) return `${amount} Some partitions could not be read.`
     if (!reader.isNewestFirst) return `${amount} Reached the end of the log.`
     return reader.hasOlder ? amount : `${amount} Reached the start of the log.`
   }
   const unfinished = [...reader.positions.values()].filter((it) => it.next !== it.until)
   const places = unfinished.slice(0, POSITIONS_MAX).map((it) => `${integer(it.next)} of partition ${it.partition}`)
-  if (unfinished.length > POSITIONS_MAX) places.push(`in ${unfinished.length - POSITIONS_MAX} more`)
+  if (unfinished.length > POSITIONS_MAX) places.push(`and in ${unfinished.length - POSITIONS_MAX} more`)
   const limit = LIMITS[reader.resource.data?.stopped ?? '']
-  const where = limit || reader.isSearch ? ` Stopped${limit ? ` at ${limit},` : ''} before offset ${places.join(', ')}.` : ''
-  return `${amount}${where} ${count(remaining(reader), 'offset')} left.`
-}
-
-/** @param {Reader} reader */
-function remaining({ positions }) {
-  return [...positions.values()].reduce((sum, it) => sum + BigInt(it.until) - BigInt(it.next), 0n)
+  const stopped = limit ? `Stopped at ${limit},` : 'Stopped'
+  const where = limit || reader.isSearch ? ` ${stopped} before offset ${places.join(', ')}.` : ''
+  return `${amount}${where} ${count(reader.remaining, 'offset')} left.`
 }
 
 /** @param {Reader} reader */
@@ -217,5 +236,6 @@ function highlighted(text) {
   const start = q ? fold(text).indexOf(fold(q)) : -1
   if (start < 0) return text
   const end = start + q.length
-  return [text.slice(0, start), h('mark', {}, text.slice(start, end)), text.slice(end)]
+  const before = start > MATCH_CONTEXT_MAX ? `…${text.slice(start - MATCH_CONTEXT_MAX, start)}` : text.slice(0, start)
+  return [before, h('mark', {}, text.slice(start, end)), text.slice(end)]
 }

@@ -45,7 +45,7 @@ const TOPICS = {
 const REPLICATION = [
   { label: 'State', sort: 'state', cell: (partition) => badge(...STATES[partition.state]) },
   { label: 'Leader', sort: 'leader', cell: (it) => [it.leader ?? 'none', muted(` epoch ${it.leader_epoch}`)] },
-  { label: 'Replicas and ISR', kind: 'wide', hint: 'A struck-out replica is not in the ISR', cell: replicas },
+  { label: 'Replicas and ISR', kind: 'wide', cell: replicas },
 ]
 
 /** @type {Layout<Partition>} */
@@ -89,7 +89,11 @@ const CONFIGS = {
   defaultSort: 'source',
   columns: [
     { label: 'Key', sort: 'name', cell: (config) => h('code', {}, config.name) },
-    { label: 'Value', cell: (it) => it.is_sensitive ? muted('hidden') : it.value ? h('code.name', { title: it.value }, it.value) : muted() },
+    {
+      label: 'Value',
+      cell: ({ is_sensitive, value }) =>
+        is_sensitive ? muted('hidden') : value ? h('code.name', { title: value }, value) : muted(),
+    },
     { label: 'Source', sort: 'source', cell: (it) => it.source === 'default' ? muted('default') : badge('info', it.source) },
     { label: 'Description', kind: 'text', cell: (it) => muted(it.documentation.replaceAll('`', '')) },
   ],
@@ -188,6 +192,6 @@ function replicas({ replicas, isr, elr, leader }) {
     if (isr.includes(id)) return h('span.replica', { title: `Broker ${id} is in the ISR` }, id)
     const isEligible = elr.includes(id)
     const title = `Broker ${id} is not in the ISR${isEligible ? ', but is an eligible leader' : ''}`
-    return h('span.replica.critical', { title }, h('s', {}, id), isEligible && ' ELR')
+    return h('span.replica.critical', { title }, id, isEligible ? ' ELR' : ' out')
   })
 }

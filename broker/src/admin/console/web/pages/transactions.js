@@ -20,9 +20,9 @@ const TRANSACTIONS = {
   key: (it) => it.id,
   defaultSort: 'open',
   columns: [
-    { label: 'Transactional id', sort: 'id', cell: (it) => h('b', {}, name(it.id)) },
+    { label: 'Transactional id', sort: 'id', cell: (it) => name(it.id) },
     { label: 'State', sort: 'state', cell: (it) => badge(TONES[it.state] ?? 'neutral', it.state) },
-    { label: 'Open for', sort: 'open', cell: (it) => it.open_ms === null ? muted() : duration(it.open_ms) },
+    { label: 'Started', sort: 'open', cell: (it) => it.open_ms === null ? muted() : `${duration(it.open_ms)} ago` },
     { label: 'Timeout', cell: (it) => duration(it.timeout_ms) },
     { label: 'Partitions', kind: 'text', cell: (it) => partitionSet(it.partitions, true) },
     { label: 'Producer id', sort: 'producer', kind: 'number', cell: (it) => it.producer_id },
