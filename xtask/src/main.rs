@@ -48,7 +48,8 @@ const HELP: &str = "\
 cargo xtask COMMAND
 
   run [-- ARGS]            build in release mode and start a node on 127.0.0.1:9092 with its data in
-                           ./data; ARGS go to `ottla start`, for example: -- --set key=value
+                           ./data and its console on port 9644; ARGS go to `ottla start`, for example:
+                           -- --set key=value
   test [--quick | --full] [WORD..]
                            run the CI steps: a sample of every kind of test; --quick skips the slow
                            steps; --full adds all planted bugs, more seeds, every client in every

@@ -50,7 +50,7 @@ const STEPS: &[Step] = &[
     Step { name: "transactions: franz-go", level: Full, run: transactions::franz_go },
     Step { name: "transactions: Kafka's command", level: Full, run: transactions::kafka_command },
     Step { name: "transactions: DumpLogSegments", level: Full, run: transactions::dump_segments },
-    Step { name: "console: Chromium", level: Standard, run: crate::console::pages },
+    Step { name: "console: Chromium", level: Full, run: crate::console::pages },
     Step { name: "console: 10,000 partitions", level: Full, run: crate::console::many_partitions },
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
     Step { name: "kill -9 in a cluster", level: Standard, run: soak::check },
