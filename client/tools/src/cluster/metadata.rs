@@ -6,7 +6,7 @@ mod live;
 mod stopped;
 mod tree;
 
-use std::path::PathBuf;
+use std::{io::BufWriter, path::PathBuf};
 
 use clap::Args;
 use controller::blocking;
@@ -90,6 +90,7 @@ impl Metadata {
             entries: entries.map_or(usize::MAX, |entries| entries as usize),
         };
         let text = |view: &tree::View<'_>| view.text(&format!("/{}", path.join("/")));
-        ignore_broken_pipe(self.output.print_text(&mut *context.output, &node.view(limits), text))
+        let out = &mut BufWriter::new(&mut *context.output);
+        ignore_broken_pipe(self.output.print_text(out, &node.view(limits), text))
     }
 }

@@ -1,6 +1,6 @@
 //! `ottla topic elect`: preferred and unclean leader elections (ElectLeaders).
 
-use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
+use std::{collections::BTreeMap, fmt::Write as _, io::BufWriter, time::Duration};
 
 use clap::Args;
 use client::{Admin, admin::Election};
@@ -107,7 +107,8 @@ impl Elect {
         let election = if self.unclean { "unclean" } else { "preferred" };
         let elections = Elections { topic: name.to_string(), election, executed, partitions };
         let text = |elections: &Elections| self.text(elections);
-        ignore_broken_pipe(self.output.print_text(&mut *context.output, &elections, text))?;
+        let out = &mut BufWriter::new(&mut *context.output);
+        ignore_broken_pipe(self.output.print_text(out, &elections, text))?;
         match elections.partitions.iter().filter(|it| it.outcome == Outcome::Failed).count() {
             0 => Ok(()),
             failed => {
@@ -177,10 +178,7 @@ impl Elect {
         let previews: Vec<_> =
             previews.filter_map(|it| Some((it.partition, it.unclean_election.as_ref()?))).collect();
         if !previews.is_empty() {
-            write_elections(&mut text, "", &previews[..previews.len().min(SHOWN_MAX)]);
-            if let more @ 1.. = previews.len().saturating_sub(SHOWN_MAX) {
-                _ = writeln!(text, "({more} more; --partition or -o json shows them)");
-            }
+            write_elections(&mut text, "", &previews, SHOWN_MAX);
             text.push('\n');
         }
         let mut lines: BTreeMap<(Outcome, String), Vec<i32>> = BTreeMap::new();

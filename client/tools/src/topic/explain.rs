@@ -15,7 +15,7 @@ mod replica_dirs;
 mod report;
 pub(super) mod text;
 
-use std::path::PathBuf;
+use std::{io::BufWriter, path::PathBuf};
 
 use clap::Args;
 
@@ -44,7 +44,7 @@ pub(super) struct Explain {
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
-    /// Exit with code 1 unless every partition is healthy.
+    /// Exit with code 1 unless every partition is healthy and a controller is active.
     #[arg(long)]
     check: bool,
     #[command(flatten)]
@@ -94,10 +94,14 @@ impl Explain {
         };
         let report = report::diagnose(&facts, &commands, limit);
         let text = |report: &report::Report| text::report(report, &commands, limit);
-        ignore_broken_pipe(self.output.print_text(&mut *context.output, &report, text))?;
+        let out = &mut BufWriter::new(&mut *context.output);
+        ignore_broken_pipe(self.output.print_text(out, &report, text))?;
         match report.partitions - report.healthy_partitions {
             degraded @ 1.. if self.check => {
                 Err(Error::Cluster(format!("topic {name}: {} degraded", text::count(degraded))))
+            }
+            _ if self.check && !report.active_controller => {
+                Err(Error::Cluster("no active controller".to_owned()))
             }
             _ => Ok(()),
         }

@@ -28,13 +28,16 @@ const SUBDIRECTORIES_MAX: usize = 100;
 /// Blocks.
 pub(super) fn load(dir: &Path, broker_keys: &[&ConfigDef]) -> Result<Loaded, Error> {
     let is_store = dir.ends_with(STORE) && dir.join("CURRENT").exists();
-    let dir = if is_store { dir.join("..") } else { dir.to_owned() };
-    check_kind(&dir)?;
+    let dir = match dir.parent().filter(|_| is_store) {
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        parent => parent.unwrap_or(dir),
+    };
+    check_kind(dir)?;
     // The lock is only tested, so that this command never keeps a node from starting.
-    check_stopped(&dir)?;
+    check_stopped(dir)?;
     let store = RocksStores::default().open_read_only(&dir.join(STORE));
     let read = store.map_err(controller::Error::from).and_then(|store| inspection::read(&store));
-    check_stopped(&dir)?;
+    check_stopped(dir)?;
     let unformatted = || Error::Usage(format!("{} is not formatted", dir.display()));
     let stored = read.map_err(explain)?.ok_or_else(unformatted)?;
 
@@ -42,7 +45,7 @@ pub(super) fn load(dir: &Path, broker_keys: &[&ConfigDef]) -> Result<Loaded, Err
     let key = |name: &str| broker_keys.iter().copied().find(|def| def.name == name);
     let mut records = image.redacted_cluster_records(key);
     records.extend(image.topics().iter().flat_map(|topic| image.redacted_topic_records(topic)));
-    let root = layout::root(records, source(&dir, &stored), quorum(&stored));
+    let root = layout::root(records, source(dir, &stored), quorum(&stored));
     Ok(Loaded { root, origin: origin(&stored), warnings: warnings(&stored) })
 }
 

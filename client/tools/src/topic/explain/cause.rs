@@ -22,6 +22,8 @@ pub(super) enum CauseKind {
     ControlledShutdown,
     /// Not fenced, but it does not respond to this command.
     Unreachable,
+    /// The broker has not applied the metadata that assigns it the replica.
+    NotLoaded,
     FailedLogDir,
     FullLogDir,
     /// The last leader of an offline partition is up, but has left the ELR.
@@ -141,6 +143,10 @@ fn of_disk(broker: &Broker, partition: &Partition, id: BrokerId) -> Option<(Caus
         (true, []) => "could not open or write the replica's log".to_owned(),
         (has_error, dirs @ [_, ..]) if has_error || replica.is_offline => {
             format!("has a failed log directory: {}", dirs.join(", "))
+        }
+        _ if replica.is_missing => {
+            let description = "has not opened the replica yet: it is behind with the metadata";
+            return Some((CauseKind::NotLoaded, description.to_owned()));
         }
         _ => {
             let dir = replica.full_dir.as_ref()?;

@@ -57,6 +57,8 @@ pub(super) struct Replica {
     pub(super) is_offline: bool,
     /// Whether its broker reports KAFKA_STORAGE_ERROR for it.
     pub(super) has_storage_error: bool,
+    /// Whether its broker responds, but has not opened its log yet.
+    pub(super) is_missing: bool,
     /// The path of its log directory, if that is full.
     pub(super) full_dir: Option<String>,
     pub(super) log: Option<Log>,

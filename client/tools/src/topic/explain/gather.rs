@@ -251,6 +251,8 @@ fn add_first_reading(facts: &mut Facts, id: BrokerId, probe: &mut Probe) {
     for (index, reading) in &probe.readings {
         if let Some(replica) = replica(facts, *index, id) {
             replica.has_storage_error = matches!(reading, Err(ErrorCode::KafkaStorageError));
+            replica.is_missing =
+                matches!(reading, Err(ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId));
             replica.full_dir = probe.full_dirs.remove(index);
             replica.log = reading.as_ref().ok().map(|reading| reading.log.clone());
         }

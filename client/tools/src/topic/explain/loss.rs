@@ -18,6 +18,8 @@ const GROUPS_NAMED_MAX: usize = 10;
 pub(in crate::topic) struct UncleanElection {
     /// The replica that the controller would elect; none if no replica can lead.
     pub(in crate::topic) winner: Option<i32>,
+    /// Whether the winner is the last known leader.
+    pub(super) winner_led_last: bool,
     /// The highest offset up to which records are known to have been committed.
     pub(super) committed: Option<Committed>,
     pub(super) replicas: Vec<ReplicaPreview>,
@@ -86,6 +88,8 @@ impl UncleanElection {
         let ahead = partition.group_offsets.iter().filter(|committed| committed.offset > end);
         Self {
             winner: winner.map(|id| id.0),
+            // A longer list is an order of preference, after the last leader lost its log.
+            winner_led_last: winner.is_some_and(|id| partition.state.last_known_elr == [id]),
             committed: comparison.and_then(|comparison| comparison.committed),
             replicas,
             groups_ahead: ahead.take(GROUPS_NAMED_MAX).map(|it| it.group.clone()).collect(),

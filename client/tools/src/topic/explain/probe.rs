@@ -113,8 +113,12 @@ impl Probe {
             for found in self.list_offsets(partitions, LATEST).await? {
                 let log = Log { end: found.offset.0, ..Log::default() };
                 let reading = Reading { log, followers: Vec::new() };
-                let is_found = found.error_code.is_none() && found.offset.0 >= 0;
-                let reading = if is_found { Ok(reading) } else { Err(found.error_code) };
+                let reading = match found.error_code {
+                    ErrorCode::None if found.offset.0 >= 0 => Ok(reading),
+                    ErrorCode::KafkaStorageError => Err(found.error_code),
+                    // An older Ottla refuses the debugging replica on a follower.
+                    _ => continue,
+                };
                 readings.insert(found.partition_index, reading);
             }
             return Ok(readings);
@@ -122,7 +126,11 @@ impl Probe {
         for chunk in partitions.chunks(PARTITIONS_MAX) {
             let (topic_id, partitions) = (self.hosted.topic_id, chunk.to_vec());
             let request = DescribeReplicasRequest { topic_id, partitions, include_epochs };
-            for replica in self.connection.call(&request).await?.replicas {
+            let response = self.connection.call(&request).await?;
+            if !response.error_code.is_none() {
+                readings.extend(chunk.iter().map(|index| (*index, Err(response.error_code))));
+            }
+            for replica in response.replicas {
                 readings.insert(replica.partition_index, reading(replica, include_epochs));
             }
         }

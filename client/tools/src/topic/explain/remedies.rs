@@ -74,7 +74,8 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
     let id = cause.broker;
     let address = facts.brokers.get(&BrokerId(id)).and_then(|broker| broker.address.as_ref());
     let broker = address.map_or_else(|| format!("broker {id}"), |at| format!("broker {id} ({at})"));
-    let how = if facts.is_ottla { ": `systemctl start ottla` or `ottla start`" } else { "" };
+    let how =
+        if facts.is_ottla { ": `systemctl start ottla` or `ottla start -c FILE`" } else { "" };
     let (description, command) = match cause.cause {
         CauseKind::NotRegistered => {
             (format!("Start a broker with node.id={id}, on its old disk if that exists."), None)
@@ -115,6 +116,7 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
             Some(commands.cluster_status()),
         ),
         CauseKind::Starting
+        | CauseKind::NotLoaded
         | CauseKind::CatchingUp
         | CauseKind::Rejoining
         | CauseKind::AwaitingElection => {

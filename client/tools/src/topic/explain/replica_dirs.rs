@@ -49,15 +49,15 @@ impl Search {
             for index in &self.partitions {
                 let partition = TopicPartition { topic: self.topic.clone(), partition: *index };
                 match logs.log(&partition, &is_late) {
+                    _ if is_late() => {
+                        problem = Some("not read completely; raise --timeout".to_owned());
+                        break;
+                    }
                     Ok(Some(log)) if log.topic_id.is_some_and(|id| id != self.topic_id) => {
                         problem = Some(format!("{partition} is of an earlier topic of that name"));
                     }
                     Ok(Some(log)) => found.logs.push((*index, meta.node_id, to_log(&log))),
                     Ok(None) => {}
-                    Err(_) if is_late() => {
-                        problem = Some("not read completely; raise --timeout".to_owned());
-                        break;
-                    }
                     Err(error) => problem = Some(error.to_string()),
                 }
             }

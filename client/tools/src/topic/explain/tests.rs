@@ -131,7 +131,7 @@ fn follower_that_is_behind_at_one_reading_is_healthy() {
 #[test]
 fn each_state_of_a_replica_outside_the_isr_has_its_cause() {
     type Change = fn(&mut Case);
-    let table: [(Change, CauseKind); 12] = [
+    let table: [(Change, CauseKind); 13] = [
         (|case| _ = case.0.brokers.remove(&BrokerId(3)), CauseKind::NotRegistered),
         (|case| case.stop(3), CauseKind::Down),
         (|case| case.broker(3).state = DOWN, CauseKind::CutOff),
@@ -144,6 +144,7 @@ fn each_state_of_a_replica_outside_the_isr_has_its_cause() {
             CauseKind::ControlledShutdown,
         ),
         (|case| case.broker(3).unreachable = Some("refused".into()), CauseKind::Unreachable),
+        (|case| case.replica(3).is_missing = true, CauseKind::NotLoaded),
         (|case| case.replica(3).has_storage_error = true, CauseKind::FailedLogDir),
         (|case| case.replica(3).full_dir = Some("/d".into()), CauseKind::FullLogDir),
         (|case| case.read_twice(3, 10, 20), CauseKind::CatchingUp),
@@ -235,6 +236,13 @@ fn last_leader_outside_the_elr_shut_down_uncleanly() {
     let expected =
         vec![(1, CauseKind::UncleanShutdown), (2, CauseKind::Down), (3, CauseKind::NotEligible)];
     assert_eq!(Case::offline(&[2]).problem(), Some((Condition::Offline, expected)));
+}
+
+#[test]
+fn report_says_when_the_winner_led_last() {
+    let says_so = |case: Case| text::report(&case.report(), &commands(), 10).contains("led last");
+    assert!(says_so(Case::offline(&[2])));
+    assert!(!says_so(Case::offline(&[1, 2])));
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn write_problem(text: &mut String, problem: &Problem, limit: usize) {
     let elections: Vec<_> = elections.collect();
     if !elections.is_empty() {
         text.push_str("\n  An unclean election:\n");
-        write_elections(text, "  ", &elections);
+        write_elections(text, "  ", &elections, limit);
     }
     if !remedies.is_empty() {
         text.push_str("\n  Repair, safest first:\n");
@@ -162,16 +162,23 @@ fn states(partitions: &[PartitionReport]) -> Table {
     table
 }
 
-/// The candidates of each partition, followed by the limits of their numbers.
+/// The candidates of each partition, up to `limit` partitions, followed by the limits of all
+/// their numbers.
 pub(in crate::topic) fn write_elections(
     text: &mut String,
     margin: &str,
     elections: &[(i32, &UncleanElection)],
+    limit: usize,
 ) {
     let mut table =
-        Table::new(["PARTITION", "BROKER", "ELECTION", "LOG END", "EPOCH", "WOULD LOSE"]);
+        Table::new(["PARTITION", "BROKER", "ELECTION", "LOG END", "LAST EPOCH", "WOULD LOSE"]);
     let (mut unread, mut groups, mut remarks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    for (partition, election) in elections {
+    for (_, election) in elections {
+        let replicas = election.replicas.iter();
+        unread.extend(replicas.filter(|it| it.read_from.is_none()).map(|it| it.broker));
+        groups.extend(&election.groups_ahead);
+    }
+    for (partition, election) in elections.iter().take(limit) {
         for replica in &election.replicas {
             let outcome = match (replica.candidate, replica.read_from) {
                 _ if election.winner == Some(replica.broker) => "WINS",
@@ -180,9 +187,6 @@ pub(in crate::topic) fn write_elections(
                 (false, Some(LogSource::Broker)) => "cannot lead",
                 (false, None) => "down",
             };
-            if replica.read_from.is_none() {
-                unread.insert(replica.broker);
-            }
             table.row([
                 partition.to_string(),
                 replica.broker.to_string(),
@@ -192,10 +196,12 @@ pub(in crate::topic) fn write_elections(
                 optional_cell(replica.loss),
             ]);
         }
-        groups.extend(&election.groups_ahead);
         remarks.extend(remark(*partition, election));
     }
     indent(text, margin, &table);
+    if let more @ 1.. = elections.len().saturating_sub(limit) {
+        _ = writeln!(text, "{margin}({more} more; --partition or -o json shows them)");
+    }
     if elections.iter().all(|(_, election)| election.winner.is_none()) {
         remarks.push("No replica can be elected now, not even uncleanly.".to_owned());
     } else if !unread.is_empty() {
@@ -227,6 +233,12 @@ fn remark(partition: i32, election: &UncleanElection) -> Option<String> {
         let (offset, evidence) = (committed.offset, &committed.evidence);
         return Some(format!("Partition {partition} was committed up to {offset}: {evidence}."));
     }
+    if election.winner_led_last && loss.records == 0 && !loss.exact {
+        return Some(format!(
+            "Partition {partition}: the winner led last, so it lacks records only if its host lost \
+             unsynced writes or its disk."
+        ));
+    }
     let newest = rfc3339(winner.max_timestamp.filter(|_| !loss.exact)?);
     Some(format!("Partition {partition}: the winner's newest record is from {newest}."))
 }
@@ -237,10 +249,16 @@ fn indent(text: &mut String, margin: &str, table: &Table) {
     }
 }
 
-/// Appends a paragraph whose further lines are aligned with the text after `prefix`.
+/// Appends a paragraph whose further lines are aligned with the text after `prefix`. Text in
+/// backticks stays on one line.
 pub(in crate::topic) fn wrap(text: &mut String, prefix: &str, paragraph: &str) {
     let mut line = prefix.to_owned();
-    for word in printable(paragraph).split(' ') {
+    let mut is_in_code = false;
+    let is_break = |c: char| {
+        is_in_code ^= c == '`';
+        c == ' ' && !is_in_code
+    };
+    for word in printable(paragraph).split(is_break) {
         if line.len() > prefix.len() && line.len() + word.len() > WIDTH {
             _ = writeln!(text, "{}", line.trim_end());
             line = " ".repeat(prefix.len());
