@@ -22,7 +22,6 @@ mod lint;
 mod maven;
 mod node;
 mod npm;
-#[allow(dead_code)]
 mod programs;
 mod project;
 mod prometheus;

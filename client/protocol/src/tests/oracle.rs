@@ -120,8 +120,16 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
 }
 
 /// Tagged fields that Kafka does not define.
-const OWN_TAGGED_FIELDS: &[&str] =
-    &["full_log_dirs", "is_full", "catch_up", "is_stale", "sequence", "leader_epochs"];
+const OWN_TAGGED_FIELDS: &[&str] = &[
+    "full_log_dirs",
+    "is_full",
+    "catch_up",
+    "is_stale",
+    "sequence",
+    "leader_epochs",
+    "software_version",
+    "software_commit",
+];
 
 /// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),
 /// which Kafka 4.2 does not advertise.
