@@ -158,11 +158,6 @@ impl Requests {
         self.stripes(RequestKind::Api(key)).map(|stripe| stripe.received.get()).sum()
     }
 
-    /// The total time of an API's requests. For Fetch, those of consumers, with their long polls.
-    pub(crate) fn total_time(&self, key: ApiKey) -> HistogramSnapshot {
-        self.time(RequestKind::Api(key), None)
-    }
-
     /// The time of one phase, or the total time for `None`.
     pub(crate) fn time(&self, kind: RequestKind, phase: Option<Phase>) -> HistogramSnapshot {
         let mut sum = HistogramSnapshot::default();

@@ -95,7 +95,7 @@ impl Totals {
             bytes_in: metrics.traffic.bytes_in.get(),
             bytes_out: metrics.traffic.bytes_out.get(),
             records_in: metrics.traffic.messages_in.get(),
-            produce: metrics.requests.total_time(ApiKey::Produce).counts,
+            produce: metrics.requests.time(RequestKind::Api(ApiKey::Produce), None).counts,
             // The total would mostly show how long consumers chose to wait for records.
             fetch: metrics
                 .requests
