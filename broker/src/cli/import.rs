@@ -13,11 +13,11 @@ use std::{
 
 use clap::{Args, ValueEnum};
 use import::{Plan, Progress, Request, TopicConfigs, TopicList};
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
 use self::{nodes::Nodes, report::Report};
 use super::{Error, Process};
-use crate::Env;
+use crate::{Env, runtime::blocking};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -141,7 +141,7 @@ async fn with_progress<T: Send + 'static>(
     work: impl FnOnce(&Progress) -> Result<T, import::Error> + Send + 'static,
 ) -> Result<T, import::Error> {
     let progress = Arc::new(Progress::default());
-    let mut task = spawn_blocking({
+    let mut task = blocking::spawn({
         let progress = Arc::clone(&progress);
         move || work(&progress)
     });
