@@ -137,8 +137,8 @@ impl Segment {
             self.offset_index = OffsetIndex::empty(offset_index, self.base_offset);
             self.time_index = TimeIndex::empty(time_index, self.base_offset);
         } else {
-            self.offset_index = OffsetIndex::reopen(offset_index, self.base_offset)?;
-            self.time_index = TimeIndex::reopen(time_index, self.base_offset)?;
+            self.offset_index = self.offset_index.reopen(offset_index)?;
+            self.time_index = self.time_index.reopen(time_index)?;
         }
         let max = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
         self.max_timestamp = OnceLock::from(max);

@@ -61,10 +61,12 @@ impl<E: IndexEntry> SparseIndex<E> {
         Self { base_offset, file, stored: None, is_written: false, tail: Vec::new(), last: None }
     }
 
-    /// Opens a fully synced index for appending.
-    pub(crate) fn reopen(file: Arc<SegmentFile>, base_offset: Offset) -> Result<Self, Error> {
+    /// Opens the index of a closed segment for appending, through `file`. Entries that this process
+    /// has written may still need a sync.
+    pub(crate) fn reopen(&self, file: Arc<SegmentFile>) -> Result<Self, Error> {
         let count = file.len()? / E::SIZE as u64;
-        let mut index = Self { stored: Some(count), ..Self::closed(file, base_offset) };
+        let closed = Self::closed(file, self.base_offset);
+        let mut index = Self { stored: Some(count), is_written: self.is_written, ..closed };
         index.last = index.view().reader.last()?;
         Ok(index)
     }

@@ -556,3 +556,22 @@ fn cleaned_segment_ages_by_its_newest_retained_record() {
     run.step(&mut log, &Step::Retain).unwrap();
     assert_eq!(log.log_start_offset(), Offset(28), "the last record has not expired");
 }
+
+/// A roll writes the time index, and a truncation makes its segment active again before any sync. If
+/// the next sync skips that index, a power loss empties it, and the segment ages by its first batch.
+#[test]
+fn time_index_of_a_reactivated_segment_survives_a_power_loss() {
+    let write = |key| Step::Write(vec![(key, false)], Compression::None, None);
+    for seed in 0..20 {
+        let mut run = Run::new(seed, true);
+        let (mut log, _) = open_log(&run.disk, run.config.clone()).unwrap();
+        let steps = [write(0), Step::Wait(RETENTION_MS + 1)].into_iter().chain((1..5).map(write));
+        let steps = steps.chain([Step::Roll, Step::Truncate(1), Step::Roll, write(5)]);
+        let steps = steps.chain([Step::Sync, Step::Replicate(0), Step::Checkpoint]);
+        steps.for_each(|step| run.step(&mut log, &step).unwrap());
+        drop(log);
+        let mut log = run.recover(true);
+        run.step(&mut log, &Step::Retain).unwrap();
+        assert_eq!(log.log_start_offset(), Offset(0), "seed {seed}");
+    }
+}
