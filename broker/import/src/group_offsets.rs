@@ -1,6 +1,6 @@
 //! Replays `__consumer_offsets`, and writes its committed offsets as the log of a new topic.
 //!
-//! Members are not imported: every group starts empty. The retention of its offsets starts anew,
+//! Members are not imported: every group starts empty. The retention of its offsets restarts,
 //! since an old commit of a group that was active until the import would otherwise expire at once.
 
 use std::collections::BTreeMap;
