@@ -139,8 +139,9 @@ impl ClusterImage {
     /// that a snapshot at that level rebuilds the same image as the log.
     fn replay_feature_level(&mut self, record: &FeatureLevelRecord) {
         Arc::make_mut(&mut self.features).set(record);
-        if self.metadata_version() < MetadataVersion::FENCE_REASONS {
-            self.brokers_mut().clear_fence_reasons();
+        let level = self.metadata_version();
+        if level < MetadataVersion::LATEST {
+            self.brokers_mut().downgrade(level);
         }
     }
 

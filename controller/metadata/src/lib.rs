@@ -2,8 +2,10 @@
 
 pub mod can_stop;
 pub mod config;
+mod cordon;
 mod decide;
 mod delta;
+mod disk_usage;
 mod election;
 mod election_preview;
 mod event;
@@ -24,11 +26,13 @@ mod properties;
 #[cfg(test)]
 mod test_cluster;
 
+pub use cordon::CORDONED_LOG_DIRS;
 pub use decide::{
     DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
     Settings, UpgradeType,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
+pub use disk_usage::DiskUsage;
 pub use event::Event;
 pub use feature::Feature;
 pub use image::{

@@ -85,19 +85,19 @@ macro_rules! family {
 
 family! {
     /// Registers a broker or a new incarnation of it.
-    RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1 }
+    RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1, 3 => 2 }
     /// Permanently removes a broker.
     UnregisterBroker(UnregisterBrokerRecord) { 1 => 0 }
     /// A registered broker is fenced, unfenced, shutting down, or lost a log directory.
-    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1 }
+    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1, 3 => 2 }
     /// The highest broker epoch assigned so far. Only in snapshots.
     LastBrokerEpoch(LastBrokerEpochRecord) { 1 => 0 }
     /// A new topic; its partitions follow.
     Topic(TopicRecord) { 1 => 0 }
     /// A new partition.
-    Partition(PartitionRecord) { 1 => 0 }
+    Partition(PartitionRecord) { 1 => 0, 3 => 1 }
     /// A change to a partition.
-    PartitionChange(PartitionChangeRecord) { 1 => 0 }
+    PartitionChange(PartitionChangeRecord) { 1 => 0, 3 => 1 }
     /// Deletes a topic with its partitions and its configuration.
     RemoveTopic(RemoveTopicRecord) { 1 => 0 }
     /// One dynamic configuration value.

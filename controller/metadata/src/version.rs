@@ -14,9 +14,22 @@ impl MetadataVersion {
     /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
     /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(2);
+    pub const LATEST: Self = Self(3);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
+    /// The first level at which partitions can be reassigned.
+    pub const REASSIGNMENT: Self = Self(3);
+    /// The first level at which a registration lists cordoned log directories (KIP-1066).
+    pub const CORDONED_LOG_DIRS: Self = Self(3);
+    /// The first level at which a silent or slow broker loses its leaderships before its session
+    /// expires.
+    pub const FAST_FAILOVER: Self = Self(3);
+    /// The first level at which the voters can change.
+    pub const VOTER_CHANGES: Self = Self(3);
+    /// The first level that records the quorum's generation.
+    pub const QUORUM_GENERATION: Self = Self(3);
+    /// The first level with configurations of groups and of client metrics.
+    pub const GROUP_AND_CLIENT_CONFIGS: Self = Self(3);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

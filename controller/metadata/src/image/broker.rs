@@ -4,9 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use protocol::{BrokerEpoch, BrokerId, DirectoryId, Uuid};
 
-use crate::record::{
-    BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
-    LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
+use crate::{
+    MetadataVersion,
+    record::{
+        BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
+        LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
+    },
 };
 
 /// The broker registrations by id, and the highest broker epoch assigned so far.
@@ -43,6 +46,10 @@ pub struct BrokerRegistration {
     pub in_controlled_shutdown: bool,
     /// The online log directories, sorted by id.
     pub log_dirs: Vec<DirectoryId>,
+    /// The log directories that take no new replicas (KIP-1066), sorted by id.
+    pub cordoned_log_dirs: Vec<DirectoryId>,
+    /// The log directories whose device is too slow for a leader, sorted by id.
+    pub slow_log_dirs: Vec<DirectoryId>,
 }
 
 impl BrokerRegistration {
@@ -78,6 +85,8 @@ impl BrokerRegistration {
             fence_reason: self.fence_reason,
             in_controlled_shutdown: self.in_controlled_shutdown,
             log_dirs: self.log_dirs.clone(),
+            cordoned_log_dirs: self.cordoned_log_dirs.clone(),
+            slow_log_dirs: self.slow_log_dirs.clone(),
         }
     }
 }
@@ -96,6 +105,8 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
             fence_reason: record.fence_reason,
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
+            cordoned_log_dirs: record.cordoned_log_dirs.clone(),
+            slow_log_dirs: record.slow_log_dirs.clone(),
         }
     }
 }
@@ -188,13 +199,26 @@ impl Brokers {
         if let Some(log_dirs) = &record.log_dirs {
             broker.log_dirs.clone_from(log_dirs);
         }
+        if let Some(cordoned) = &record.cordoned_log_dirs {
+            broker.cordoned_log_dirs.clone_from(cordoned);
+        }
+        if let Some(slow) = &record.slow_log_dirs {
+            broker.slow_log_dirs.clone_from(slow);
+        }
     }
 
-    /// Clears all fence reasons, after a downgrade to a `metadata.version` that cannot encode them.
-    pub(super) fn clear_fence_reasons(&mut self) {
+    /// Clears the fields that `level` cannot encode, after a downgrade.
+    pub(super) fn downgrade(&mut self, level: MetadataVersion) {
         for broker in self.by_id.values_mut() {
-            if broker.fence_reason != FenceReason::default() {
-                Arc::make_mut(broker).fence_reason = FenceReason::default();
+            if level < MetadataVersion::FENCE_REASONS && broker.fence_reason != FenceReason::Unknown
+            {
+                Arc::make_mut(broker).fence_reason = FenceReason::Unknown;
+            }
+            if level < MetadataVersion::CORDONED_LOG_DIRS && !broker.cordoned_log_dirs.is_empty() {
+                Arc::make_mut(broker).cordoned_log_dirs.clear();
+            }
+            if level < MetadataVersion::FAST_FAILOVER && !broker.slow_log_dirs.is_empty() {
+                Arc::make_mut(broker).slow_log_dirs.clear();
             }
         }
     }

@@ -89,6 +89,14 @@ impl Configs {
         self.by_resource.get(resource).unwrap_or(EMPTY)
     }
 
+    /// The dynamic value of a broker key on one broker: its own override, or else the cluster
+    /// default.
+    #[must_use]
+    pub fn broker_value(&self, id: BrokerId, key: &str) -> Option<&str> {
+        let own = self.get(&ConfigResource::broker(id), key);
+        own.or_else(|| self.get(&ConfigResource::every_broker(), key))
+    }
+
     /// The configuration layers of a topic: its overrides, the cluster default and the given static
     /// configuration. The per-broker dynamic layer is left empty: a broker adds its own, and the
     /// controller does not use it.

@@ -16,6 +16,10 @@ pub struct Partition {
     pub replicas: Vec<BrokerId>,
     /// The log directory of each of `replicas`; zero if unassigned.
     pub directories: Vec<DirectoryId>,
+    /// The members of `replicas` that a reassignment is adding (KIP-455).
+    pub adding_replicas: Vec<BrokerId>,
+    /// The members of `replicas` that a reassignment removes when it completes.
+    pub removing_replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// The eligible leader replicas (KIP-966). They left the ISR while it was below the minimum, so
@@ -50,6 +54,22 @@ impl Partition {
         protocol::effective_min_insync_replicas(config.min_insync_replicas, self.replicas.len())
     }
 
+    /// Whether a reassignment is in progress.
+    #[must_use]
+    pub fn is_reassigning(&self) -> bool {
+        !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
+    }
+
+    /// The replicas after the reassignment in progress, or all replicas if there is none.
+    pub fn target_replicas(&self) -> impl Iterator<Item = BrokerId> {
+        self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))
+    }
+
+    /// The replicas before the reassignment in progress, or all replicas if there is none.
+    pub fn original_replicas(&self) -> impl Iterator<Item = BrokerId> {
+        self.replicas.iter().copied().filter(|id| !self.adding_replicas.contains(id))
+    }
+
     /// Whether the preferred (first) replica is the leader.
     #[must_use]
     pub fn has_preferred_leader(&self) -> bool {
@@ -66,6 +86,12 @@ impl Partition {
         }
         if let Some(directories) = &record.directories {
             self.directories.clone_from(directories);
+        }
+        if let Some(adding) = &record.adding_replicas {
+            self.adding_replicas.clone_from(adding);
+        }
+        if let Some(removing) = &record.removing_replicas {
+            self.removing_replicas.clone_from(removing);
         }
         if let Some(state) = record.leader_recovery_state {
             self.leader_recovery_state = state;
@@ -119,6 +145,8 @@ impl Partition {
             partition,
             replicas: self.replicas.clone(),
             directories: self.directories.clone(),
+            adding_replicas: self.adding_replicas.clone(),
+            removing_replicas: self.removing_replicas.clone(),
             isr: self.isr.clone(),
             leader: self.leader.unwrap_or_default(),
             leader_epoch: self.leader_epoch,
@@ -135,6 +163,8 @@ impl From<&PartitionRecord> for Partition {
         Self {
             replicas: record.replicas.clone(),
             directories: record.directories.clone(),
+            adding_replicas: record.adding_replicas.clone(),
+            removing_replicas: record.removing_replicas.clone(),
             isr: record.isr.clone(),
             elr: record.elr.clone(),
             last_known_elr: record.last_known_elr.clone(),

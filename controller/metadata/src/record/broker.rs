@@ -9,7 +9,7 @@ use protocol::{
 protocol::stored! {
     /// Registers a broker or a new incarnation of it. In a snapshot, it holds the broker's whole
     /// state.
-    type 1, versions 0..=1;
+    type 1, versions 0..=2;
     RegisterBrokerRecord {
         broker_id: BrokerId { 0.. },
         /// A random id that the broker process generates at startup.
@@ -28,6 +28,10 @@ protocol::stored! {
         log_dirs: Vec<DirectoryId> { 0.. },
         /// Why the broker is fenced.
         fence_reason: FenceReason { 1.., tag 0 },
+        /// The log directories that take no new replicas, in ascending order of id.
+        cordoned_log_dirs: Vec<DirectoryId> { 2.., tag 1 },
+        /// The log directories whose device is too slow for a leader, in ascending order of id.
+        slow_log_dirs: Vec<DirectoryId> { 2.., tag 2 },
     }
 
     /// Permanently removes a broker.
@@ -38,7 +42,7 @@ protocol::stored! {
     }
 
     /// A change to a registration. Null fields are unchanged.
-    type 3, versions 0..=1;
+    type 3, versions 0..=2;
     BrokerRegistrationChangeRecord {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
@@ -48,6 +52,8 @@ protocol::stored! {
         log_dirs: Option<Vec<DirectoryId>> { 0.., tag 2 },
         /// Why the broker is fenced, if `fenced` is true.
         fence_reason: FenceReason { 1.., tag 3 },
+        cordoned_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 4 },
+        slow_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 5 },
     }
 
     /// The highest broker epoch assigned so far, so that the epoch of an unregistered broker is

@@ -7,7 +7,7 @@ use protocol::{
 
 protocol::stored! {
     /// A new partition. In a snapshot, it holds the partition's whole state.
-    type 11, versions 0..=0;
+    type 11, versions 0..=1;
     PartitionRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
@@ -25,12 +25,16 @@ protocol::stored! {
         elr: Vec<BrokerId> { 0.., tag 0 },
         /// The last known leader, recorded when the ISR became empty (KIP-966).
         last_known_elr: Vec<BrokerId> { 0.., tag 1 },
+        /// The members of `replicas` that a reassignment is adding.
+        adding_replicas: Vec<BrokerId> { 1.., tag 2 },
+        /// The members of `replicas` that a reassignment is removing.
+        removing_replicas: Vec<BrokerId> { 1.., tag 3 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
     /// epoch. A record that sets `leader`, even to the same broker, also increments the leader
     /// epoch.
-    type 12, versions 0..=0;
+    type 12, versions 0..=1;
     PartitionChangeRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
@@ -43,6 +47,8 @@ protocol::stored! {
         last_known_elr: Option<Vec<BrokerId>> { 0.., tag 5 },
         /// Set whenever `replicas` is set.
         directories: Option<Vec<DirectoryId>> { 0.., tag 6 },
+        adding_replicas: Option<Vec<BrokerId>> { 1.., tag 7 },
+        removing_replicas: Option<Vec<BrokerId>> { 1.., tag 8 },
     }
 }
 

@@ -18,6 +18,8 @@ fn samples() -> Vec<MetadataRecord> {
         leader: BrokerId(1),
         elr: vec![BrokerId(2)],
         last_known_elr: vec![BrokerId(1)],
+        adding_replicas: vec![BrokerId(2)],
+        removing_replicas: vec![BrokerId(1)],
         leader_recovery_state: LeaderRecoveryState::Recovering,
         ..PartitionRecord::default()
     };
@@ -30,6 +32,8 @@ fn samples() -> Vec<MetadataRecord> {
         leader_recovery_state: Some(LeaderRecoveryState::Recovered),
         elr: Some(vec![BrokerId(1)]),
         last_known_elr: Some(Vec::new()),
+        adding_replicas: Some(vec![BrokerId(2)]),
+        removing_replicas: Some(Vec::new()),
         directories: Some(partition.directories.clone()),
     };
     let broker = RegisterBrokerRecord {
@@ -53,6 +57,8 @@ fn samples() -> Vec<MetadataRecord> {
         fence_reason: FenceReason::Silent,
         in_controlled_shutdown: true,
         log_dirs: vec![ID],
+        cordoned_log_dirs: vec![ID],
+        slow_log_dirs: vec![ID],
     };
     let broker_change = BrokerRegistrationChangeRecord {
         broker_id: BrokerId(1),
@@ -60,6 +66,8 @@ fn samples() -> Vec<MetadataRecord> {
         fenced: Some(false),
         in_controlled_shutdown: Some(true),
         log_dirs: Some(Vec::new()),
+        cordoned_log_dirs: Some(vec![ID]),
+        slow_log_dirs: Some(Vec::new()),
         fence_reason: FenceReason::ShutDown,
     };
     let config = ConfigRecord {

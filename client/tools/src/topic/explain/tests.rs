@@ -33,6 +33,8 @@ impl Case {
         let state = metadata::Partition {
             replicas: ids(&[1, 2, 3]),
             directories: Vec::new(),
+            adding_replicas: Vec::new(),
+            removing_replicas: Vec::new(),
             isr: ids(isr),
             elr: Vec::new(),
             last_known_elr: Vec::new(),
