@@ -15,6 +15,7 @@ use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord};
 use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
+use crate::cpu;
 use progress::{Progress, Replica};
 
 /// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
@@ -269,7 +270,7 @@ impl controller::Observer for ViewRecorder {
     ) {
         self.view.update_image(index, image);
         self.view.state().progress.applied.insert(node, index);
-        self.observer.applied(node, term, index, records, image);
+        cpu::unmeasured(|| self.observer.applied(node, term, index, records, image));
     }
 
     fn restored(&self, node: BrokerId, term: u64, index: u64, image: &ClusterImage) {
@@ -279,7 +280,7 @@ impl controller::Observer for ViewRecorder {
             progress.applied.insert(node, index);
             progress.restored.insert(node, index);
         }
-        self.observer.restored(node, term, index, image);
+        cpu::unmeasured(|| self.observer.restored(node, term, index, image));
     }
 
     fn vowed(&self, node: BrokerId, vow: HardState) {

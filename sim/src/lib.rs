@@ -9,6 +9,7 @@ pub mod checker;
 pub mod cluster_spec;
 pub mod cluster_view;
 pub mod convergence;
+mod cpu;
 mod deprecated;
 pub mod env;
 mod format;

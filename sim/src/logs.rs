@@ -16,6 +16,8 @@ use tracing_subscriber::{
     registry,
 };
 
+use crate::cpu::{self, CpuLayer};
+
 #[allow(deprecated)]
 pub use crate::deprecated::logs::*;
 
@@ -38,7 +40,10 @@ pub fn listener() -> Dispatch {
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     let printer = layer().with_writer(stderr).without_time().with_ansi(false);
     let truncation_filter = Targets::new().with_target(TRUNCATION_TARGET, LevelFilter::INFO);
+    let task_spans = Targets::new().with_target("madsim", LevelFilter::ERROR);
+    let meter = filter.contains(cpu::REPORT_TARGET).then(|| CpuLayer.with_filter(task_spans));
     let subscriber = registry()
+        .with(meter)
         .with(printer.with_filter(EnvFilter::new(filter)))
         .with(CaptureLayer.with_filter(truncation_filter));
     Dispatch::new(subscriber)

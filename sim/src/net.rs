@@ -81,6 +81,8 @@ struct State {
     recent: Recent,
     api_faults: ApiFaults,
     responses_lost: u64,
+    /// The bytes delivered in both directions, by the client's address and the server's port.
+    bytes: BTreeMap<(IpAddr, u16), u64>,
     /// Every EndTxn request of protocol 1, in the order of delivery.
     end_txns: Vec<EndTxnDelivery>,
     /// The number of calls to [`Network::heal`].
@@ -279,6 +281,15 @@ impl Network {
 
     fn is_blocked(&self, link: Link, service: Service) -> bool {
         self.state().is_blocked(link, service)
+    }
+
+    /// The bytes of all requests and responses between a client and one port of any machine.
+    pub(crate) fn bytes_to(&self, from: IpAddr, port: u16) -> u64 {
+        self.state().bytes.get(&(from, port)).copied().unwrap_or_default()
+    }
+
+    fn count_bytes(&self, (from, to): Service, bytes: usize) {
+        *self.state().bytes.entry((from, to.port())).or_default() += bytes as u64;
     }
 
     fn record_request(&self, request: Request) {

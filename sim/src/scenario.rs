@@ -26,6 +26,7 @@ mod raw_producer;
 mod rebalances;
 mod recreation;
 mod replaced_disk;
+mod scale;
 mod silence;
 mod single_node_faults;
 mod slow_disk;
@@ -185,6 +186,15 @@ scenarios! {
         late_requests::late_end_txn_tears_a_transaction_only_in_protocol_1,
         transaction_failover::epoch_overflow_survives_coordinator_failover,
         transaction_failover::pending_offset_waits_for_its_marker,
+    }
+    THREE_BROKERS on (|| scale::with_brokers(3)) {
+        scale::failover_with_3_brokers,
+    }
+    THIRTY_BROKERS on (|| scale::with_brokers(30)) {
+        scale::failover_with_30_brokers,
+    }
+    HUNDRED_BROKERS on (|| scale::with_brokers(100)) {
+        scale::failover_with_100_brokers,
     }
     SINGLE_SWARMS on (ClusterSpec::single) {
         swarm::single_node_swarm_synced,

@@ -39,6 +39,7 @@ const CRATES: &[Layering] = &[
         source: "sim/src",
         layers: &[
             &["trace"],
+            &["cpu"],
             &["logs"],
             &["format"],
             &["env"],

@@ -14,12 +14,16 @@ use seed_run::RunOptions;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 /// The scenario that checks the client library's delivery guarantees.
 const CLIENT_LIBRARY: &str = "client_survives_kills_and_power_loss";
 
 /// The name that lets each seed select a scenario of transactions.
 const TRANSACTIONS: &str = "transactions";
+
+/// A run of a large cluster that takes longer is considered hung.
+const SCALE_TIME_MAX: Duration = Duration::from_secs(900);
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let request = Request::parse(arguments)?;
@@ -132,6 +136,18 @@ pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome>
         bail!("planted bugs not detected: {}", undetected.join(", "));
     }
     Ok(Outcome::Passed(format!("{} bugs", names.len())))
+}
+
+/// A step of `cargo xtask test`: runs clusters of 3, 30 and 100 brokers, and logs their costs.
+pub(crate) fn check_scale(stage: &mut StepContext<'_>) -> Result<Outcome> {
+    stage.build(build(stage.toolchain).arg("--quiet"))?;
+    for brokers in [3, 30, 100] {
+        let scenario = Some(format!("failover_with_{brokers}_brokers"));
+        let options = RunOptions { scenario, ..RunOptions::default() };
+        let mut command = options.command(&program(stage.project), 1);
+        stage.log.run(command.env("RUST_LOG", "sim::scale=info"), SCALE_TIME_MAX)?;
+    }
+    Ok(Outcome::Passed(format!("figures in {}", stage.log.path().display())))
 }
 
 fn check(

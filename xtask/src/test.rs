@@ -33,6 +33,7 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
     Step { name: "simulation: transactions", level: Quick, run: sim::check_transactions },
     Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
+    Step { name: "simulation: scale", level: Full, run: sim::check_scale },
     Step { name: "client: ottla commands", level: Quick, run: clients::cli_commands },
     Step { name: "client: tour", level: Quick, run: clients::tour },
     Step { name: "client: ottla library", level: Quick, run: clients::ottla_library },

@@ -225,6 +225,7 @@ async fn carry_one_way(
             None if connection.next_response().is_lost => return Err(Reset),
             None => {}
         }
+        network.count_bytes(service, read);
         to.write_all(&buffer[..read]).await.map_err(|_| Reset)?;
     }
 }

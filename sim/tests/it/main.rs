@@ -5,6 +5,8 @@ mod history_checker;
 
 use std::process::{Command, Output};
 
+use sim::scenario::{HUNDRED_BROKERS, THIRTY_BROKERS};
+
 fn sim(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     command.args(arguments).output().expect("the sim binary starts")
@@ -34,15 +36,30 @@ fn same_seed_gives_same_trace() {
     }
 }
 
-#[test]
-fn every_scenario_passes_with_three_seeds() {
+/// Runs every scenario except those of large clusters, which have a CI step of their own.
+fn run_every_scenario(seed: u64) {
     let names = stdout(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
-    for name in names.lines() {
-        for seed in 1..=3 {
-            run_scenario(name, seed);
-        }
+    let is_large = |name| THIRTY_BROKERS.iter().chain(HUNDRED_BROKERS).any(|one| one.name == name);
+    for name in names.lines().filter(|name| !is_large(*name)) {
+        run_scenario(name, seed);
     }
+}
+
+// One test for each seed, so that they run in parallel.
+#[test]
+fn every_scenario_passes_with_seed_1() {
+    run_every_scenario(1);
+}
+
+#[test]
+fn every_scenario_passes_with_seed_2() {
+    run_every_scenario(2);
+}
+
+#[test]
+fn every_scenario_passes_with_seed_3() {
+    run_every_scenario(3);
 }
 
 #[test]
