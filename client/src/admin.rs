@@ -14,6 +14,7 @@ mod offsets;
 mod partitions;
 mod producers;
 mod quorum;
+mod reassignments;
 mod records;
 mod topics;
 mod transactions;
@@ -36,6 +37,9 @@ pub use self::{
     hanging::{TRANSACTION_STATE_TOPIC, TransactionSearch},
     producers::{OpenTransaction, PartitionProducers},
     quorum::Quorum,
+    reassignments::{
+        PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets,
+    },
     topics::{NewPartitions, NewTopic, TopicResults},
     transactions::{TransactionDescription, TransactionFilter, TransactionListing},
 };

@@ -5,6 +5,7 @@
 
 mod administration;
 mod operations;
+mod reassignments;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

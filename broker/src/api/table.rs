@@ -90,6 +90,8 @@ static APIS: &[Api] = &[
     api!(delete_groups::handle, Brokers),
     api!(elect_leaders::handle, Both).forwardable(),
     api!(incremental_alter_configs::handle, Both).forwardable(),
+    api!(alter_partition_reassignments::handle, Both).forwardable(),
+    api!(list_partition_reassignments::handle, Both).forwardable(),
     api!(offset_delete::handle, Brokers),
     api!(describe_quorum::handle, Both).forwardable(),
     api!(alter_partition::handle, Controllers),

@@ -6,6 +6,7 @@ use protocol::{
     BrokerId, ErrorCode, Message, Offset, Request,
     api::{
         alter_configs::AlterConfigsRequest,
+        alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
@@ -32,6 +33,7 @@ use protocol::{
         leave_group::LeaveGroupRequest,
         list_groups::ListGroupsRequest,
         list_offsets::ListOffsetsRequest,
+        list_partition_reassignments::ListPartitionReassignmentsRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
         offset_delete::OffsetDeleteRequest,
@@ -154,6 +156,8 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, IncrementalAlterConfigsRequest::default()).await;
     call_at_every_version(&mut c, DescribeClusterRequest::default()).await;
     call_at_every_version(&mut c, ElectLeadersRequest::default()).await;
+    call_at_every_version(&mut c, AlterPartitionReassignmentsRequest::default()).await;
+    call_at_every_version(&mut c, ListPartitionReassignmentsRequest::default()).await;
     call_at_every_version(&mut c, DescribeQuorumRequest::default()).await;
     call_at_every_version(&mut c, UpdateFeaturesRequest::default()).await;
     let unknown_broker = UnregisterBrokerRequest { broker_id: BrokerId(77) };

@@ -68,6 +68,8 @@ api_keys! {
     DeleteGroups = 42,
     ElectLeaders = 43,
     IncrementalAlterConfigs = 44,
+    AlterPartitionReassignments = 45,
+    ListPartitionReassignments = 46,
     OffsetDelete = 47,
     DescribeQuorum = 55,
     AlterPartition = 56,

@@ -60,6 +60,12 @@ bugs! {
     StaleAlterPartitionExpandsIsr,
     /// A follower's parked fetch is not completed when the high watermark advances.
     ParkedFetchMissesHighWatermark,
+    /// A reassignment completes before its adding replicas are in the ISR.
+    ReassignmentCompletesEarly,
+    /// A cancellation removes the adding replicas although only they are in sync.
+    CancelDropsLastInSyncReplica,
+    /// A broker keeps the log of a replica that a reassignment removed.
+    RemovedReplicaKeepsLog,
     /// A vote is granted before it is synced.
     VoteBeforeSync,
     /// A Raft log entry is acknowledged before it is synced.

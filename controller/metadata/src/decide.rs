@@ -28,6 +28,7 @@ mod full_log_dirs;
 mod heartbeat;
 mod new_partitions;
 mod producer_ids;
+mod reassignments;
 mod registration;
 
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;

@@ -18,6 +18,7 @@ use crate::{
     Brokers, ClusterImage, MetadataRecord, Partition, Topic,
     config::TopicConfig,
     decide::Settings,
+    reassignment::Reassignment,
     record::{LeaderRecoveryState, PartitionChangeRecord},
 };
 
@@ -50,7 +51,11 @@ impl ElectionTrigger {
             Self::DirectoriesLost(id, lost) => {
                 partition.directory(*id).is_some_and(|directory| lost.contains(&directory))
             }
-            Self::Reevaluate => partition.leader.is_none() || !partition.elr.is_empty(),
+            Self::Reevaluate => {
+                partition.leader.is_none()
+                    || !partition.elr.is_empty()
+                    || partition.is_reassigning()
+            }
         }
     }
 
@@ -134,24 +139,29 @@ impl ClusterImage {
         }
         let config = self.topic_config(topic, settings);
         affected
-            .flat_map(|(index, partition)| {
+            .flat_map(|(index, before)| {
+                let may_lead = |id| trigger.may_lead(self.brokers(), before, id);
                 let elect = |partition: &Partition| {
-                    let may_lead = |id| trigger.may_lead(self.brokers(), partition, id);
                     let isr = without(&partition.isr, trigger.removed_from_isr());
-                    let election = Election::new(partition, &config, &may_lead);
-                    election
+                    Election::new(partition, &config, &may_lead)
                         .elect_leader(isr, trigger.excluded_from_elr())
                         .into_record(topic.id, index, partition)
                 };
-                let first = elect(partition);
+                let mut after = before.clone();
+                let first = elect(&after).inspect(|record| after.change(record));
                 // If that change emptied the ISR and ELR, a second election can now pick the last
                 // known leader.
-                let second = first.as_ref().and_then(|first| {
-                    let mut after = partition.clone();
-                    after.change(first);
-                    after.leader.is_none().then(|| elect(&after))?
-                });
-                first.into_iter().chain(second)
+                let second =
+                    if first.is_some() && after.leader.is_none() { elect(&after) } else { None };
+                second.iter().for_each(|record| after.change(record));
+                let reassignment = Reassignment {
+                    topic_id: topic.id,
+                    index,
+                    partition: &after,
+                    config: &config,
+                    may_lead: &may_lead,
+                };
+                first.into_iter().chain(second).chain(reassignment.complete())
             })
             .map(MetadataRecord::from)
             .collect()
@@ -263,10 +273,12 @@ impl<'a> Election<'a> {
         let no_clean_candidate = leader.is_none() && isr.is_empty() && elr.is_empty();
         let last_known = outcome.last_known_elr.first().copied();
         let last_known = last_known.filter(|id| no_clean_candidate && (self.may_lead)(*id));
-        // `last_known_elr` comes first, because it ranks a replica with an empty log last.
+        // Both lists rank a replica with an empty log last.
         let any_replica = || {
-            let candidates = outcome.last_known_elr.iter().chain(&self.partition.replicas);
-            candidates.copied().find(|id| (self.may_lead)(*id))
+            let last_known = outcome.last_known_elr.iter().copied();
+            last_known
+                .chain(self.partition.replicas_with_empty_last())
+                .find(|id| (self.may_lead)(*id))
         };
         last_known.or_else(|| {
             if self.unclean || bug!(UncleanElectionWhileDisabled) { any_replica() } else { None }

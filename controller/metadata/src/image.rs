@@ -143,6 +143,9 @@ impl ClusterImage {
         if level < MetadataVersion::LATEST {
             self.brokers_mut().downgrade(level);
         }
+        if level < MetadataVersion::REASSIGNMENT {
+            self.topics_mut().clear_empty_replicas();
+        }
     }
 
     fn brokers_mut(&mut self) -> &mut Brokers {

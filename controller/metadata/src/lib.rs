@@ -15,6 +15,7 @@ mod isr_rejoin;
 mod leader_change;
 pub mod near_miss;
 pub mod placement;
+mod reassignment;
 pub mod record;
 mod redaction;
 mod summary;

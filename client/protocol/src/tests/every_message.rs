@@ -66,6 +66,10 @@ every_message! {
     delete_groups: DeleteGroupsRequest, DeleteGroupsResponse;
     elect_leaders: ElectLeadersRequest, ElectLeadersResponse;
     incremental_alter_configs: IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
+    alter_partition_reassignments:
+        AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
+    list_partition_reassignments:
+        ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
     offset_delete: OffsetDeleteRequest, OffsetDeleteResponse;
     describe_quorum: DescribeQuorumRequest, DescribeQuorumResponse;
     alter_partition: AlterPartitionRequest, AlterPartitionResponse;

@@ -123,6 +123,7 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
 const OWN_TAGGED_FIELDS: &[&str] = &[
     "full_log_dirs",
     "is_full",
+    "is_atomic",
     "catch_up",
     "is_stale",
     "sequence",

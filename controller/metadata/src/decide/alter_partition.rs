@@ -16,6 +16,7 @@ use crate::{
     ClusterImage, LeaderRecoveryState, MetadataRecord, Partition, Topic,
     config::TopicConfig,
     election::{Election, ElectionTrigger},
+    reassignment::Reassignment,
     record::PartitionChangeRecord,
 };
 
@@ -146,7 +147,8 @@ impl<'a> TopicContext<'a> {
         Self { image, topic, config: image.topic_config(topic, settings) }
     }
 
-    /// Appends a record if the partition changes, and returns the resulting state.
+    /// Appends the records of the ISR change and of a reassignment that it completes. Returns the
+    /// state for the response.
     fn alter(
         &self,
         index: PartitionIndex,
@@ -178,6 +180,16 @@ impl<'a> TopicContext<'a> {
         let mut after = partition.clone();
         if let Some(record) = outcome.into_record(self.topic.id, index, partition) {
             after.change(&record);
+            records.push(record.into());
+        }
+        let (topic_id, config, may_lead) = (self.topic.id, &self.config, &may_lead);
+        let reassignment = Reassignment { topic_id, index, partition: &after, config, may_lead };
+        if let Some(record) = reassignment.complete() {
+            // The response has no replica list. A leader that stays is given the state before the
+            // completion, so that it still applies the completion from its metadata.
+            if record.leader.is_some_and(|leader| leader != change.sender) {
+                after.change(&record);
+            }
             records.push(record.into());
         }
         Ok(after)

@@ -12,8 +12,8 @@ use protocol::{
 
 use super::{Decision, Settings};
 use crate::{
-    BrokerRegistration, ClusterImage, MetadataRecord, Partition, election::ElectionTrigger,
-    record::PartitionChangeRecord,
+    BrokerRegistration, ClusterImage, MetadataRecord, MetadataVersion, Partition,
+    election::ElectionTrigger, record::PartitionChangeRecord,
 };
 
 type Replica = (TopicId, PartitionIndex);
@@ -111,6 +111,8 @@ impl ClusterImage {
             _ => !broker.has_online(current),
         };
         let elr = &partition.elr;
+        let marks_empty = is_lost && self.metadata_version() >= MetadataVersion::REASSIGNMENT;
+        let empty = || [without(&partition.empty_replicas, broker.id), vec![broker.id]].concat();
         Ok(Some(PartitionChangeRecord {
             topic_id,
             partition: index,
@@ -118,6 +120,7 @@ impl ClusterImage {
             directories: Some(with_directory(partition, broker.id, directory)),
             elr: (is_lost && elr.contains(&broker.id)).then(|| without(elr, broker.id)),
             last_known_elr: if is_lost { successor_order(partition, broker.id) } else { None },
+            empty_replicas: marks_empty.then(empty),
             ..PartitionChangeRecord::default()
         }))
     }
@@ -125,15 +128,16 @@ impl ClusterImage {
 
 /// The new `last_known_elr` after replica `lost` restarts with an empty log: the previous
 /// candidates first and `lost` last, because followers would truncate to an empty leader's log.
-/// `None` if the partition has a leader.
+/// Replicas that were emptied earlier come just before it. `None` if the partition has a leader.
 fn successor_order(partition: &Partition, lost: BrokerId) -> Option<Vec<BrokerId>> {
-    let Partition { leader, isr, elr, last_known_elr, replicas, .. } = partition;
+    let Partition { leader, isr, elr, last_known_elr, .. } = partition;
     if leader.is_some() {
         return None;
     }
     let complete = without(&[&isr[..], elr].concat(), lost);
     let mut successors = without(last_known_elr, lost);
-    for next in complete.into_iter().chain(without(replicas, lost)).chain([lost]) {
+    let others = partition.replicas_with_empty_last().filter(|id| *id != lost);
+    for next in complete.into_iter().chain(others).chain([lost]) {
         if !successors.contains(&next) {
             successors.push(next);
         }

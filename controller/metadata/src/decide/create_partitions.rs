@@ -125,8 +125,9 @@ impl ClusterImage {
     }
 }
 
+/// The replication factor of partition 0 or, while that is being reassigned, of its target.
 fn replication_factor(topic: &Topic) -> Option<usize> {
-    topic.partition(PartitionIndex(0)).map(|partition| partition.replicas.len())
+    topic.partition(PartitionIndex(0)).map(|partition| partition.target_replicas().count())
 }
 
 fn not_an_increase(topic: &Topic, current: i32, count: i32) -> Refusal {

@@ -57,7 +57,9 @@ impl ClusterImage {
             for index in partitions {
                 let refusal = match self.elect_leader(&topic, index, election_type, settings) {
                     Ok(record) => {
+                        let completion = self.completion_after(&record, settings);
                         decision.records.push(record.into());
+                        decision.records.extend(completion.map(MetadataRecord::from));
                         None
                     }
                     Err(refusal) if is_for_all && refusal.error == ErrorCode::ElectionNotNeeded => {

@@ -128,6 +128,11 @@ impl ClusterImage {
         if *level > current && *upgrade_type != UpgradeType::Upgrade {
             return invalid("Can't upgrade the version of this feature by a downgrade.");
         }
+        if *name == MetadataVersion::FEATURE
+            && let Some(reason) = self.reassignment_downgrade_blocker(*level)
+        {
+            return invalid(&reason);
+        }
         if *level < current
             && *upgrade_type == UpgradeType::SafeDowngrade
             && self.loses_metadata(update)

@@ -108,7 +108,7 @@ impl ClusterImage {
 
     /// The broker's log directory if it has exactly one. Otherwise zero (unassigned), and the
     /// broker chooses.
-    fn only_directory(&self, id: BrokerId) -> DirectoryId {
+    pub(super) fn only_directory(&self, id: BrokerId) -> DirectoryId {
         match self.brokers().get(id).map(|broker| broker.log_dirs.as_slice()) {
             Some([directory]) => *directory,
             _ => DirectoryId::ZERO,

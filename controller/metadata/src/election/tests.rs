@@ -10,6 +10,8 @@ fn partition(isr: &[i32], elr: &[i32], last_known: &[i32], leader: Option<i32>) 
         directories: vec![DirectoryId::ZERO; 3],
         adding_replicas: Vec::new(),
         removing_replicas: Vec::new(),
+        previous_replicas: Vec::new(),
+        empty_replicas: Vec::new(),
         isr: brokers(isr),
         elr: brokers(elr),
         last_known_elr: brokers(last_known),

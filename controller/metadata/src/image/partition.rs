@@ -18,8 +18,15 @@ pub struct Partition {
     pub directories: Vec<DirectoryId>,
     /// The members of `replicas` that a reassignment is adding (KIP-455).
     pub adding_replicas: Vec<BrokerId>,
-    /// The members of `replicas` that a reassignment removes when it completes.
+    /// The members of `replicas` that a reassignment removes when it completes. A replica is also in
+    /// `adding_replicas` if only an earlier target had it.
     pub removing_replicas: Vec<BrokerId>,
+    /// The value of `replicas` before the reassignment in progress, which a cancellation restores.
+    /// Empty if there is none.
+    pub previous_replicas: Vec<BrokerId>,
+    /// The replicas that started with an empty log, as new replicas or on a replaced disk, and have
+    /// not been in the ISR since. An election that may lose records takes them last.
+    pub empty_replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// The eligible leader replicas (KIP-966). They left the ISR while it was below the minimum, so
@@ -48,10 +55,31 @@ impl Partition {
     }
 
     /// The effective minimum ISR size: `min.insync.replicas`, capped at the replication factor.
-    /// Brokers use the same function, so that they agree with the controller.
+    /// Brokers use the same function, so that they agree with the controller. Adding replicas do not
+    /// count, or the start of a reassignment could stop writes until they have caught up.
     #[must_use]
     pub fn effective_min_insync_replicas(&self, config: &TopicConfig) -> usize {
-        protocol::effective_min_insync_replicas(config.min_insync_replicas, self.replicas.len())
+        let replicas = self.replication_factor();
+        protocol::effective_min_insync_replicas(config.min_insync_replicas, replicas)
+    }
+
+    /// The number of replicas, without those that a reassignment is adding.
+    #[must_use]
+    pub fn replication_factor(&self) -> usize {
+        self.replicas.len().saturating_sub(self.adding_replicas.len())
+    }
+
+    /// Whether the ISR is smaller than the replication factor. As in Kafka, an adding replica that is
+    /// catching up does not make a partition under-replicated.
+    #[must_use]
+    pub fn is_under_replicated(&self) -> bool {
+        self.isr.len() < self.replication_factor()
+    }
+
+    /// The replicas in the order in which an election that may lose records takes them.
+    pub(crate) fn replicas_with_empty_last(&self) -> impl Iterator<Item = BrokerId> {
+        let others = self.replicas.iter().filter(|id| !self.empty_replicas.contains(id));
+        others.chain(&self.empty_replicas).copied()
     }
 
     /// Whether a reassignment is in progress.
@@ -93,6 +121,13 @@ impl Partition {
         if let Some(removing) = &record.removing_replicas {
             self.removing_replicas.clone_from(removing);
         }
+        if let Some(previous) = &record.previous_replicas {
+            self.previous_replicas.clone_from(previous);
+        }
+        if let Some(empty) = &record.empty_replicas {
+            self.empty_replicas.clone_from(empty);
+        }
+        self.empty_replicas.retain(|id| !self.isr.contains(id));
         if let Some(state) = record.leader_recovery_state {
             self.leader_recovery_state = state;
         }
@@ -129,6 +164,12 @@ impl Partition {
         let elr: BTreeSet<_> = self.elr.iter().collect();
         assert!(elr.is_subset(&replicas), "ELR member is not a replica: {self:?}");
         assert!(elr.is_disjoint(&isr), "ELR and ISR overlap: {self:?}");
+        let mut listed =
+            self.adding_replicas.iter().chain(&self.removing_replicas).chain(&self.empty_replicas);
+        assert!(
+            listed.all(|id| replicas.contains(id)),
+            "adding, removing or empty replica is not a replica: {self:?}"
+        );
         assert!(
             self.leader.is_none_or(|leader| isr.contains(&leader)),
             "leader is not in the ISR: {self:?}"
@@ -147,6 +188,8 @@ impl Partition {
             directories: self.directories.clone(),
             adding_replicas: self.adding_replicas.clone(),
             removing_replicas: self.removing_replicas.clone(),
+            previous_replicas: self.previous_replicas.clone(),
+            empty_replicas: self.empty_replicas.clone(),
             isr: self.isr.clone(),
             leader: self.leader.unwrap_or_default(),
             leader_epoch: self.leader_epoch,
@@ -165,6 +208,8 @@ impl From<&PartitionRecord> for Partition {
             directories: record.directories.clone(),
             adding_replicas: record.adding_replicas.clone(),
             removing_replicas: record.removing_replicas.clone(),
+            previous_replicas: record.previous_replicas.clone(),
+            empty_replicas: record.empty_replicas.clone(),
             isr: record.isr.clone(),
             elr: record.elr.clone(),
             last_known_elr: record.last_known_elr.clone(),

@@ -127,6 +127,17 @@ impl Topics {
         Arc::make_mut(partition).change(record);
     }
 
+    /// Clears `empty_replicas`, after a downgrade to a `metadata.version` that cannot encode them.
+    pub(super) fn clear_empty_replicas(&mut self) {
+        let has_any = |partition: &Arc<Partition>| !partition.empty_replicas.is_empty();
+        for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(has_any))
+        {
+            for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| has_any(of)) {
+                Arc::make_mut(partition).empty_replicas.clear();
+            }
+        }
+    }
+
     /// Removes a topic and returns its name.
     pub(super) fn remove(&mut self, record: &RemoveTopicRecord) -> TopicName {
         let id = record.topic_id;

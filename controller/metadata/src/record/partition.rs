@@ -29,6 +29,10 @@ protocol::stored! {
         adding_replicas: Vec<BrokerId> { 1.., tag 2 },
         /// The members of `replicas` that a reassignment is removing.
         removing_replicas: Vec<BrokerId> { 1.., tag 3 },
+        /// The value of `replicas` before the reassignment in progress.
+        previous_replicas: Vec<BrokerId> { 1.., tag 4 },
+        /// The replicas that started with an empty log and have not been in the ISR since.
+        empty_replicas: Vec<BrokerId> { 1.., tag 5 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
@@ -49,6 +53,9 @@ protocol::stored! {
         directories: Option<Vec<DirectoryId>> { 0.., tag 6 },
         adding_replicas: Option<Vec<BrokerId>> { 1.., tag 7 },
         removing_replicas: Option<Vec<BrokerId>> { 1.., tag 8 },
+        previous_replicas: Option<Vec<BrokerId>> { 1.., tag 9 },
+        /// Also without this field, a replica that joins the ISR leaves the list.
+        empty_replicas: Option<Vec<BrokerId>> { 1.., tag 10 },
     }
 }
 

@@ -20,6 +20,8 @@ fn samples() -> Vec<MetadataRecord> {
         last_known_elr: vec![BrokerId(1)],
         adding_replicas: vec![BrokerId(2)],
         removing_replicas: vec![BrokerId(1)],
+        previous_replicas: vec![BrokerId(1)],
+        empty_replicas: vec![BrokerId(2)],
         leader_recovery_state: LeaderRecoveryState::Recovering,
         ..PartitionRecord::default()
     };
@@ -34,6 +36,8 @@ fn samples() -> Vec<MetadataRecord> {
         last_known_elr: Some(Vec::new()),
         adding_replicas: Some(vec![BrokerId(2)]),
         removing_replicas: Some(Vec::new()),
+        previous_replicas: Some(vec![BrokerId(1)]),
+        empty_replicas: Some(vec![BrokerId(2)]),
         directories: Some(partition.directories.clone()),
     };
     let broker = RegisterBrokerRecord {

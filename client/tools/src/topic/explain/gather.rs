@@ -167,6 +167,8 @@ fn partition(described: &DescribeTopicPartitionsResponsePartition) -> Partition 
         directories: Vec::new(),
         adding_replicas: Vec::new(),
         removing_replicas: Vec::new(),
+        previous_replicas: Vec::new(),
+        empty_replicas: Vec::new(),
         isr: described.isr_nodes.clone(),
         elr: described.eligible_leader_replicas.clone().unwrap_or_default(),
         last_known_elr: described.last_known_elr.clone().unwrap_or_default(),

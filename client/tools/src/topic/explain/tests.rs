@@ -35,6 +35,8 @@ impl Case {
             directories: Vec::new(),
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
+            previous_replicas: Vec::new(),
+            empty_replicas: Vec::new(),
             isr: ids(isr),
             elr: Vec::new(),
             last_known_elr: Vec::new(),

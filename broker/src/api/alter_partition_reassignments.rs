@@ -1,0 +1,68 @@
+//! AlterPartitionReassignments: starts, changes or cancels reassignments. Forwarded to the active
+//! controller.
+
+use std::sync::Arc;
+
+use ::metadata::ClusterImage;
+use controller::Controller;
+use protocol::{
+    ErrorCode,
+    api::alter_partition_reassignments::{
+        AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignableTopic,
+    },
+};
+
+use crate::{
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    security::{Operation, Resource},
+};
+
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
+    let requested = request.topics.clone();
+    let allow_replication_factor_change = request.allow_replication_factor_change;
+    let decide = async |controller: &Controller, request: AlterPartitionReassignmentsRequest| {
+        if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
+        }
+        controller.alter_partition_reassignments(request).await
+    };
+    let is_visible = |image: &ClusterImage, response: &AlterPartitionReassignmentsResponse| {
+        targets_visible(image, &requested, response)
+    };
+    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
+    decided.unwrap_or_else(|error_code| {
+        // A controller of an older build does not know the API.
+        let too_old = broker.cluster.metadata.image().check_reassignment_level().err();
+        let too_old = too_old.filter(|refusal| refusal.error == error_code);
+        AlterPartitionReassignmentsResponse {
+            allow_replication_factor_change,
+            error_code,
+            error_message: too_old.map(|refusal| refusal.message),
+            ..AlterPartitionReassignmentsResponse::default()
+        }
+    })
+}
+
+/// Whether the image shows each accepted target or cancellation, or the partition's deletion. The
+/// response lists the partitions in the order of the request.
+fn targets_visible(
+    image: &ClusterImage,
+    requested: &[ReassignableTopic],
+    response: &AlterPartitionReassignmentsResponse,
+) -> bool {
+    requested.iter().zip(&response.responses).all(|(requested, results)| {
+        let topic = image.topics().get(requested.name.as_str());
+        let pairs = requested.partitions.iter().zip(&results.partitions);
+        pairs.filter(|(_, result)| result.error_code.is_none()).all(|(target, _)| {
+            let partition = topic.and_then(|topic| topic.partition(target.partition_index));
+            partition.is_none_or(|partition| match &target.replicas {
+                Some(replicas) => partition.target_replicas().eq(replicas.iter().copied()),
+                None => !partition.is_reassigning(),
+            })
+        })
+    })
+}

@@ -1,0 +1,48 @@
+//! ListPartitionReassignments: lists the reassignments in progress. Forwarded to the active
+//! controller.
+
+use std::sync::Arc;
+
+use ::metadata::ClusterImage;
+use controller::Controller;
+use protocol::{
+    ErrorCode,
+    api::list_partition_reassignments::{
+        ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    },
+};
+
+use crate::{
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    security::{Operation, Resource},
+};
+
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    let lists_all = request.topics.is_none();
+    let decide = async |controller: &Controller, request: ListPartitionReassignmentsRequest| {
+        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
+        }
+        controller.list_partition_reassignments(request).await
+    };
+    // A client that sees the last reassignment end then finds the final replicas on this broker.
+    let is_visible = |image: &ClusterImage, response: &ListPartitionReassignmentsResponse| {
+        let have_all_ended =
+            lists_all && response.error_code.is_none() && response.topics.is_empty();
+        !have_all_ended || image.reassigning_partitions().next().is_none()
+    };
+    match decide_or_forward(&broker, &context, request, decide, is_visible).await {
+        Ok(response) => response,
+        // A controller of an older build does not know the API, and runs no reassignment. Kafka's
+        // `kafka-topics.sh --describe` sends this request, and must work during an upgrade.
+        Err(ErrorCode::UnsupportedVersion) => ListPartitionReassignmentsResponse::default(),
+        Err(error_code) => ListPartitionReassignmentsResponse {
+            error_code,
+            ..ListPartitionReassignmentsResponse::default()
+        },
+    }
+}
