@@ -201,6 +201,9 @@ error_codes! {
     StreamsInvalidTopologyEpoch = 131,
     StreamsTopologyFenced = 132,
     ShareSessionLimitReached = 133 retriable,
+    GroupDeletionFailed = 134,
+    StreamsTopologyDescriptionUpdateFailed = 135,
+    ControllerIdNotRegistered = 136,
 }
 
 impl ErrorCode {
@@ -264,7 +267,7 @@ mod tests {
     #[test]
     fn codes_ascend_without_gaps() {
         let codes: Vec<_> = ErrorCode::ALL.iter().map(|error| error.code()).collect();
-        let expected: Vec<_> = std::iter::once(-1).chain(1..=133).collect();
+        let expected: Vec<_> = std::iter::once(-1).chain(1..=136).collect();
         assert_eq!(codes, expected);
     }
 }

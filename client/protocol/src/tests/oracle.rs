@@ -234,6 +234,8 @@ fn error_codes_agree_with_the_oracle() {
         assert_eq!(ours.code(), code);
         match ResponseError::try_from_code(code) {
             None => assert_eq!(ours, ErrorCode::None),
+            // The oracle predates Kafka 4.4's codes.
+            Some(ResponseError::Unknown(134..=136)) => assert!(!ours.is_retriable(), "{ours}"),
             Some(ResponseError::Unknown(_)) => {
                 assert_eq!(ours, ErrorCode::Other(code));
             }
