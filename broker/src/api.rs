@@ -69,6 +69,7 @@ mod transaction_access;
 mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;
+mod voter_changes;
 mod write_txn_markers;
 
 pub(crate) use broker::Broker;

@@ -11,6 +11,7 @@ mod metadata_follower;
 mod producer_ids;
 mod read_barrier;
 mod view;
+mod voter_addresses;
 
 pub(crate) use active_controller::ActiveController;
 pub(crate) use broker_channel::BrokerChannel;

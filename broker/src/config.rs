@@ -94,8 +94,10 @@ pub struct BrokerConfig {
     pub controller_listener_names: Vec<String>,
     /// The configured voters or bootstrap servers.
     pub quorum: Quorum,
-    /// Whether this node is the quorum's only voter.
+    /// Whether this node is configured as the quorum's only voter.
     pub is_quorum_of_one: bool,
+    /// `controller.quorum.auto.join.enable`.
+    pub quorum_auto_join: bool,
     /// Whether the node formats its empty directories at start. Only a sole voter without a
     /// configuration file does: on other nodes an empty directory may be an unmounted disk.
     pub formats_itself: bool,
@@ -301,6 +303,7 @@ impl BrokerConfig {
             controller_listener_names: endpoints.controller_listeners,
             quorum,
             is_quorum_of_one,
+            quorum_auto_join: settings.boolean("controller.quorum.auto.join.enable"),
             formats_itself: is_quorum_of_one && settings.is_single_node,
             cluster_id: ClusterId::from_environment(settings, &sources.environment)?,
             initial_voters,

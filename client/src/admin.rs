@@ -18,6 +18,7 @@ mod reassignments;
 mod records;
 mod topics;
 mod transactions;
+mod voters;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

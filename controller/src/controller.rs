@@ -6,6 +6,7 @@
 mod administration;
 mod operations;
 mod reassignments;
+mod voters;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +38,7 @@ use tokio::{
 };
 
 use crate::{
-    Error, Formatted, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
+    Error, Formatted, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
     balancer::Balancer,
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
@@ -58,6 +59,7 @@ use crate::{
     quorum_loop::{Proposer, QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
     recovery,
+    voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
 };
 
 /// The configuration of a controller.
@@ -70,11 +72,17 @@ pub struct ControllerConfig {
     /// The store's directory.
     pub store_dir: PathBuf,
     /// `controller.quorum.voters`: the voters' addresses. They bootstrap a quorum that was
-    /// formatted without voters, and afterwards override the addresses in the log.
+    /// formatted without voters, and afterwards override the initial voters' addresses in the log.
     pub listed_voters: BTreeMap<BrokerId, VoterEndpoint>,
     /// The other controllers' addresses, from that list or `controller.quorum.bootstrap.servers`. A
     /// voter that has lost its store gets its voter key from them.
     pub other_controllers: Vec<VoterEndpoint>,
+    /// The name of this node's controller listener.
+    pub listener_name: String,
+    /// That listener's address. Without one, this node does not register with the leader.
+    pub endpoint: Option<VoterEndpoint>,
+    /// `controller.quorum.auto.join.enable`: whether this node makes itself a voter.
+    pub auto_join: bool,
     /// `ottla.quorum.bootstrap.brokers`: the brokers that must report that they have no data, before
     /// `listed_voters` bootstrap a quorum.
     pub bootstrap_brokers: BTreeSet<BrokerId>,
@@ -109,6 +117,9 @@ impl ControllerConfig {
             store_dir,
             listed_voters: BTreeMap::new(),
             other_controllers: Vec::new(),
+            listener_name: "CONTROLLER".to_owned(),
+            endpoint: None,
+            auto_join: false,
             bootstrap_brokers: BTreeSet::new(),
             settings: Settings::default(),
             broker_heartbeat_interval: Duration::from_secs(2),
@@ -152,6 +163,7 @@ pub struct Controller {
     decision_counter: Arc<DecisionCounter>,
     proposer: Proposer,
     polls: MetadataPolls,
+    voter_changes: Arc<VoterChanges>,
     broker_reports: Arc<Mutex<BrokerReports>>,
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,
@@ -182,7 +194,6 @@ impl Controller {
         let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
         let initial_voters: Vec<_> = format.voters.keys().copied().collect();
-        quorum_bootstrap::warn_if_voters_differ(&initial_voters, &config.listed_voters);
         let quorum_config = QuorumConfig {
             cluster_id: cluster_id.clone(),
             key: format.key,
@@ -268,6 +279,33 @@ impl Controller {
                 async move { quorum.enable_voting_when_caught_up(store).await },
             ));
         }
+        let voter_changes = Arc::new(VoterChanges {
+            quorum: quorum.clone(),
+            published: published.clone(),
+            net: env.net.clone(),
+            cluster_id: cluster_id.clone(),
+            key: format.key,
+            listener_name: config.listener_name,
+            changing_voters: Default::default(),
+            writing: Default::default(),
+        });
+        let voter_list_check = VoterListCheck {
+            quorum: quorum.clone(),
+            published: published.clone(),
+            listed: config.listed_voters.keys().copied().collect(),
+            is_standalone: config.other_controllers.is_empty(),
+        };
+        tasks.push(tokio::spawn(voter_list_check.run()));
+        if let Some(endpoint) = config.endpoint {
+            let registration = Registration {
+                changes: voter_changes.clone(),
+                endpoint,
+                configured: config.other_controllers,
+                election_timeout: config.quorum_election_timeout,
+                joins: config.auto_join,
+            };
+            tasks.push(tokio::spawn(registration.run()));
+        }
         let broker_reports =
             Arc::new(Mutex::new(BrokerReports::new(format.key, config.bootstrap_brokers)));
         if discovers_voters {
@@ -285,6 +323,7 @@ impl Controller {
         let controller = Self {
             quorum,
             polls: MetadataPolls::new(published.clone(), env.clock),
+            voter_changes,
             broker_reports,
             published,
             events,
@@ -536,7 +575,7 @@ impl Controller {
         if *request.cluster_id != *self.cluster_id {
             return Err(ErrorCode::InconsistentClusterId);
         }
-        let voters: Vec<_> = self.quorum.info().voters.into_keys().collect();
+        let voters = self.quorum.initial_voters().to_vec();
         let known = request.known_voters.as_deref();
         if let Some(known) = known.filter(|_| voters.is_empty()) {
             locked(&self.broker_reports).record(request.broker_id, known);
@@ -553,6 +592,9 @@ impl Controller {
         let leader_info = self.leader_info();
         let mut response = self.polls.respond(&request);
         response.voters = voters;
+        if self.quorum.have_members_changed() {
+            response.current_voters = self.quorum.voter_members();
+        }
         response.active_controller = BrokerId(-1);
         if let Some((term, leader, endpoint)) = leader_info {
             response.term = term;
@@ -598,7 +640,12 @@ impl Controller {
             let pinned = pinned.map(|pinned| pinned.into_iter().collect());
             voters = pinned.unwrap_or_else(|| self.initial_voters.clone());
         }
+        let info = self.quorum.info();
+        let has_changed = self.quorum.have_members_changed();
+        let members = info.voters.into_iter().chain(info.observers).filter(|_| has_changed);
         Ok(VoterIdentityResponse {
+            initial_voters: self.quorum.initial_voters().to_vec(),
+            members: members.map(|(key, it)| Member { key, endpoint: it.endpoint }).collect(),
             cluster_id: self.cluster_id.to_string(),
             key: self.key,
             voters,

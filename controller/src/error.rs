@@ -166,7 +166,8 @@ pub enum Error {
     /// This node is not in the quorum's voter set.
     #[error(
         "node {id} is not a voter of the quorum: controller {reported_by} reports voters {voters}. \
-         The voter set is fixed at the cluster's first start"
+         To add it, set controller.quorum.bootstrap.servers instead of controller.quorum.voters, \
+         format empty directories with --no-initial-controllers, and run `ottla cluster quorum add`"
     )]
     UnknownVoter {
         /// This node's id.

@@ -22,13 +22,20 @@ pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
 mod recovery;
+mod voter_changes;
 
 pub use controller::{Controller, ControllerConfig, ControllerEnv};
 pub use decision_counts::DecisionCounts;
 pub use error::Error;
 pub use format::{Format, Formatted};
 pub use observer::{HardState, Milestone, NoopObserver, Observer};
-pub use raft::{QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, inspection, message};
+pub use raft::{
+    Member, QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, inspection, message,
+};
+pub use voter_changes::{
+    configured::voter_list_difference,
+    registration::{RaftRegisterRequest, RaftRegisterResponse},
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::root::*;

@@ -17,7 +17,7 @@ use protocol::{BrokerId, ErrorCode, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
-    VoterEndpoint, VoterKey,
+    Member, VoterEndpoint, VoterKey,
     published::{AppliedImage, Published, Update},
 };
 
@@ -44,8 +44,8 @@ protocol::api! {
         /// The approximate size limit of the returned records. At least one entry is returned,
         /// unless this is 0.
         max_bytes: i32 { 0.., default i32::MAX },
-        /// The voters of the quorum that the broker's logs belong to; empty if it has never reached
-        /// one. Null if the sender makes no statement.
+        /// The initial voters of the quorum that the broker's logs belong to; empty if it has never
+        /// reached one. Null if the sender makes no statement.
         known_voters: Option<Vec<VoterKey>> { 0.., tag 0 },
     }
 
@@ -71,8 +71,10 @@ protocol::api! {
         entries: Vec<MetadataPollEntry> { 0.. },
         /// The responder's wall-clock time; -1 if not provided.
         wall_clock: Timestamp { 0.., tag 0 },
-        /// The voters in the responder's log; empty if not provided.
+        /// The initial voters, which identify the responder's quorum; empty if not provided.
         voters: Vec<VoterKey> { 0.., tag 1 },
+        /// The current voters; empty unless the quorum's members have changed.
+        current_voters: Vec<Member> { 0.., tag 10140 },
     }
 
     struct MetadataPollEntry {

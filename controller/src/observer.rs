@@ -75,6 +75,16 @@ pub trait Observer: Debug + Send + Sync + 'static {
         let _ = (node, milestone, index);
     }
 
+    /// The controller has appended a membership entry with these voters, which take effect at once.
+    fn voters_appended(&self, node: BrokerId, index: u64, voters: &[BrokerId]) {
+        let _ = (node, index, voters);
+    }
+
+    /// The controller has applied a membership entry with these voters, now or before it started.
+    fn voters_applied(&self, node: BrokerId, index: u64, voters: &[BrokerId]) {
+        let _ = (node, index, voters);
+    }
+
     /// The controller considers itself active in this term.
     fn active(&self, node: BrokerId, term: u64) {
         let _ = (node, term);

@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use metadata::{ClusterImage, RecordBatch};
 use tokio::sync::Notify;
 
-use crate::raft::Position;
+use crate::raft::{Position, VoterKey};
 
 /// The limits on the number and the approximate size of retained changes. A reader that lags
 /// further gets a snapshot.
@@ -29,6 +29,8 @@ pub(crate) struct AppliedImage {
     pub changed: Option<Position>,
     /// The image after `last`.
     pub image: Arc<ClusterImage>,
+    /// The voters of the first membership entry, which identify the quorum.
+    pub initial_voters: Arc<[VoterKey]>,
 }
 
 impl AppliedImage {

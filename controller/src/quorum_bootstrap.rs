@@ -36,7 +36,7 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::broker_reports::BrokerReports;
 use crate::{
-    Error, VoterEndpoint, VoterKey, blocking,
+    Error, Member, VoterEndpoint, VoterKey, blocking,
     controller::locked,
     format, keys,
     raft::{Quorum, connect},
@@ -76,6 +76,10 @@ protocol::api! {
         founded: bool { 0.. },
         /// Whether the responder still lacks committed entries, and so does not vote.
         is_newcomer: bool { 0.., tag 0 },
+        /// The initial voters of the responder's quorum, if it knows them.
+        initial_voters: Vec<VoterKey> { 0.., tag 10140 },
+        /// The voters and observers in the responder's log, once they have changed.
+        members: Vec<Member> { 0.., tag 10141 },
     }
 }
 
@@ -328,24 +332,7 @@ fn check_identity(
     })
 }
 
-/// Warns if `controller.quorum.voters` has changed since the store was formatted with its voters. A
-/// former single node that is given a cluster's file would otherwise remain its own cluster unnoticed.
-pub(crate) fn warn_if_voters_differ(
-    formatted: &[VoterKey],
-    listed: &BTreeMap<BrokerId, VoterEndpoint>,
-) {
-    let formatted: BTreeSet<_> = formatted.iter().map(|key| key.node_id).collect();
-    if !formatted.is_empty() && !listed.is_empty() && !formatted.iter().eq(listed.keys()) {
-        tracing::warn!(
-            configured = join_ids(listed.keys().copied()),
-            formatted = join_ids(formatted),
-            "controller.quorum.voters differs from the voters that this node was formatted with, \
-             which stay in effect; to join another cluster, format a new directory"
-        );
-    }
-}
-
-fn join_ids(ids: impl IntoIterator<Item = BrokerId>) -> String {
+pub(crate) fn join_ids(ids: impl IntoIterator<Item = BrokerId>) -> String {
     let ids: Vec<_> = ids.into_iter().map(|id| id.to_string()).collect();
     ids.join(", ")
 }

@@ -11,6 +11,7 @@ pub mod inspection;
 mod latency;
 mod leadership;
 mod log_store;
+mod membership;
 pub mod message;
 mod network;
 mod newcomer;
@@ -61,9 +62,11 @@ use self::{
 };
 pub use self::{
     latency::RaftTimes,
+    stored::Member,
     type_config::{VoterEndpoint, VoterKey},
 };
 pub(crate) use self::{
+    membership::MemberChange,
     peer_link::connect,
     stored::Position,
     type_config::{Outcome, Proposal, Stamp},
@@ -153,9 +156,25 @@ pub struct QuorumInfo {
     pub high_watermark: i64,
     /// The voters.
     pub voters: BTreeMap<VoterKey, QuorumVoter>,
+    /// The controllers that receive the log but do not vote.
+    pub observers: BTreeMap<VoterKey, QuorumVoter>,
 }
 
-/// One node's view of a voter.
+impl QuorumInfo {
+    /// The voter or observer with this key.
+    #[must_use]
+    pub fn member(&self, key: &VoterKey) -> Option<&QuorumVoter> {
+        self.voters.get(key).or_else(|| self.observers.get(key))
+    }
+
+    /// The key of the voter with this node id.
+    #[must_use]
+    pub fn voter_with_id(&self, id: BrokerId) -> Option<VoterKey> {
+        self.voters.keys().copied().find(|key| key.node_id == id)
+    }
+}
+
+/// One node's view of a voter or an observer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumVoter {
     /// The voter's endpoint in the log's membership.
@@ -212,6 +231,7 @@ impl Quorum {
             links: Arc::new(Links::new(net, latencies.clone())),
             cluster_id: config.cluster_id.clone(),
             listed: Arc::new(config.listed.clone()),
+            published: published.clone(),
             election_timeout: config.election_timeout,
             metrics: Arc::default(),
         };
@@ -247,7 +267,7 @@ impl Quorum {
     }
 
     /// Writes the initial membership into an empty log; every initial voter writes the same one. A
-    /// single voter is elected immediately.
+    /// single voter without observers is elected immediately.
     async fn join(&self) -> Result<(), Error> {
         let has_voters = self.is_initialized().await?;
         if !has_voters {
@@ -260,10 +280,12 @@ impl Quorum {
         }
         // Query the core, because metrics may not have been published yet.
         let key = self.config.key;
-        let alone = self
-            .raft
-            .with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([key]));
-        if !alone.await.map_err(stopped_error)? {
+        let alone = self.raft.with_raft_state(move |state| {
+            state.membership_state.effective().membership().nodes().map(|(key, _)| *key).eq([key])
+        });
+        // An observer may be a removed leader whose lease still runs, so the election timer applies.
+        // A newcomer's log may end at a time when this node was the only voter.
+        if !alone.await.map_err(stopped_error)? || self.is_catching_up() {
             return Ok(());
         }
         if has_voters {
@@ -386,8 +408,16 @@ impl Quorum {
         if leader == self.config.key && self.leading_term().is_none() {
             return None;
         }
-        let configured = self.config.listed.get(&leader.node_id).cloned();
-        Some((term, leader, configured.unwrap_or(endpoint)))
+        Some((term, leader, self.endpoint_of(leader, &endpoint)))
+    }
+
+    /// The voters, with the addresses at which this node contacts them.
+    pub(crate) fn voter_members(&self) -> Vec<Member> {
+        let member = |(key, voter): (VoterKey, QuorumVoter)| Member {
+            key,
+            endpoint: self.endpoint_of(key, &voter.endpoint),
+        };
+        self.info().voters.into_iter().map(member).collect()
     }
 
     /// This node's view of the quorum.
@@ -418,6 +448,7 @@ impl Quorum {
             term: metrics.current_term,
             high_watermark: after(metrics.local_committed.map(|id| id.index)),
             voters: metrics.membership_config.voter_ids().map(voter).collect(),
+            observers: membership.learner_ids().map(voter).collect(),
         }
     }
 

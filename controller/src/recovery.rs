@@ -20,6 +20,8 @@ use crate::{
 /// How long a damaged voter waits for a quorum of the others before it gives up.
 const QUORUM_WAIT_MAX: Duration = Duration::from_mins(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The most controllers that a damaged voter contacts.
+const TARGETS_MAX: usize = 64;
 
 /// Opens this node's store. A damaged or missing store is first replaced, if the other voters can
 /// restore it.
@@ -91,11 +93,18 @@ async fn own_key_from_quorum(config: &ControllerConfig, env: &ControllerEnv) -> 
     let deadline = Instant::now() + QUORUM_WAIT_MAX;
     let sender = VoterKey { node_id: config.node_id, directory_id: DirectoryId::ZERO };
     let mut survey = VoterSurvey::new(&config.cluster_id, config.node_id);
+    let mut targets = config.other_controllers.clone();
     while Instant::now() < deadline {
+        let asked = targets.clone();
         let identify = |at| quorum_bootstrap::identify(&*env.net, at, &config.cluster_id, sender);
-        let mut responses: FuturesUnordered<_> =
-            config.other_controllers.iter().map(identify).collect();
+        let mut responses: FuturesUnordered<_> = asked.iter().map(identify).collect();
         while let Some(response) = responses.next().await {
+            // The configuration may lack voters that were added later.
+            for member in response.iter().flat_map(|response| &response.members) {
+                if targets.len() < TARGETS_MAX && !targets.contains(&member.endpoint) {
+                    targets.push(member.endpoint.clone());
+                }
+            }
             match response.map(|response| survey.count(&response)) {
                 Ok(SurveyResult::Recoverable(key)) => return Some(key),
                 Ok(SurveyResult::Unrecoverable) => return None,
@@ -119,7 +128,7 @@ struct VoterSurvey<'a> {
 enum SurveyResult {
     Undecided,
     Recoverable(VoterKey),
-    /// This node is not a voter, or the others cannot form a quorum without it.
+    /// This node is not a member, or the others cannot form a quorum without it.
     Unrecoverable,
 }
 
@@ -139,11 +148,14 @@ impl<'a> VoterSurvey<'a> {
             return SurveyResult::Undecided;
         }
         self.intact.insert(other.key);
-        match other.voters.iter().find(|voter| voter.node_id == self.own) {
-            Some(key) if self.intact.len() > other.voters.len() / 2 => {
-                SurveyResult::Recoverable(*key)
+        // Responses from before and after a change of the voters name different sets.
+        let intact = other.voters.iter().filter(|voter| self.intact.contains(voter)).count();
+        let mut members = other.voters.iter().chain(other.members.iter().map(|it| &it.key));
+        match members.find(|member| member.node_id == self.own) {
+            Some(key) if intact > other.voters.len() / 2 => SurveyResult::Recoverable(*key),
+            Some(key) if other.voters.len() >= 3 || !other.voters.contains(key) => {
+                SurveyResult::Undecided
             }
-            Some(_) if other.voters.len() >= 3 => SurveyResult::Undecided,
             _ => SurveyResult::Unrecoverable,
         }
     }
@@ -175,6 +187,19 @@ mod tests {
             assert_eq!(survey.count(response), SurveyResult::Undecided);
         }
         assert_eq!(survey.count(&voter(3, 3)), SurveyResult::Recoverable(1.into()));
+    }
+
+    #[test]
+    fn observer_recovers_and_a_removed_voter_does_not_count() {
+        let observer = crate::Member { key: 9.into(), ..Default::default() };
+        let response = |number, of| VoterIdentityResponse {
+            members: vec![observer.clone()],
+            ..voter(number, of)
+        };
+        let mut survey = VoterSurvey::new("cluster", BrokerId(9));
+        assert_eq!(survey.count(&response(3, 3)), SurveyResult::Undecided);
+        assert_eq!(survey.count(&response(1, 2)), SurveyResult::Undecided);
+        assert_eq!(survey.count(&response(2, 2)), SurveyResult::Recoverable(9.into()));
     }
 
     #[test]

@@ -21,6 +21,9 @@ pub const SECOND_LOG_DIR: &str = "/more-data";
 /// The metadata log directory. It is separate, so that the log directories can be wiped alone.
 pub const METADATA_DIR: &str = "/metadata";
 
+/// The id of the first spare controller.
+const FIRST_SPARE: i32 = 151;
+
 /// The settings of every node. Intervals are shortened from minutes to seconds.
 const SETTINGS: &[&str] = &[
     "log.retention.check.interval.ms=3000",
@@ -68,6 +71,12 @@ pub struct NodeSpec {
 impl NodeSpec {
     const fn new(id: i32, is_broker: bool, is_controller: bool) -> Self {
         Self { id: BrokerId(id), is_broker, is_controller, rack: None }
+    }
+
+    /// Whether it is a controller that starts as an observer, not as an initial voter.
+    #[must_use]
+    pub fn is_spare(&self) -> bool {
+        self.is_controller && self.id.0 >= FIRST_SPARE
     }
 
     /// The machine's address.
@@ -182,14 +191,30 @@ impl ClusterSpec {
         self
     }
 
+    /// Adds dedicated controllers, with ids from 151, that start as observers. No other node's
+    /// configuration names them.
+    #[must_use]
+    pub fn with_spare_controllers(mut self, count: i32) -> Self {
+        let ids = FIRST_SPARE..FIRST_SPARE + count;
+        self.nodes.extend(ids.map(|id| NodeSpec::new(id, false, true)));
+        self
+    }
+
+    fn initial_voters(&self) -> impl Iterator<Item = &NodeSpec> {
+        self.nodes.iter().filter(|node| node.is_controller && !node.is_spare())
+    }
+
     /// The initial controllers with which a node is formatted.
     #[must_use]
     pub fn initial_controllers(&self, to: &NodeSpec) -> InitialControllers {
+        if to.is_spare() {
+            // A newcomer with a known directory id, so that its disk can be replaced too.
+            return InitialControllers::Replaced(to.controllers_directory());
+        }
         if !self.introduces_controllers || !to.is_controller {
             return InitialControllers::Configured;
         }
-        let first = self.nodes.iter().filter(|node| node.is_controller);
-        let introduced = first.map(|node| InitialController {
+        let introduced = self.initial_voters().map(|node| InitialController {
             id: node.id,
             address: Address::new(&node.address().to_string(), CONTROLLER_PORT),
             directory_id: node.controllers_directory(),
@@ -236,9 +261,9 @@ impl ClusterSpec {
             (true, false) => "broker",
             _ => "controller",
         };
-        let voters = self.nodes.iter().filter(|node| node.is_controller);
+        let voters = self.initial_voters();
         let server = |node: &NodeSpec| format!("{}:{CONTROLLER_PORT}", node.address());
-        let (key, voters): (_, Vec<_>) = match self.introduces_controllers {
+        let (key, voters): (_, Vec<_>) = match self.introduces_controllers || node.is_spare() {
             true => ("bootstrap.servers", voters.map(server).collect()),
             false => {
                 ("voters", voters.map(|node| format!("{}@{}", node.id, server(node))).collect())

@@ -41,6 +41,10 @@ struct ViewState {
     progress: Progress,
     /// The number of votes that each controller has cast.
     votes: BTreeMap<BrokerId, u64>,
+    /// The latest membership entry that any controller has applied: its index and voters.
+    voters: (u64, BTreeSet<BrokerId>),
+    /// The voters of the last membership entry that each controller has appended.
+    voters_in_log: BTreeMap<BrokerId, BTreeSet<BrokerId>>,
 }
 
 impl ClusterView {
@@ -60,6 +64,20 @@ impl ClusterView {
     #[must_use]
     pub fn active_controller(&self) -> Option<BrokerId> {
         self.state().active.map(|(_, node)| node)
+    }
+
+    /// The voters of the latest membership entry that any controller has applied.
+    #[must_use]
+    pub fn voters(&self) -> BTreeSet<BrokerId> {
+        self.state().voters.1.clone()
+    }
+
+    /// The voters of the last membership entry that a controller has appended, committed or not.
+    /// [`Self::voters`] if it has appended none.
+    #[must_use]
+    pub fn voters_in_log_of(&self, controller: BrokerId) -> BTreeSet<BrokerId> {
+        let state = self.state();
+        state.voters_in_log.get(&controller).unwrap_or(&state.voters.1).clone()
     }
 
     /// The number of votes that a controller has cast.
@@ -299,6 +317,21 @@ impl controller::Observer for ViewRecorder {
 
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
         self.observer.reached(node, milestone, index);
+    }
+
+    fn voters_appended(&self, node: BrokerId, index: u64, voters: &[BrokerId]) {
+        self.view.state().voters_in_log.insert(node, voters.iter().copied().collect());
+        self.observer.voters_appended(node, index, voters);
+    }
+
+    fn voters_applied(&self, node: BrokerId, index: u64, voters: &[BrokerId]) {
+        {
+            let mut state = self.view.state();
+            if index >= state.voters.0 {
+                state.voters = (index, voters.iter().copied().collect());
+            }
+        }
+        self.observer.voters_applied(node, index, voters);
     }
 
     fn acknowledged(&self, node: BrokerId, after: i64) {

@@ -321,6 +321,20 @@ impl controller::Observer for ProcessObserver {
         self.check(|model| model.reached(node, milestone, index));
     }
 
+    fn voters_appended(&self, _: BrokerId, index: u64, voters: &[BrokerId]) {
+        self.check(|model| {
+            model.quorum.voters_appended(index, voters);
+            Ok(())
+        });
+    }
+
+    fn voters_applied(&self, _: BrokerId, index: u64, voters: &[BrokerId]) {
+        self.check(|model| {
+            model.quorum.voters_applied(index, voters);
+            Ok(())
+        });
+    }
+
     fn active(&self, node: BrokerId, term: u64) {
         self.check(|model| model.active(node, term));
     }

@@ -165,6 +165,8 @@ planted_bugs! {
     transactional_offset_applied_at_once,
     pending_offset_overwrites_later_commit,
     offset_fetch_ignores_pending_offsets,
+    removed_leader_stays_active,
+    lease_assumes_sole_voter_is_leader,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -37,6 +37,7 @@ mod transaction_fixture;
 mod transaction_swarms;
 mod unclean;
 mod upgrade;
+mod voter_changes;
 
 use anyhow::{Context, Result, bail};
 
@@ -167,6 +168,16 @@ scenarios! {
         slow_quorum::quorum_elects_and_keeps_a_leader_with_slow_links,
         damaged_store::damaged_voter_neither_votes_nor_leads_until_refilled,
         slow_quorum::leader_with_a_hung_disk_is_replaced,
+    }
+    SPARE_CONTROLLERS on (voter_changes::one_voter_and_four_spares) {
+        voter_changes::voters_grow_and_shrink_under_crashes,
+    }
+    ONE_SPARE_CONTROLLER on (voter_changes::one_voter_and_one_spare) {
+        voter_changes::removed_leader_hands_over,
+        voter_changes::leader_cut_off_during_its_removal_loses_its_lease,
+    }
+    TWO_SPARE_CONTROLLERS on (voter_changes::one_voter_and_two_spares) {
+        voter_changes::wiped_first_voter_does_not_lead_from_its_old_log,
     }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,

@@ -1,6 +1,7 @@
 //! The simulated world: a network, the machines of one cluster, and a host for clients.
 
 mod operations;
+mod voters;
 
 use std::{
     fmt, fs,

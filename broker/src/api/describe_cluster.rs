@@ -98,11 +98,13 @@ fn brokers(
 fn controllers(broker: &Broker) -> (BrokerId, Vec<DescribeClusterBroker>) {
     let Ok(controller) = broker.controller() else { return (BrokerId(-1), Vec::new()) };
     let quorum = controller.quorum();
+    // A leader that has removed itself is about to be replaced.
+    let leader = quorum.leader.filter(|leader| quorum.voters.contains_key(leader));
     let voters = quorum.voters.iter().map(|(key, voter)| DescribeClusterBroker {
         broker_id: key.node_id,
         host: voter.endpoint.host.clone(),
         port: i32::from(voter.endpoint.port),
         ..DescribeClusterBroker::default()
     });
-    (quorum.leader.map_or(BrokerId(-1), |leader| leader.node_id), voters.collect())
+    (leader.map_or(BrokerId(-1), |leader| leader.node_id), voters.collect())
 }

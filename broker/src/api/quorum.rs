@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use controller::{
+    RaftRegisterRequest, RaftRegisterResponse,
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
         snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
@@ -44,6 +45,17 @@ pub(super) async fn snapshot(
     match controller_for_cluster_action(&broker, &context) {
         Ok(controller) => controller.raft_snapshot(request).await,
         Err(error_code) => RaftSnapshotResponse { error_code, ..RaftSnapshotResponse::default() },
+    }
+}
+
+pub(super) async fn register(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: RaftRegisterRequest,
+) -> RaftRegisterResponse {
+    match controller_for_cluster_action(&broker, &context) {
+        Ok(controller) => controller.raft_register(request).await,
+        Err(error_code) => RaftRegisterResponse { error_code, ..RaftRegisterResponse::default() },
     }
 }
 

@@ -109,6 +109,9 @@ static APIS: &[Api] = &[
     api!(consumer_group_describe::handle, Brokers),
     api!(assign_replicas_to_dirs::handle, Controllers),
     api!(describe_topic_partitions::handle, Brokers),
+    api!(voter_changes::add, Both).forwardable(),
+    api!(voter_changes::remove, Both).forwardable(),
+    api!(voter_changes::unregister, Both).forwardable(),
     api!(quorum::append, Controllers).waiting_locally(),
     api!(quorum::vote, Controllers).waiting_locally(),
     api!(quorum::snapshot, Controllers).waiting_locally(),
@@ -117,6 +120,7 @@ static APIS: &[Api] = &[
     api!(cluster_events::handle, Both).forwardable(),
     api!(describe_metadata::handle, Brokers),
     api!(describe_replicas::handle, Brokers),
+    api!(quorum::register, Controllers),
 ];
 
 impl Api {

@@ -28,6 +28,8 @@ pub(crate) struct ActiveController {
 #[derive(Debug, Default)]
 struct State {
     address: Option<Address>,
+    /// The addresses of the current voters. Empty if the quorum's members have never changed.
+    voters: Vec<Address>,
     /// Incremented when the address changes, and when the same controller is re-elected.
     generation: u64,
     /// The highest term of any hint. `leader` is the leader of that term.
@@ -44,6 +46,15 @@ impl ActiveController {
     pub(crate) fn address(&self) -> (Option<Address>, u64) {
         let state = self.state();
         (state.address.clone(), state.generation)
+    }
+
+    /// The addresses of the voters, if they may differ from the configured ones.
+    pub(crate) fn voters(&self) -> Vec<Address> {
+        self.state().voters.clone()
+    }
+
+    pub(crate) fn set_voters(&self, voters: Vec<Address>) {
+        self.state().voters = voters;
     }
 
     /// The node id of the leader in the latest hint.

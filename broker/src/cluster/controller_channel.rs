@@ -1,7 +1,7 @@
 //! A broker's connection to the active controller, like Kafka's `NodeToControllerChannelManager`.
 //!
 //! A channel connects to the last known active controller. If none is known, or it does not
-//! respond, the channel tries the configured controllers round-robin.
+//! respond, the channel tries the current voters and the configured controllers round-robin.
 //!
 //! Responses on a connection arrive in order, so a request that may wait long needs its own
 //! channel: see [`ControllerChannels::open`].
@@ -90,7 +90,7 @@ pub(crate) struct ControllerChannel {
 struct ChannelState {
     /// Incremented each time the channel gives up on a controller.
     attempt: usize,
-    /// The round-robin position among the configured controllers, modulo their number.
+    /// The round-robin position among the candidates, modulo their number.
     next: usize,
     /// The address that failed last, and the generation of [`ActiveController`] at that time. It is
     /// not preferred again until the channel has tried another, or the generation changes.
@@ -184,7 +184,13 @@ impl ControllerChannel {
         };
         match &result {
             Ok(response) if error_of(response) != ErrorCode::NotController => {
-                self.state().last_failure = None;
+                let has_voters = !self.active.voters().is_empty();
+                let mut state = self.state();
+                state.last_failure = None;
+                // The next search starts with the voters: a configured host may be gone for good.
+                if has_voters {
+                    state.next = 0;
+                }
             }
             _ => self.rotate(controller.attempt, &controller.address, controller.generation),
         }
@@ -208,7 +214,7 @@ impl ControllerChannel {
                     generation,
                 });
             }
-            (state.attempt, active.unwrap_or_else(|| self.candidate(&state).clone()))
+            (state.attempt, active.unwrap_or_else(|| self.candidate(&state)))
         };
         // Connect outside the lock, so that a slow attempt blocks no other caller.
         let (host, port) = &address;
@@ -251,7 +257,7 @@ impl ControllerChannel {
     fn rotate(&self, attempt: usize, from: &Address, generation: u64) {
         let mut state = self.state();
         if state.attempt == attempt {
-            let was_candidate = self.candidate(&state) == from;
+            let was_candidate = self.candidate(&state) == *from;
             *state = ChannelState {
                 attempt: attempt.wrapping_add(1),
                 next: state.next.wrapping_add(usize::from(was_candidate)),
@@ -261,8 +267,11 @@ impl ControllerChannel {
         }
     }
 
-    fn candidate(&self, state: &ChannelState) -> &Address {
-        &self.controllers[state.next % self.controllers.len()]
+    fn candidate(&self, state: &ChannelState) -> Address {
+        let voters = self.active.voters();
+        let others = self.controllers.iter().filter(|address| !voters.contains(address));
+        let all: Vec<_> = voters.iter().chain(others).collect();
+        all[state.next % all.len()].clone()
     }
 
     fn state(&self) -> MutexGuard<'_, ChannelState> {
@@ -311,9 +320,20 @@ mod tests {
         for (attempt, from, next) in [(0, "a", "b"), (0, "a", "b"), (1, "b", "a")] {
             channel.rotate(attempt, &at(from), 0);
             let state = channel.state();
-            assert_eq!(channel.candidate(&state), &at(next));
+            assert_eq!(channel.candidate(&state), at(next));
         }
         assert_eq!(channel.state().attempt, 2);
+    }
+
+    #[test]
+    fn current_voters_are_tried_before_the_configured_controllers() {
+        let active = Arc::<ActiveController>::default();
+        active.set_voters(vec![at("c"), at("b")]);
+        let channel = channel(&[at("a"), at("b")], &active);
+        for (attempt, expected) in ["c", "b", "a", "c"].into_iter().enumerate() {
+            assert_eq!(channel.candidate(&channel.state()), at(expected));
+            channel.rotate(attempt, &at(expected), 0);
+        }
     }
 
     #[test]
@@ -329,7 +349,7 @@ mod tests {
                 let address = {
                     let state = channel.state();
                     let last_active = state.unless_just_failed(last_active, generation);
-                    last_active.unwrap_or_else(|| channel.candidate(&state).clone())
+                    last_active.unwrap_or_else(|| channel.candidate(&state))
                 };
                 channel.rotate(attempt, &address, generation);
                 tried.push(address);

@@ -10,7 +10,7 @@ use protocol::{
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::{ChannelError, ClusterView};
+use super::{ChannelError, ClusterView, ControllerChannel};
 use crate::{runtime::Shutdown, security::Principal};
 
 /// The backoff before a forwarded request is retried. A change of the active controller ends it
@@ -53,10 +53,32 @@ impl Forwarder {
         request: &R,
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
+        self.forward_on(&self.cluster.channel, requester, request, version_max).await
+    }
+
+    /// Like [`Forwarder::forward`], for a request that may wait long, and would delay the responses
+    /// behind it on the shared channel.
+    pub(crate) async fn forward_alone<R: Request>(
+        &self,
+        requester: Requester<'_>,
+        request: &R,
+        version_max: i16,
+    ) -> Result<R::Response, ErrorCode> {
+        let channel = self.cluster.channels.open(self.request_timeout);
+        self.forward_on(&channel, requester, request, version_max).await
+    }
+
+    async fn forward_on<R: Request>(
+        &self,
+        channel: &ControllerChannel,
+        requester: Requester<'_>,
+        request: &R,
+        version_max: i16,
+    ) -> Result<R::Response, ErrorCode> {
         debug!(api = R::KEY.name(), "forwarding to the active controller");
         let with_retries = async {
             loop {
-                match self.forward_once(requester, request, version_max).await {
+                match self.forward_once(channel, requester, request, version_max).await {
                     Err(ErrorCode::NotController) => {
                         let changed = self.cluster.active_controller.wait_for_change();
                         let _changed = timeout(RETRY_BACKOFF, changed).await;
@@ -78,19 +100,17 @@ impl Forwarder {
 
     async fn forward_once<R: Request>(
         &self,
+        channel: &ControllerChannel,
         requester: Requester<'_>,
         request: &R,
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
         let exchange = async {
-            let controller = self.cluster.channel.connection().await?;
+            let controller = channel.connection().await?;
             let versions = *R::VERSIONS.start()..=version_max;
             let version = controller.connection.version_within::<R>(versions)?;
             let envelope = envelope(requester, request, version);
-            let result = self
-                .cluster
-                .channel
-                .call_on(&controller, &envelope, |response| response.error_code);
+            let result = channel.call_on(&controller, &envelope, |response| response.error_code);
             Ok((version, result.await?))
         };
         let (version, response) = exchange.await.map_err(|error| {

@@ -2,9 +2,9 @@
 //!
 //! Controllers that have all lost their disks can bootstrap a second quorum under the same cluster
 //! id. Its metadata has none of the topics, so a broker that applied it would delete its logs or
-//! rename them as stray. The voters of that quorum have new directory ids, whereas a replaced voter
-//! of the original quorum keeps its old one. A broker therefore remembers the voter keys, reports
-//! them in each poll, and stops if a controller shares none of them.
+//! rename them as stray. The voters of that quorum have new directory ids, whereas the original
+//! quorum reports its initial voters, however its voters have changed since. A broker therefore
+//! remembers those keys, reports them in each poll, and stops if a controller shares none of them.
 //!
 //! A node that formats itself also stores the keys in each log directory, because in its cluster
 //! the controllers restart empty without any action of an operator.
@@ -23,6 +23,7 @@ use storage::{
 };
 use tracing::warn;
 
+use super::voter_addresses::VoterAddresses;
 use crate::{config::BrokerConfig, error::Error, runtime::blocking};
 
 const FILE_NAME: &str = "quorum.properties";
@@ -34,6 +35,7 @@ pub(crate) struct KnownVoters {
     disk: Option<Arc<dyn Disk>>,
     /// A directory's list is empty until the broker has reached a quorum with it.
     by_dir: BTreeMap<PathBuf, Vec<VoterKey>>,
+    pub(super) addresses: VoterAddresses,
 }
 
 impl KnownVoters {
@@ -43,9 +45,11 @@ impl KnownVoters {
         disk: &Arc<dyn Disk>,
         dirs: impl Iterator<Item = &'a Path>,
     ) -> Self {
+        let dirs: Vec<_> = dirs.map(Path::to_owned).collect();
         Self {
+            addresses: VoterAddresses::new(config, disk, dirs.clone()),
             disk: config.cluster_id.is_some().then(|| Arc::clone(disk)),
-            by_dir: dirs.map(|dir| (dir.to_owned(), Vec::new())).collect(),
+            by_dir: dirs.into_iter().map(|dir| (dir, Vec::new())).collect(),
         }
     }
 

@@ -96,6 +96,7 @@ impl MetadataFollower {
         shutdown: &Shutdown,
     ) -> Result<(), Error> {
         self.known_voters.load().await?;
+        self.known_voters.addresses.load(&self.cluster.active_controller).await;
         loop {
             let (sent_at, wall_clock) = (Instant::now(), self.clock.now());
             let polled = tokio::select! {
@@ -119,6 +120,7 @@ impl MetadataFollower {
             };
             self.clock_check.compare(wall_clock, response.wall_clock, self.clock.now());
             self.known_voters.check(&response.voters).await?;
+            self.known_voters.addresses.update(&response, &self.cluster.active_controller).await;
             let (is_active, latest) = (response.is_active, response.controller_index);
             let has_changes = response.index != self.index;
             if has_changes {

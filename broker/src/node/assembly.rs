@@ -114,6 +114,9 @@ pub(super) async fn start_controller(
                 config.controllers().into_iter().map(endpoint).collect()
             }
         },
+        listener_name: config.controller_listener_names.first().cloned().unwrap_or_default(),
+        endpoint: identity::controller_endpoint(config),
+        auto_join: config.quorum_auto_join,
         bootstrap_brokers: identity::bootstrap_brokers(config),
         settings: Settings {
             num_partitions: config.num_partitions,

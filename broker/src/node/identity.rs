@@ -46,6 +46,17 @@ pub(crate) fn bootstrap_brokers(config: &BrokerConfig) -> BTreeSet<BrokerId> {
     config.quorum_bootstrap_brokers.iter().copied().chain(own).collect()
 }
 
+/// The address at which the other controllers reach this one: its entry in the configured voters, or
+/// else its advertised listener.
+pub(crate) fn controller_endpoint(config: &BrokerConfig) -> Option<VoterEndpoint> {
+    let listed = config.listed_voters().iter().find(|voter| voter.id == config.node_id);
+    let listed = listed.map(|voter| (voter.address.host.clone(), voter.address.port));
+    // A sole voter's entry is often a loopback address, since only the node itself has needed it.
+    let listed = listed.filter(|_| !config.is_quorum_of_one);
+    let (host, port) = listed.or_else(|| config.own_controller_address())?;
+    Some(VoterEndpoint { host, port })
+}
+
 /// A node's directories, locked and known to belong to it.
 #[derive(Debug)]
 pub(crate) struct Identity {
@@ -311,8 +322,10 @@ pub fn format_node(
             continue;
         }
         // A controller with a replaced disk keeps its old directory id in the quorum only. The log
-        // directory gets a new id, so that the loss of its replicas is detected.
-        let uses_store_id = *path == config.metadata_log_dir && initial.may_be_initial_voter();
+        // directory gets a new id, so that the loss of its replicas is detected. Any other has
+        // its voter's id in `meta.properties`, where Kafka's tools read it.
+        let is_replaced = matches!(initial, InitialControllers::Replaced(_));
+        let uses_store_id = *path == config.metadata_log_dir && !is_replaced;
         let id = if uses_store_id { metadata_id } else { env.entropy.uuid() };
         write_meta(config, env, cluster_id, path, id)?;
         done.push(DirectoryFormatted::Formatted(path.clone()));

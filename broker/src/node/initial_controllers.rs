@@ -19,7 +19,7 @@ pub enum InitialControllers {
     Standalone,
     /// The listed voters, which must be the same on each of them: `--initial-controllers`.
     Known(Vec<InitialController>),
-    /// This controller is not an initial voter, and waits for the leader to contact it:
+    /// This controller is not an initial voter, and joins the quorum as an observer:
     /// `--no-initial-controllers`.
     Others,
     /// This controller replaces the lost disk of the voter with this directory id, and catches up

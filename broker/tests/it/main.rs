@@ -58,5 +58,6 @@ mod topics;
 mod transactional_client;
 mod transactions;
 mod versions;
+mod voter_changes;
 mod wiped_disks;
 mod workers;

@@ -5,6 +5,7 @@ use controller::events::ClusterEventsRequest;
 use protocol::{
     BrokerId, ErrorCode, Message, Offset, Request,
     api::{
+        add_raft_voter::AddRaftVoterRequest,
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         api_versions::ApiVersionsRequest,
@@ -40,8 +41,10 @@ use protocol::{
         offset_fetch::OffsetFetchRequest,
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
+        remove_raft_voter::RemoveRaftVoterRequest,
         sync_group::SyncGroupRequest,
         unregister_broker::UnregisterBrokerRequest,
+        unregister_controller::UnregisterControllerRequest,
         update_features::UpdateFeaturesRequest,
     },
 };
@@ -97,6 +100,9 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (68, 0, 1),
     (69, 0, 1),
     (75, 0, 0),
+    (80, 0, 1),
+    (81, 0, 0),
+    (94, 0, 0),
 ];
 
 fn api_versions_request() -> ApiVersionsRequest {
@@ -162,6 +168,9 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, UpdateFeaturesRequest::default()).await;
     let unknown_broker = UnregisterBrokerRequest { broker_id: BrokerId(77) };
     call_at_every_version(&mut c, unknown_broker).await;
+    call_at_every_version(&mut c, AddRaftVoterRequest::default()).await;
+    call_at_every_version(&mut c, RemoveRaftVoterRequest::default()).await;
+    call_at_every_version(&mut c, UnregisterControllerRequest::default()).await;
     call_at_every_version(&mut c, FindCoordinatorRequest::default()).await;
     call_at_every_version(&mut c, JoinGroupRequest::default()).await;
     call_at_every_version(&mut c, SyncGroupRequest::default()).await;

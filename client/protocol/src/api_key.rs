@@ -87,6 +87,9 @@ api_keys! {
     ConsumerGroupDescribe = 69,
     AssignReplicasToDirs = 73,
     DescribeTopicPartitions = 75,
+    AddRaftVoter = 80,
+    RemoveRaftVoter = 81,
+    UnregisterController = 94,
     /// Ottla's extension, controller listener only: Raft AppendEntries.
     RaftAppend = 10_000,
     /// Ottla's extension, controller listener only: Raft RequestVote, or a pre-vote.
@@ -107,6 +110,8 @@ api_keys! {
     /// Ottla's extension, broker listeners only: returns the offsets and leader epochs of the
     /// broker's replicas.
     DescribeReplicas = 10_007,
+    /// Ottla's extension, controller listener only: registers a controller with the quorum's leader.
+    RaftRegister = 10_009,
 }
 
 impl ApiKey {

@@ -168,6 +168,10 @@ bugs! {
     PendingOffsetOverwritesLaterCommit,
     /// OffsetFetch with `require_stable` responds while offsets are pending (KIP-447).
     OffsetFetchIgnoresPendingOffsets,
+    /// A leader that is removed from the voters stays the active controller.
+    RemovedLeaderStaysActive,
+    /// A leader takes any single voter for itself, and so needs no acknowledgement for its lease.
+    LeaseAssumesSoleVoterIsLeader,
 }
 
 #[cfg(not(museum))]

@@ -54,7 +54,7 @@ enum Action {
     Status(status::Status),
     /// Show recent events: broker fencing and unfencing, and leader changes, with their causes.
     Events(events::Events),
-    /// Show the controller quorum: leader, voters, observers and their lag.
+    /// Show the controller quorum: leader, voters, observers and their lag; or change its voters.
     Quorum(quorum::Quorum),
     /// Check that a node can stop without losing the quorum or going below a minimum ISR.
     CanStop(can_stop::CanStop),
@@ -99,9 +99,7 @@ impl Cluster {
 
     pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
         match self.part {
-            Some(Action::Quorum(quorum)) => {
-                quorum.connect.clone().within(quorum.run(context)).await
-            }
+            Some(Action::Quorum(quorum)) => Box::pin(quorum.run(context)).await,
             Some(Action::Status(status)) => {
                 status.connect.clone().within(status.run(context)).await
             }

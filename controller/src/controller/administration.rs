@@ -1,8 +1,8 @@
 //! The admin APIs, which brokers forward to the active controller.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use metadata::Feature;
+use metadata::{Feature, MetadataVersion};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::{
@@ -26,11 +26,8 @@ use protocol::{
 
 use tokio::time::Instant;
 
-use super::{Controller, locked};
+use super::{Controller, locked, voters::outcome};
 use crate::{QuorumInfo, QuorumVoter, VoterKey};
-
-/// The listener name reported for voters in DescribeQuorum.
-const CONTROLLER_LISTENER: &str = "CONTROLLER";
 
 impl Controller {
     /// Creates topics.
@@ -155,6 +152,22 @@ impl Controller {
                 ..UpdateFeaturesResponse::default()
             });
         }
+        let disables_voter_changes = image.metadata_version() >= MetadataVersion::VOTER_CHANGES
+            && request.feature_updates.iter().any(|update| {
+                update.feature == MetadataVersion::FEATURE
+                    && update.max_version_level < MetadataVersion::VOTER_CHANGES.level()
+            });
+        let _members_fixed = match disables_voter_changes {
+            false => None,
+            true => match self.voter_changes.begin_downgrade().await {
+                Ok(guard) => Some(guard),
+                Err(refusal) => {
+                    let (error_code, error_message) = outcome(Err(refusal))?;
+                    let response = UpdateFeaturesResponse::default();
+                    return Ok(UpdateFeaturesResponse { error_code, error_message, ..response });
+                }
+            },
+        };
         self.decide(move |image, _| image.update_features(&request, version)).await
     }
 
@@ -191,31 +204,29 @@ impl Controller {
         });
         Ok(DescribeQuorumResponse {
             topics: topics.collect(),
-            nodes: info.voters.iter().map(node).collect(),
+            nodes: nodes(&info, &self.voter_changes.listener_name),
             ..Default::default()
         })
     }
 
-    /// The non-voting brokers, with their progress at their last heartbeat.
+    /// The non-voting controllers, then the other brokers with their progress at their last
+    /// heartbeat.
     fn observers(&self, info: &QuorumInfo, term: u64, now: Timestamp) -> Vec<QuorumReplica> {
         let instant_now = Instant::now();
         let to_timestamp = |instant: Instant| before(now, instant_now - instant);
-        let is_voter = |id| info.voters.keys().any(|voter| voter.node_id == id);
+        let is_controller =
+            |id| info.voters.keys().chain(info.observers.keys()).any(|key| key.node_id == id);
         let mut sessions = locked(&self.sessions);
         sessions.update_term(Some(term), &self.image(), instant_now);
-        let observers = sessions.heartbeats().filter(|(id, ..)| !is_voter(*id));
-        observers
-            .map(|(id, last_heartbeat, progress)| QuorumReplica {
-                replica_id: id,
-                log_end_offset: Offset(progress.applied_index + 1),
-                last_fetch_timestamp: to_timestamp(last_heartbeat),
-                last_caught_up_timestamp: progress
-                    .caught_up_at
-                    .map(to_timestamp)
-                    .unwrap_or_default(),
-                ..QuorumReplica::default()
-            })
-            .collect()
+        let observers = sessions.heartbeats().filter(|(id, ..)| !is_controller(*id));
+        let brokers = observers.map(|(id, last_heartbeat, progress)| QuorumReplica {
+            replica_id: id,
+            log_end_offset: Offset(progress.applied_index + 1),
+            last_fetch_timestamp: to_timestamp(last_heartbeat),
+            last_caught_up_timestamp: progress.caught_up_at.map(to_timestamp).unwrap_or_default(),
+            ..QuorumReplica::default()
+        });
+        info.observers.iter().map(|member| replica(info, now, member)).chain(brokers).collect()
     }
 }
 
@@ -224,37 +235,50 @@ fn before(now: Timestamp, ago: Duration) -> Timestamp {
     Timestamp(now.0.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)))
 }
 
-fn describe(info: &QuorumInfo, now: Timestamp) -> DescribeQuorumPartitionResult {
-    let leader_end = info.leader.and_then(|leader| info.voters.get(&leader)?.log_end);
-    let replica = |(key, voter): (&VoterKey, &QuorumVoter)| {
-        let fetched = voter.silent_for.map(|silence| before(now, silence));
-        let (last_fetch_timestamp, last_caught_up_timestamp) = match fetched {
-            _ if info.leader == Some(*key) => (None, Some(now)),
-            // The last caught-up time of a lagging voter is not tracked.
-            fetched => (fetched, fetched.filter(|_| voter.log_end >= leader_end)),
-        };
-        QuorumReplica {
-            replica_id: key.node_id,
-            replica_directory_id: key.directory_id,
-            log_end_offset: Offset(voter.log_end.unwrap_or(-1)),
-            last_fetch_timestamp: last_fetch_timestamp.unwrap_or_default(),
-            last_caught_up_timestamp: last_caught_up_timestamp.unwrap_or_default(),
-        }
+fn replica(
+    info: &QuorumInfo,
+    now: Timestamp,
+    (key, member): (&VoterKey, &QuorumVoter),
+) -> QuorumReplica {
+    let leader_end = info.leader.and_then(|leader| info.member(&leader)?.log_end);
+    let fetched = member.silent_for.map(|silence| before(now, silence));
+    let (last_fetch_timestamp, last_caught_up_timestamp) = match fetched {
+        _ if info.leader == Some(*key) => (None, Some(now)),
+        // The last caught-up time of a lagging member is not tracked.
+        fetched => (fetched, fetched.filter(|_| member.log_end >= leader_end)),
     };
+    QuorumReplica {
+        replica_id: key.node_id,
+        replica_directory_id: key.directory_id,
+        log_end_offset: Offset(member.log_end.unwrap_or(-1)),
+        last_fetch_timestamp: last_fetch_timestamp.unwrap_or_default(),
+        last_caught_up_timestamp: last_caught_up_timestamp.unwrap_or_default(),
+    }
+}
+
+fn describe(info: &QuorumInfo, now: Timestamp) -> DescribeQuorumPartitionResult {
     DescribeQuorumPartitionResult {
         leader_id: info.leader.map(|leader| leader.node_id).unwrap_or_default(),
         leader_epoch: LeaderEpoch(i32::try_from(info.term).unwrap_or(i32::MAX)),
         high_watermark: Offset(info.high_watermark),
-        current_voters: info.voters.iter().map(replica).collect(),
+        current_voters: info.voters.iter().map(|voter| replica(info, now, voter)).collect(),
         ..DescribeQuorumPartitionResult::default()
     }
 }
 
-fn node((key, voter): (&VoterKey, &QuorumVoter)) -> DescribeQuorumNode {
-    let listener = DescribeQuorumListener {
-        name: CONTROLLER_LISTENER.to_owned(),
-        host: voter.endpoint.host.clone(),
-        port: voter.endpoint.port,
-    };
-    DescribeQuorumNode { node_id: key.node_id, listeners: vec![listener] }
+/// The controllers' endpoints. Of several members with one node id, a voter comes first, and then
+/// the observer that has responded last.
+fn nodes(info: &QuorumInfo, listener_name: &str) -> Vec<DescribeQuorumNode> {
+    let mut observers: Vec<_> = info.observers.iter().collect();
+    observers.sort_by_key(|(_, observer)| observer.silent_for.unwrap_or(Duration::MAX));
+    let mut endpoints = BTreeMap::new();
+    for (key, member) in info.voters.iter().chain(observers) {
+        endpoints.entry(key.node_id).or_insert(&member.endpoint);
+    }
+    let nodes = endpoints.into_iter().map(|(node_id, at)| {
+        let (name, host) = (listener_name.to_owned(), at.host.clone());
+        let listeners = vec![DescribeQuorumListener { name, host, port: at.port }];
+        DescribeQuorumNode { node_id, listeners }
+    });
+    nodes.collect()
 }

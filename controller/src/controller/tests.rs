@@ -131,6 +131,7 @@ fn topics(controller: &Controller) -> Vec<String> {
 mod administration;
 mod quorum_bootstrap;
 mod three_voters;
+mod voter_changes;
 
 #[tokio::test]
 async fn new_cluster_starts_with_the_bootstrap_features() {

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Quorum, VoterEndpoint, VoterKey,
+    membership::may_lead,
     runtime::Runtime,
     type_config::{TypeConfig, Vote},
 };
@@ -71,12 +72,12 @@ impl Quorum {
     }
 
     fn time_to_campaign(&self, jitter: f64) -> Duration {
-        let is_leader = self.raft.metrics().borrow_watched().state == ServerState::Leader;
-        let voters = self.voter_endpoints();
-        // A sole voter is elected when it starts.
-        let can_campaign =
-            voters.len() > 1 && voters.iter().any(|(key, _)| *key == self.config.key);
-        if is_leader || !can_campaign || self.is_catching_up() {
+        let can_campaign = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            metrics.state != ServerState::Leader && may_lead(&metrics)
+        };
+        if !can_campaign || self.is_catching_up() {
             return self.config.election_timeout;
         }
         let step = self.step_latency();
@@ -95,7 +96,9 @@ impl Quorum {
             }))
         });
         let mut responses = stream::select_all(polls.collect::<Vec<_>>());
-        let mut granted = BTreeSet::from([self.config.key]);
+        // This node's own vote does not count if its last entry removes it.
+        let own = voters.iter().map(|(key, _)| *key).filter(|key| *key == self.config.key);
+        let mut granted: BTreeSet<_> = own.collect();
         while granted.len() <= voters.len() / 2
             && let Some((voter, is_granted)) = responses.next().await
         {
@@ -165,6 +168,11 @@ impl Quorum {
         let (step, now) = (self.step_latency(), Instant::now());
         let timer = locked(&self.timer);
         if is_pre_vote { timer.may_pre_vote(step, now) } else { timer.may_vote(now) }
+    }
+
+    /// When this node last acknowledged a leader.
+    pub(crate) fn last_leader_contact(&self) -> Option<Instant> {
+        locked(&self.timer).leader_contact
     }
 
     fn voter_endpoints(&self) -> Vec<(VoterKey, VoterEndpoint)> {

@@ -127,7 +127,10 @@ impl Replay {
 }
 
 fn voters(membership: &Membership) -> BTreeMap<VoterKey, VoterEndpoint> {
-    membership.nodes().map(|(key, endpoint)| (*key, endpoint.clone())).collect()
+    membership
+        .voter_ids()
+        .filter_map(|key| Some((key, membership.get_node(&key)?.clone())))
+        .collect()
 }
 
 fn value<T: Stored>(store: &dyn Store, key: &[u8], what: &'static str) -> Result<Option<T>, Error> {

@@ -12,7 +12,10 @@ use openraft_rt::{Instant as _, WatchReceiver};
 use protocol::bug;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Quorum, RuntimeInstant};
+use super::{
+    Quorum, RuntimeInstant,
+    membership::{is_sole_voter, may_lead},
+};
 use crate::{Error, controller::locked};
 
 /// How many election timeouts a proposal waits on a leader without a quorum. The other voters have
@@ -36,7 +39,7 @@ struct Elected {
 
 impl Quorum {
     fn elected(&self) -> Option<Elected> {
-        let (term, voters, acknowledged) = {
+        let (term, voters, acknowledged, is_removed) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
             // The vote alone is not enough: a leader that has just restarted still has its own
@@ -45,11 +48,16 @@ impl Quorum {
                 return None;
             }
             let voters = metrics.membership_config.voter_ids().count();
-            (metrics.vote.leader_id().term, voters, metrics.last_quorum_acked.map(|at| *at))
-        };
-        let acknowledged = match voters == 1 || bug!(ActiveWithoutQuorumCheck) {
-            true => Some(RuntimeInstant::now()),
-            false => acknowledged,
+            // A leader that is removing itself may have one voter left, which can replace it.
+            let is_alone =
+                is_sole_voter(&metrics) || voters == 1 && bug!(LeaseAssumesSoleVoterIsLeader);
+            let acknowledged = match is_alone || bug!(ActiveWithoutQuorumCheck) {
+                true => Some(RuntimeInstant::now()),
+                false => metrics.last_quorum_acked.map(|at| *at),
+            };
+            // openraft lets an observer lead. Here it stays silent, so that the voters elect another.
+            let is_removed = !may_lead(&metrics) && !bug!(RemovedLeaderStaysActive);
+            (metrics.vote.leader_id().term, voters, acknowledged, is_removed)
         };
         let (step, now) = (self.step_latency(), Instant::now());
         let (latencies, mut timer) = (locked(&self.latencies), locked(&self.timer));
@@ -57,7 +65,8 @@ impl Quorum {
         let without_quorum_for = timer.without_quorum_for(term, ago, step, now);
         let is_hung =
             timer.is_hung(latencies.pending_write(now), latencies.quorum_latency(voters, now));
-        let is_resigning = is_hung && voters >= 3 || self.is_resigning.load(Ordering::Acquire);
+        let is_resigning =
+            is_removed || is_hung && voters >= 3 || self.is_resigning.load(Ordering::Acquire);
         Some(Elected { term, acknowledged, without_quorum_for, is_resigning })
     }
 
@@ -136,7 +145,7 @@ impl Quorum {
     }
 
     /// The recent latency of one local sync or one quorum round trip.
-    pub(super) fn step_latency(&self) -> Duration {
+    pub(crate) fn step_latency(&self) -> Duration {
         locked(&self.latencies).step_latency(self.voter_count(), Instant::now())
     }
 

@@ -370,6 +370,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             for entry in entries {
                 batch.put(keys::log(entry.log_id.index), encode_entry(&entry));
                 last = Some(entry.log_id);
+                if let Payload::Membership(membership) = &entry.payload {
+                    let voters: Vec<_> = membership.voter_ids().map(|key| key.node_id).collect();
+                    self.observer.voters_appended(self.node, entry.log_id.index, &voters);
+                }
                 state.tail.push_back(entry);
             }
             state.last = last.or(state.last);

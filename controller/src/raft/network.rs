@@ -22,6 +22,7 @@ use protocol::{BrokerId, ErrorCode, Request};
 
 use super::{
     RuntimeInstant,
+    membership::is_sole_voter,
     message::{
         Verdict,
         append::{RaftAppendRequest, RaftAppendResponse},
@@ -33,6 +34,7 @@ use super::{
     type_config::{LogId, Snapshot, TypeConfig, Vote, VoterEndpoint, VoterKey},
     watch::Receiver,
 };
+use crate::published::Published;
 
 /// The size of a snapshot chunk.
 const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
@@ -47,18 +49,28 @@ const BYTES_PER_HEDGE_INTERVAL: usize = 128 << 10;
 pub(crate) struct Network {
     pub(super) links: Arc<Links>,
     pub(super) cluster_id: Arc<str>,
-    /// The voters' configured addresses, which override those in the log.
+    /// The configured addresses: see [`Network::endpoint_of`].
     pub(super) listed: Arc<BTreeMap<BrokerId, VoterEndpoint>>,
+    pub(super) published: Arc<Published>,
     pub(super) election_timeout: Duration,
     /// This node's Raft metrics, set once openraft has started.
     pub(super) metrics: Arc<OnceLock<Receiver<RaftMetrics<TypeConfig>>>>,
 }
 
 impl Network {
+    /// The address at which to contact a member. `controller.quorum.voters` overrides the log for
+    /// the initial voters only, because a later member may reuse a node id on another host.
+    pub(super) fn endpoint_of(&self, key: VoterKey, in_log: &VoterEndpoint) -> VoterEndpoint {
+        let initial = &self.published.current().initial_voters;
+        let is_initial = initial.is_empty() || initial.contains(&key);
+        self.listed.get(&key.node_id).filter(|_| is_initial).unwrap_or(in_log).clone()
+    }
+
     /// Whether a quorum has acknowledged this node, as the leader with this vote, after `then`.
     fn is_followed_since(&self, vote: &Vote, then: RuntimeInstant) -> bool {
         self.metrics.get().map(WatchReceiver::borrow_watched).is_some_and(|metrics| {
-            metrics.vote == *vote && metrics.last_quorum_acked.is_some_and(|last| *last > then)
+            let is_acknowledged = metrics.last_quorum_acked.is_some_and(|last| *last > then);
+            metrics.vote == *vote && (is_acknowledged || is_sole_voter(&metrics))
         })
     }
 
@@ -82,8 +94,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: VoterKey, endpoint: &VoterEndpoint) -> Peer {
-        let endpoint = self.listed.get(&target.node_id).unwrap_or(endpoint).clone();
-        Peer { network: self.clone(), target, endpoint }
+        Peer { network: self.clone(), target, endpoint: endpoint.clone() }
     }
 }
 
@@ -114,9 +125,18 @@ impl Peer {
         R: Request + Send + Sync,
         R::Response: Send,
     {
-        let (target, endpoint) = (self.target, &self.endpoint);
+        let target = self.target;
+        // openraft keeps a client when its member's endpoint or role changes.
+        let metrics = self.network.metrics.get();
+        let members = metrics.map(|it| Arc::clone(&it.borrow_watched().membership_config));
+        let in_log = members.as_ref().and_then(|members| members.membership().get_node(&target));
+        let endpoint = &self.network.endpoint_of(target, in_log.unwrap_or(&self.endpoint));
+        let is_voter = members.is_none_or(|members| members.voter_ids().any(|key| key == target));
         let is_obsolete = &|| self.network.is_term_over(vote);
-        self.network.links.call(Call { target, endpoint, request, hedge_after, is_obsolete }).await
+        self.network
+            .links
+            .call(Call { target, endpoint, is_voter, request, hedge_after, is_obsolete })
+            .await
     }
 
     pub(super) async fn request_vote(

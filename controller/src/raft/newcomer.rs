@@ -76,22 +76,26 @@ impl Quorum {
             .is_some_and(|newcomer| newcomer.is_catching_up.load(Ordering::Acquire))
     }
 
+    /// Whether this node has applied everything that the current leader has reported as committed.
+    pub(crate) fn has_applied_leader_entry(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        // A committed entry of the current term proves that no earlier entry is missing. The term is
+        // checked because a deposed leader's commit index is recorded too.
+        let committed = metrics
+            .cluster_committed
+            .filter(|end| end.committed_leader_id().term == metrics.current_term);
+        committed.is_some() && metrics.last_applied >= committed
+    }
+
     /// Waits until this newcomer has applied the committed log, and then lets it vote and campaign.
     pub(crate) async fn enable_voting_when_caught_up(&self, store: Arc<dyn Store>) {
         let Some(newcomer) = &self.newcomer else { return };
         tracing::info!("controller is catching up with the quorum and does not vote yet");
         let mut metrics = self.raft.metrics();
         loop {
-            let is_caught_up = {
-                let metrics = metrics.borrow_and_update();
-                // A committed entry of the current term proves that no earlier entry is missing.
-                // The term is checked because a deposed leader's commit index is recorded too.
-                let committed = metrics
-                    .cluster_committed
-                    .filter(|end| end.committed_leader_id().term == metrics.current_term);
-                committed.is_some() && metrics.last_applied >= committed
-            };
-            if is_caught_up {
+            drop(metrics.borrow_and_update());
+            if self.has_applied_leader_entry() {
                 break;
             }
             if metrics.changed().await.is_err() {

@@ -61,6 +61,8 @@ pub(super) struct Links {
 pub(super) struct Call<'a, R> {
     pub target: VoterKey,
     pub endpoint: &'a VoterEndpoint,
+    /// Whether the target votes. An observer's latency says nothing about a quorum's.
+    pub is_voter: bool,
     /// Builds the request for the link that carries it.
     pub request: &'a (dyn Fn(&Link) -> R + Sync),
     pub hedge_after: Duration,
@@ -73,6 +75,12 @@ type CallResult<R> = Result<(Arc<Link>, <R as Request>::Response), CallError>;
 impl Links {
     pub(super) fn new(net: Arc<dyn Net>, latencies: Arc<Mutex<Latencies>>) -> Self {
         Self { net, latencies, open: Mutex::default(), unreachable: Mutex::default() }
+    }
+
+    /// Forgets the nodes for which `is_member` does not hold.
+    pub(super) fn retain(&self, is_member: impl Fn(&VoterKey) -> bool) {
+        locked(&self.open).retain(|key, _| is_member(key));
+        locked(&self.unreachable).retain(is_member);
     }
 
     /// Sends a request, and returns the response with the link that carried it.
@@ -130,20 +138,23 @@ impl Links {
             }
         };
         let response = link.connection.call(&(call.request)(&link)).await?;
-        locked(&self.latencies).responded(call.target, started_at, Instant::now());
+        if call.is_voter {
+            locked(&self.latencies).responded(call.target, started_at, Instant::now());
+        }
         Ok((link, response))
     }
 
     /// Logs once when a voter becomes unreachable, and once when it is reachable again.
     fn log_reachability<R>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
         let (voter, endpoint) = (call.target.node_id, call.endpoint);
+        let role = if call.is_voter { "voter" } else { "observer" };
         let mut unreachable = locked(&self.unreachable);
         match error {
             Some(error) if unreachable.insert(call.target) => {
-                tracing::warn!(%voter, %endpoint, %error, "voter is unreachable");
+                tracing::warn!(%voter, %endpoint, %error, "{role} is unreachable");
             }
             None if unreachable.remove(&call.target) => {
-                tracing::info!(%voter, %endpoint, "voter is reachable again");
+                tracing::info!(%voter, %endpoint, "{role} is reachable again");
             }
             _ => {}
         }

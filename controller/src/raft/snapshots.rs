@@ -71,10 +71,14 @@ impl Snapshots {
 }
 
 /// Encodes an image. Its log position is stored separately, in the snapshot's description.
-pub(crate) fn encode(applied: &AppliedImage) -> Bytes {
+pub(crate) fn encode(applied: &AppliedImage, meta: &SnapshotMeta) -> Bytes {
     let records = applied.image.to_records();
     let batch = RecordBatch::pack(&records, applied.image.metadata_version());
-    SnapshotImage { changed: applied.changed, batch: batch.to_bytes() }.to_bytes()
+    let mut initial_voters = applied.initial_voters.to_vec();
+    if meta.last_membership.voter_ids().eq(initial_voters.iter().copied()) {
+        initial_voters.clear();
+    }
+    SnapshotImage { changed: applied.changed, batch: batch.to_bytes(), initial_voters }.to_bytes()
 }
 
 /// Decodes the image of a snapshot.
@@ -85,14 +89,23 @@ pub(crate) fn encode(applied: &AppliedImage) -> Bytes {
 pub(crate) fn decode(snapshot: Snapshot) -> Result<AppliedImage, Error> {
     let read = SnapshotImage::from_bytes(snapshot.snapshot).and_then(|stored| {
         let records = RecordBatch::from_bytes(stored.batch)?.unpack()?;
-        Ok((stored.changed, records))
+        Ok((stored.changed, records, stored.initial_voters))
     });
-    let (changed, records) = read.map_err(|source| Error::Value { what: "snapshot", source })?;
+    let (changed, records, mut initial_voters) =
+        read.map_err(|source| Error::Value { what: "snapshot", source })?;
     records.iter().try_for_each(check_level)?;
     let mut image = ClusterImage::default();
     records.iter().for_each(|record| image.replay(record));
     let last = snapshot.meta.last_log_id.map(Into::into);
-    Ok(AppliedImage { last, changed, image: Arc::new(image) })
+    if initial_voters.is_empty() {
+        initial_voters.extend(snapshot.meta.last_membership.voter_ids());
+    }
+    Ok(AppliedImage {
+        last,
+        changed,
+        image: Arc::new(image),
+        initial_voters: initial_voters.into(),
+    })
 }
 
 /// Checks that a record does not finalise a `metadata.version` that this build does not support.

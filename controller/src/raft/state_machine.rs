@@ -57,6 +57,13 @@ impl Publisher {
         self.observer.applied(self.node, term, index, records, &applied.image);
     }
 
+    fn report_voters(&self, membership: &StoredMembership) {
+        if let Some(id) = membership.log_id() {
+            let voters: Vec<_> = membership.voter_ids().map(|key| key.node_id).collect();
+            self.observer.voters_applied(self.node, id.index, &voters);
+        }
+    }
+
     /// Publishes newly applied entries. After a `metadata.version` downgrade, pollers get a
     /// snapshot instead, because a broker of an older build could not decode the earlier changes.
     fn publish_entries(&self, applied: &AppliedImage, changes: Vec<Change>, was_lowered: bool) {
@@ -131,6 +138,7 @@ impl StateMachine {
         }
         machine.publisher.publish_entries(&machine.applied, changes, was_lowered);
         machine.publisher.report_restored(&machine.applied);
+        machine.publisher.report_voters(&machine.membership);
         machine.publisher.report_snapshot(in_snapshot);
         Ok(machine)
     }
@@ -147,6 +155,9 @@ impl StateMachine {
             EntryPayload::Blank => Applied::without_effect(Outcome::Nothing),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
+                if self.applied.initial_voters.is_empty() {
+                    self.applied.initial_voters = membership.voter_ids().collect();
+                }
                 Applied::without_effect(Outcome::Nothing)
             }
             // The entry was decided on another image, so it is a no-op on every node.
@@ -232,6 +243,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             let Applied { outcome, records, change, lowers_level } = self.apply_entry(&entry)?;
             self.publisher.report_applied(&entry, &records, &self.applied);
+            if matches!(entry.payload, EntryPayload::Membership(_)) {
+                self.publisher.report_voters(&self.membership);
+            }
             changes.extend(change);
             was_lowered |= lowers_level;
             responders.extend(responder.map(|responder| (responder, outcome)));
@@ -293,7 +307,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             tokio::time::sleep(Duration::from_millis(500)).await;
             self.applied.image = self.publisher.published.current().image.clone();
         }
-        let image = snapshots::encode(&self.applied);
+        let image = snapshots::encode(&self.applied, &self.meta);
         self.snapshots.save(self.meta.clone(), image.clone()).await?;
         self.publisher.report_snapshot(self.applied.last);
         Ok(Snapshot { meta: self.meta.clone(), snapshot: image })

@@ -60,6 +60,8 @@ protocol::wire_struct! {
 }
 
 protocol::wire_struct! {
+    /// A controller of the quorum, and its address.
+    #[derive(Eq)]
     Member {
         key: VoterKey { 0.. },
         endpoint: VoterEndpoint { 0.. },
@@ -122,6 +124,8 @@ protocol::stored! {
         changed: Option<Position> { 0.. },
         /// An encoded [`RecordBatch`].
         batch: Bytes { 0.. },
+        /// The quorum's initial voters; empty if they are the voters of the snapshot's membership.
+        initial_voters: Vec<VoterKey> { 0.., tag 10140 },
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct ElectionTimer {
     no_vote_until: Instant,
     /// The time of the last vote, for this node or another. Cleared when a leader is acknowledged.
     voted_at: Option<Instant>,
+    /// When this node last acknowledged a leader.
+    pub(super) leader_contact: Option<Instant>,
     /// The last term in which this node was the leader, and when it first noticed.
     elected: Option<(u64, Instant)>,
 }
@@ -44,12 +46,13 @@ impl ElectionTimer {
     /// whose lease is still running.
     pub(super) fn new(timeout: Duration, may_have_granted_lease: bool, now: Instant) -> Self {
         let no_vote_until = if may_have_granted_lease { now + timeout } else { now };
-        Self { timeout, no_vote_until, voted_at: Some(now), elected: None }
+        Self { timeout, no_vote_until, voted_at: Some(now), leader_contact: None, elected: None }
     }
 
     pub(super) fn acknowledged_leader(&mut self, now: Instant) {
         self.no_vote_until = now + NO_VOTE_TIMEOUTS * self.timeout;
         self.voted_at = None;
+        self.leader_contact = Some(now);
     }
 
     pub(super) fn voted(&mut self, now: Instant) {

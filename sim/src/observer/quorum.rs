@@ -21,8 +21,12 @@ pub(crate) struct Quorum {
     pub(crate) active: Option<(u64, BrokerId)>,
     /// The persistent state that each voter has reported.
     pub(crate) voter_states: BTreeMap<BrokerId, VoterState>,
-    /// The number of voters.
+    /// The number of voters, until a membership entry is known.
     pub(crate) voters: usize,
+    /// The latest applied membership entry: its index and voters.
+    applied_voters: Option<(u64, Vec<BrokerId>)>,
+    /// The later membership entries in any controller's log.
+    pending_voters: BTreeSet<(u64, Vec<BrokerId>)>,
     /// The ids of all topics, including deleted ones.
     pub(crate) topic_ids: BTreeSet<TopicId>,
     /// The highest broker epoch assigned so far.
@@ -104,6 +108,41 @@ impl Quorum {
 
     pub(crate) fn update_voter(&mut self, node: BrokerId, hard_state: HardState) {
         self.voter_states.entry(node).or_default().update(hard_state);
+    }
+
+    pub(crate) fn voters_appended(&mut self, index: u64, voters: &[BrokerId]) {
+        if self.applied_voters.as_ref().is_none_or(|(applied, _)| index > *applied) {
+            self.pending_voters.insert((index, voters.to_vec()));
+        }
+    }
+
+    pub(crate) fn voters_applied(&mut self, index: u64, voters: &[BrokerId]) {
+        if self.applied_voters.as_ref().is_none_or(|(applied, _)| index >= *applied) {
+            self.applied_voters = Some((index, voters.to_vec()));
+            self.pending_voters.retain(|(pending, _)| *pending > index);
+        }
+    }
+
+    /// The controllers that may have, or have had, this entry.
+    pub(crate) fn holders(&self, term: u64, index: u64) -> Vec<BrokerId> {
+        let holders = self.voter_states.iter().filter(|(_, state)| state.may_have(term, index));
+        holders.map(|(node, _)| *node).collect()
+    }
+
+    /// The voter sets with which a leader may commit now: it counts those of its last membership
+    /// entry, committed or not.
+    pub(crate) fn voter_sets(&self) -> Vec<&[BrokerId]> {
+        let entries = self.applied_voters.iter().chain(&self.pending_voters);
+        entries.map(|(_, voters)| voters.as_slice()).collect()
+    }
+
+    /// Whether `nodes` include a majority of one of the [`Self::voter_sets`].
+    pub(crate) fn is_majority(&self, nodes: &[BrokerId]) -> bool {
+        let sets = self.voter_sets();
+        let has_majority = |voters: &&[BrokerId]| {
+            voters.iter().filter(|voter| nodes.contains(voter)).count() > voters.len() / 2
+        };
+        if sets.is_empty() { nodes.len() > self.voters / 2 } else { sets.iter().any(has_majority) }
     }
 
     /// Records that a voter lost its disk, and with it all persistent state.

@@ -47,8 +47,8 @@ impl Layout {
         Ok(Self { nodes, dir, base_port, sets })
     }
 
-    /// Checks that an existing cluster in the directory has the same controllers, because the
-    /// quorum's voters cannot change.
+    /// Checks that an existing cluster in the directory has the same controllers, because
+    /// `ottla dev` does not change the quorum's voters.
     pub(super) fn check_node_count(&self) -> Result<(), Error> {
         let exists = |id: &u16| self.dir.join(format!("node-{id}")).exists();
         // The highest id counts: a node with a lower id may have lost its directory.

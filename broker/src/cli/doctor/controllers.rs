@@ -1,11 +1,16 @@
 //! Checks that the configured controllers respond, belong to this node's cluster, and that one is active.
 
+use std::collections::BTreeSet;
+
 use client::{
     Connection, ConnectionOptions,
     env::{Clock as _, SystemClock},
     net::Tcp,
 };
-use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
+use controller::{
+    metadata_poll::{MetadataPollRequest, MetadataPollResponse},
+    voter_list_difference,
+};
 use futures_util::future::join_all;
 use protocol::{
     BrokerId, ErrorCode, Timestamp,
@@ -29,6 +34,7 @@ enum Contact {
         cluster_id: String,
         leader: Option<BrokerId>,
         time: Option<Sample>,
+        voters: BTreeSet<BrokerId>,
     },
     BrokerListener,
     Unreachable(String),
@@ -62,6 +68,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Findi
         let may_be_founder = config.roles.controller && !node.is_running;
         findings.push(judge_quorum(&contacts, cluster_id, may_be_founder));
     }
+    findings.extend(judge_voter_list(config, &contacts, cluster_id));
     let samples = contacts.into_iter().filter_map(|contact| match contact {
         Contact::Controller { time, .. } => time,
         Contact::BrokerListener | Contact::Unreachable(_) => None,
@@ -96,6 +103,7 @@ async fn contact(address: &Address, config: &BrokerConfig) -> Result<Contact, cl
     let remote = polled.map(|polled| polled.wall_clock).filter(|time| *time >= Timestamp(0));
     Ok(Contact::Controller {
         cluster_id: cluster.cluster_id,
+        voters: cluster.brokers.iter().map(|voter| voter.broker_id).collect(),
         leader,
         time: remote.map(|remote| Sample {
             controller: address.clone(),
@@ -134,6 +142,27 @@ fn judge(address: &Address, contact: &Contact, own_cluster: Option<&str>) -> Fin
     }
 }
 
+/// Compares the configuration with the voters, preferably as a controller with a leader has them.
+fn judge_voter_list(
+    config: &BrokerConfig,
+    contacts: &[Contact],
+    own_cluster: Option<&str>,
+) -> Option<Finding> {
+    let views = contacts.iter().filter_map(|contact| match contact {
+        Contact::Controller { cluster_id, leader, voters, .. }
+            if own_cluster.is_none_or(|own| own == cluster_id) =>
+        {
+            Some((leader.is_some(), voters))
+        }
+        _ => None,
+    });
+    let (_, voters) = views.max_by_key(|(has_leader, _)| *has_leader)?;
+    let listed = config.listed_voters().iter().map(|voter| voter.id).collect();
+    let difference = voter_list_difference(&listed, config.is_quorum_of_one, voters)?;
+    let advice = "list the current voters in controller.quorum.bootstrap.servers";
+    Some(Finding::of("voters", "").warning(difference, advice))
+}
+
 /// A stopped controller `may_be_founder`: the quorum may be waiting for it.
 fn judge_quorum(contacts: &[Contact], own_cluster: Option<&str>, may_be_founder: bool) -> Finding {
     let about = Finding::of("quorum", "");
@@ -161,7 +190,7 @@ mod tests {
 
     fn controller(cluster_id: &str, leader: Option<i32>) -> Contact {
         let (cluster_id, leader) = (cluster_id.to_owned(), leader.map(BrokerId));
-        Contact::Controller { cluster_id, leader, time: None }
+        Contact::Controller { cluster_id, leader, time: None, voters: BTreeSet::new() }
     }
 
     #[test]

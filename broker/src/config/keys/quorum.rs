@@ -35,9 +35,9 @@ metadata::config_keys! {
     /// The backoff after a failed request between controllers, in milliseconds.
     "controller.quorum.retry.backoff.ms": Int = "20",
         at_least(0), low, ignored(ELECTION_TIMEOUT);
-    /// Whether a new controller joins the quorum automatically.
-    "controller.quorum.auto.join.enable": Boolean = "false",
-        low, ignored("controllers don't join automatically");
+    /// Whether a controller that is not a voter makes itself one after it starts, replacing any
+    /// voter with its node id.
+    "controller.quorum.auto.join.enable": Boolean = "false", low;
     /// The SASL mechanism for connections to controllers.
     "sasl.mechanism.controller.protocol": String = "GSSAPI", high, ignored(NO_SECURITY);
     /// The interval at which the slowest controller events are logged, in milliseconds.

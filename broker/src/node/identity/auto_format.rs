@@ -40,12 +40,15 @@ pub(super) fn format_empty_directories(
             }
         }
     }
-    let initial = InitialControllers::Configured;
-    if config.roles.controller && empty.contains(&config.metadata_log_dir) {
+    // A controller that knows only bootstrap servers cannot be an initial voter, but it can join.
+    let joins = config.quorum_auto_join && InitialControllers::Configured.check(config).is_err();
+    let initial = if joins { InitialControllers::Others } else { InitialControllers::Configured };
+    if config.roles.controller && !joins && empty.contains(&config.metadata_log_dir) {
         initial.check(config).map_err(|reason| {
             Error::InitialControllers(format!(
                 "to format itself, a controller needs controller.quorum.voters, or an entry in \
-                 KAFKA_INITIAL_CONTROLLERS; with `ottla format`, {reason}"
+                 KAFKA_INITIAL_CONTROLLERS, or controller.quorum.auto.join.enable to join an \
+                 existing quorum; with `ottla format`, {reason}"
             ))
         })?;
         // A sole voter has no peer to restore its store from: a new store would orphan every log of

@@ -87,6 +87,8 @@ every_message! {
     consumer_group_describe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
     assign_replicas_to_dirs: AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;
     describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
+    add_raft_voter: AddRaftVoterRequest, AddRaftVoterResponse;
+    remove_raft_voter: RemoveRaftVoterRequest, RemoveRaftVoterResponse;
 }
 
 #[test]
@@ -103,8 +105,9 @@ fn unsupported_version_is_rejected() {
 #[test]
 fn list_covers_every_kafka_api_key() {
     let listed: Vec<_> = VISITED.iter().map(|(key, ..)| *key).collect();
-    let kafka_keys: Vec<_> =
-        ApiKey::ALL.iter().copied().filter(|key| !key.is_extension()).collect();
+    // The oracle predates UnregisterController, which Kafka's tools check in an xtask step.
+    let has_oracle = |key: &ApiKey| !key.is_extension() && *key != ApiKey::UnregisterController;
+    let kafka_keys: Vec<_> = ApiKey::ALL.iter().copied().filter(has_oracle).collect();
     assert_eq!(listed, kafka_keys);
     for (key, request, response) in VISITED {
         assert_eq!(*request, format!("{}Request", key.name()));

@@ -83,6 +83,7 @@ where
         ApiKey::OffsetFetch if version <= 7 => names.retain(|name| name != "topic_id"),
         // The oracle predates these fields, and the new name of one.
         ApiKey::WriteTxnMarkers => names.retain(|name| name != "transaction_version"),
+        ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
         ApiKey::TxnOffsetCommit => {
             names.retain(|name| name != "topic_id");
             names.iter_mut().for_each(|name| *name = name.replace("_or_member_epoch", ""));
@@ -158,6 +159,9 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Topics by id (KIP-1319).
         ("TxnOffsetCommitRequest", 6),
         ("TxnOffsetCommitResponse", 6),
+        // `ack_when_committed` (KIP-1186).
+        ("AddRaftVoterRequest", 1),
+        ("AddRaftVoterResponse", 1),
     ];
     assert_eq!(agree.unknown, unknown);
 }

@@ -1,5 +1,7 @@
 //! `ottla cluster quorum`: the leader, the voters and the observers, each with its state and lag.
 
+mod change;
+
 use clap::Args;
 use protocol::{
     DirectoryId,
@@ -21,13 +23,17 @@ use super::{
 const EXAMPLES: &str = "\
 Examples:
   ottla cluster quorum
-  ottla cluster quorum --bootstrap host:9092 -o json";
+  ottla cluster quorum --bootstrap host:9092 -o json
+  ottla cluster quorum add 4
+  ottla cluster quorum remove 2";
 
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(super) struct Quorum {
+    #[command(subcommand)]
+    change: Option<change::Change>,
     #[command(flatten)]
-    pub(super) connect: Connect,
+    connect: Connect,
     #[command(flatten)]
     output: Output,
 }
@@ -44,7 +50,7 @@ struct QuorumView {
 #[derive(Serialize)]
 struct ReplicaView {
     id: i32,
-    /// `None` for a node that is not a voter.
+    /// `None` for a node that is not a controller.
     directory_id: Option<String>,
     address: Option<String>,
     leader: bool,
@@ -58,7 +64,14 @@ struct ReplicaView {
 }
 
 impl Quorum {
-    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+    pub(super) async fn run(mut self, context: Context) -> Result<(), Error> {
+        match self.change.take() {
+            Some(change) => change.run(context).await,
+            None => self.connect.within(self.describe(context)).await,
+        }
+    }
+
+    async fn describe(&self, mut context: Context) -> Result<(), Error> {
         let deadline = Instant::now() + self.connect.timeout.limit();
         let cluster = self.connect.cluster(false).await?;
         let limit = deadline.saturating_duration_since(Instant::now()) * 3 / 4;

@@ -26,7 +26,7 @@ pub(super) struct ThreeVoters {
 }
 
 impl ThreeVoters {
-    async fn start(change: impl Fn(&mut ControllerConfig)) -> Self {
+    pub(super) async fn start(change: impl Fn(&mut ControllerConfig)) -> Self {
         let cluster = Self::formatted(change).await;
         for number in 0..3 {
             cluster.start_voter(number).await;

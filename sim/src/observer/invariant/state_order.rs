@@ -19,13 +19,12 @@ pub(crate) fn check_applied(quorum: &Quorum, node: BrokerId, term: u64, index: u
         METADATA_LOG_DURABLE,
         "controller {node} applies entry {index}, but its commit index is {committed:?}"
     );
-    let holders =
-        quorum.voter_states.values().filter(|persisted| persisted.may_have(term, index)).count();
+    let holders = quorum.holders(term, index);
     demand!(
-        quorum.is_applied(index) || holders > quorum.voters / 2,
+        quorum.is_applied(index) || quorum.is_majority(&holders),
         METADATA_LOG_DURABLE,
-        "controller {node} applies entry {index}, which only {holders} of {} voters have",
-        quorum.voters
+        "controller {node} applies entry {index}, which only {holders:?} have; the voters are {:?}",
+        quorum.voter_sets()
     );
     Ok(())
 }

@@ -1,0 +1,154 @@
+//! Follows the addresses of the current voters, so that a broker finds the quorum when none of its
+//! configured controllers is a voter any more.
+//!
+//! Once the quorum's members have changed, the addresses are kept in `controllers.properties` in
+//! each log directory. They are only a hint: a file that cannot be read or written is skipped.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use controller::{metadata_poll::MetadataPollResponse, voter_list_difference};
+use protocol::BrokerId;
+use storage::{
+    disk::{Disk, read_file, replace_file},
+    properties,
+};
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::active_controller::{ActiveController, Address};
+use crate::{
+    config::{self, BrokerConfig},
+    runtime::blocking,
+};
+
+const FILE_NAME: &str = "controllers.properties";
+
+/// How long a write may delay the metadata. It then goes on in the background.
+const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct VoterAddresses {
+    disk: Arc<dyn Disk>,
+    dirs: Vec<PathBuf>,
+    /// The addresses that this process has written last.
+    written: Vec<Address>,
+    /// The ids of `controller.quorum.voters`. Empty if this node's controller checks them.
+    listed: BTreeSet<BrokerId>,
+    /// The voters that `listed` was last compared with.
+    compared: BTreeSet<BrokerId>,
+}
+
+impl VoterAddresses {
+    pub(super) fn new(config: &BrokerConfig, disk: &Arc<dyn Disk>, dirs: Vec<PathBuf>) -> Self {
+        let listed = config.listed_voters().iter().filter(|_| !config.roles.controller);
+        Self {
+            disk: Arc::clone(disk),
+            dirs,
+            written: Vec::new(),
+            listed: listed.map(|voter| voter.id).collect(),
+            compared: BTreeSet::new(),
+        }
+    }
+
+    /// Passes the stored addresses to the controller channels.
+    pub(super) async fn load(&self, active: &ActiveController) {
+        let (disk, dirs) = (Arc::clone(&self.disk), self.dirs.clone());
+        let reading = blocking::spawn(move || {
+            // A directory that was offline has an older list.
+            let mut all = Vec::new();
+            for address in dirs.iter().flat_map(|dir| read(&*disk, &dir.join(FILE_NAME))) {
+                if !all.contains(&address) {
+                    all.push(address);
+                }
+            }
+            all
+        });
+        active.set_voters(reading.await.expect("reading a file doesn't panic"));
+    }
+
+    /// Takes the voters from a response of the active controller. Another may be out of date.
+    pub(super) async fn update(
+        &mut self,
+        response: &MetadataPollResponse,
+        active: &ActiveController,
+    ) {
+        if !response.is_active {
+            return;
+        }
+        self.compare_with_configuration(response);
+        let voters = response.current_voters.iter().map(|voter| &voter.endpoint);
+        let addresses: Vec<_> = voters.map(|at| (at.host.clone(), at.port)).collect();
+        if addresses.is_empty() || addresses == self.written {
+            return;
+        }
+        active.set_voters(addresses.clone());
+        let (disk, dirs, text) = (Arc::clone(&self.disk), self.dirs.clone(), format(&addresses));
+        self.written = addresses;
+        let writing = blocking::spawn(move || {
+            for dir in dirs {
+                if let Err(error) = replace_file(&*disk, &dir.join(FILE_NAME), text.as_bytes()) {
+                    warn!(path = %dir.display(), %error, "failed to write {FILE_NAME}");
+                }
+            }
+        });
+        let _finished = timeout(WRITE_WAIT_MAX, writing).await;
+    }
+
+    fn compare_with_configuration(&mut self, response: &MetadataPollResponse) {
+        let voters: BTreeSet<_> = match response.current_voters.is_empty() {
+            true => response.voters.iter().map(|key| key.node_id).collect(),
+            false => response.current_voters.iter().map(|voter| voter.key.node_id).collect(),
+        };
+        if voters == self.compared {
+            return;
+        }
+        if let Some(difference) = voter_list_difference(&self.listed, false, &voters) {
+            warn!("{difference}. This broker follows the voters; correct its configuration");
+        }
+        self.compared = voters;
+    }
+}
+
+fn read(disk: &dyn Disk, path: &Path) -> Vec<Address> {
+    let parsed = match read_file(disk, path) {
+        Ok(None) => return Vec::new(),
+        Ok(Some(bytes)) => parse(&properties::decode(&bytes)),
+        Err(_) => None,
+    };
+    parsed.unwrap_or_else(|| {
+        warn!(path = %path.display(), "ignoring an unreadable list of the voters' addresses");
+        Vec::new()
+    })
+}
+
+fn format(addresses: &[Address]) -> String {
+    let text = |(host, port): &Address| config::Address::new(host, *port).to_string();
+    format!("version=1\naddresses={}\n", addresses.iter().map(text).collect::<Vec<_>>().join(","))
+}
+
+fn parse(text: &str) -> Option<Vec<Address>> {
+    let properties = properties::parse(text).ok()?;
+    let value = |key: &str| Some(properties.iter().find(|found| found.key == key)?.value.as_str());
+    value("version").filter(|version| *version == "1")?;
+    let address = |text: &str| config::Address::parse(text).map(|at| (at.host, at.port));
+    value("addresses")?.split(',').map(address).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_round_trip_and_malformed_files_are_skipped() {
+        let addresses = vec![("::1".to_owned(), 9093), ("host".to_owned(), 1)];
+        assert_eq!(parse(&format(&addresses)), Some(addresses));
+        for text in ["", "version=1\n", "version=1\naddresses=a", "version=2\naddresses=a:1"] {
+            assert_eq!(parse(text), None, "{text:?}");
+        }
+    }
+}
