@@ -69,6 +69,7 @@ const STEPS: &[Step] = &[
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },
     Step { name: "broker-loggers", level: Full, run: clients::broker_loggers },
+    Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Standard, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
