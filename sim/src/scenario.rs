@@ -173,6 +173,7 @@ scenarios! {
         voter_changes::voters_grow_and_shrink_under_crashes,
     }
     ONE_SPARE_CONTROLLER on (voter_changes::one_voter_and_one_spare) {
+        voter_changes::lagging_controller_does_not_become_a_voter,
         voter_changes::removed_leader_hands_over,
         voter_changes::leader_cut_off_during_its_removal_loses_its_lease,
     }

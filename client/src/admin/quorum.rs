@@ -27,7 +27,7 @@ pub struct Quorum {
     pub voters: Vec<QuorumReplica>,
     /// The replicas that fetch the log but do not vote.
     pub observers: Vec<QuorumReplica>,
-    /// The voters' listeners. Empty from brokers older than Kafka 3.9.
+    /// The controllers' listeners. Empty from brokers older than Kafka 3.9.
     pub nodes: BTreeMap<BrokerId, Vec<DescribeQuorumListener>>,
 }
 

@@ -7,7 +7,6 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use metadata::MetadataVersion;
 use protocol::{
     ErrorCode, Request,
     api::{
@@ -103,13 +102,12 @@ impl Registration {
     }
 
     fn needs_registration(&self, started_at: Instant) -> bool {
-        let VoterChanges { quorum, published, key, .. } = &*self.changes;
+        let VoterChanges { quorum, key, .. } = &*self.changes;
         let contact = quorum.last_leader_contact();
         let info = quorum.info();
         if info.voters.contains_key(key) {
             let silence = contact.unwrap_or(started_at).elapsed();
-            return silence > VOTER_SILENCE_TIMEOUTS * self.election_timeout
-                && published.current().image.metadata_version() >= MetadataVersion::VOTER_CHANGES;
+            return silence > VOTER_SILENCE_TIMEOUTS * self.election_timeout;
         }
         // Without a log, only a newcomer knows that its quorum exists. An initial voter waits for the
         // bootstrap.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use client::Admin;
 use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
-use protocol::{BrokerId, TopicName};
+use protocol::{BrokerId, TopicName, api::add_raft_voter::AddRaftVoterListener};
 use tokio::time::sleep;
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
     quorum::create_topic,
 };
 use crate::{
-    cluster_spec::ClusterSpec,
+    cluster_spec::{CONTROLLER_PORT, ClusterSpec},
     machine::Machine,
     property::{ACKED_CHANGE_DURABLE, CONTROLLER_ELECTED},
     workload::Flush,
@@ -96,6 +96,23 @@ async fn crash_during_change(world: &World, changed: BrokerId) -> Result<()> {
     sleep_up_to(1_500).await;
     victim.start();
     victim.wait_until_serving().await
+}
+
+/// The new controller responds, but its disk is too slow to take the log. As one of two voters it
+/// would stall every commit.
+pub(super) async fn lagging_controller_does_not_become_a_voter(world: World) -> Result<()> {
+    world.start().await?;
+    let spare = world.observers().next().context("no spare controller")?;
+    spare.latency().slow_down_syncs(Duration::from_secs(8));
+    let (name, host) = ("CONTROLLER".to_owned(), spare.address().to_string());
+    let listeners = vec![AddRaftVoterListener { name, host, port: CONTROLLER_PORT }];
+    let admin = Admin::new(world.client().await?);
+    let added = admin.add_raft_voter(spare.id(), spare.spec().controllers_directory(), listeners);
+    let refusal = added.await.err().context("a lagging controller was added")?.to_string();
+    ensure!(refusal.contains("has not caught up"), "refused for another reason: {refusal}");
+    ensure!(world.voters().count() == 1, "voters: {:?}", world.cast.voters());
+    spare.latency().reset();
+    set_voter(&world, spare.id(), true).await
 }
 
 /// The leader of two voters removes itself. It must hand over, although openraft would let it lead.

@@ -74,14 +74,14 @@ fn change_voters(context: &mut StepContext<'_>, kafka: &Kafka, nodes: &mut Nodes
         ensure!(voters == expected, "expected voters {expected:?} in {status}");
         Ok(())
     };
-    let add = |node: u16| {
+    let add = |node: u16, nodes: &Nodes| {
         format!("{} --command-config {} add-controller", via(node), nodes.config(node).display())
     };
     expect_voters(run(format!("{broker} describe --status"))?, &[1])?;
     for node in 2..=CONTROLLERS {
-        run(add(node))?;
+        run(add(node, nodes))?;
     }
-    ensure!(run(add(2)).is_err(), "a voter was added twice");
+    ensure!(run(add(2, nodes)).is_err(), "a voter was added twice");
     expect_voters(run(format!("{controller} describe --status"))?, &[1, 2, 3, 4, 5])?;
 
     let remove = |node: u16, nodes: &Nodes| {
@@ -89,6 +89,12 @@ fn change_voters(context: &mut StepContext<'_>, kafka: &Kafka, nodes: &mut Nodes
         let voter = format!("--controller-id {node} --controller-directory-id={directory}");
         anyhow::Ok(format!("{} remove-controller {voter}", via(node)))
     };
+    let remove_old_disk = remove(5, nodes)?;
+    nodes.replace_disk(5)?;
+    ensure!(run(add(5, nodes)).is_err(), "a node id became a voter twice");
+    run(remove_old_disk)?;
+    run(add(5, nodes))?;
+
     // The active controller goes first.
     run(remove(1, nodes)?)?;
     for node in [4, 5] {
@@ -122,18 +128,30 @@ impl Nodes {
         let first_ports = [free_ports()?, free_ports()?];
         let mut nodes = Self { binary, directory, first_ports, processes: Vec::new() };
         for node in 1..=CONTROLLERS {
-            let config = nodes.config(node);
-            std::fs::write(&config, nodes.properties(node)).context("writing the properties")?;
-            let flag = if node == 1 { "--standalone" } else { "--no-initial-controllers" };
-            nodes.run(&format!("format -t {CLUSTER_ID} {flag} --config {}", config.display()))?;
-            let log = File::create(config.with_extension("log")).context("creating a log")?;
-            let mut start = nodes.command(&format!("start --config {}", config.display()));
-            let child = start.stdout(log.try_clone()?).stderr(log).spawn().context("ottla")?;
+            let child = nodes.format_and_start(node)?;
             nodes.processes.push(child);
         }
         let port = nodes.port_of(1);
         wait_for_brokers(&mut nodes.processes[0], port, u32::from(NODES))?;
         Ok(nodes)
+    }
+
+    fn format_and_start(&self, node: u16) -> Result<Child> {
+        let config = self.config(node);
+        std::fs::write(&config, self.properties(node)).context("writing the properties")?;
+        let flag = if node == 1 { "--standalone" } else { "--no-initial-controllers" };
+        self.run(&format!("format -t {CLUSTER_ID} {flag} --config {}", config.display()))?;
+        let log = File::create(config.with_extension("log")).context("creating a log")?;
+        let mut start = self.command(&format!("start --config {}", config.display()));
+        start.stdout(log.try_clone()?).stderr(log).spawn().context("ottla")
+    }
+
+    /// Restarts a node on an empty disk, which gets a new directory id.
+    fn replace_disk(&mut self, node: u16) -> Result<()> {
+        stop(&mut self.processes[usize::from(node - 1)])?;
+        std::fs::remove_dir_all(self.data(node)).context("emptying the node's directory")?;
+        self.processes[usize::from(node - 1)] = self.format_and_start(node)?;
+        Ok(())
     }
 
     fn port_of(&self, node: u16) -> u16 {

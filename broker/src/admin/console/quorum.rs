@@ -71,11 +71,14 @@ pub(super) async fn describe(
     let topics = vec![DescribeQuorumTopic { topic_name: METADATA_TOPIC.into(), partitions }];
     let request = DescribeQuorumRequest { topics };
     let response = call_active(source, last, &request, |it| it.error_code).await?;
-    let voters = response.nodes.into_iter().filter_map(|node| {
+    let described = response.topics.into_iter().next()?.partitions.into_iter().next()?;
+    // The nodes include the observing controllers.
+    let is_voter = |id| described.current_voters.iter().any(|voter| voter.replica_id == id);
+    let voters = response.nodes.into_iter().filter(|node| is_voter(node.node_id));
+    let voters = voters.filter_map(|node| {
         let listener = node.listeners.into_iter().next()?;
         Some((node.node_id, Endpoint { host: listener.host, port: listener.port }))
     });
     *last.lock().unwrap_or_else(PoisonError::into_inner) = voters.collect();
-    let described = response.topics.into_iter().next()?.partitions.into_iter().next()?;
     described.error_code.is_none().then_some(described)
 }
