@@ -1,7 +1,7 @@
 //! The consumer for manually assigned partitions.
 //!
 //! The application chooses the partitions; for group membership, see [`crate::group`]. One
-//! long-polling Fetch is in flight to each leader, including while the application processes the
+//! long-polling Fetch is in flight to each broker, including while the application processes the
 //! previous response.
 
 mod aborted;
@@ -12,6 +12,7 @@ mod fetcher;
 mod options;
 mod partition_state;
 mod read_ahead;
+mod read_replica;
 mod record;
 mod requests;
 mod reset;
@@ -79,6 +80,8 @@ pub use record::ConsumerRecord;
 pub struct Consumer {
     cluster: Cluster,
     options: ConsumerOptions,
+    /// Empty if the consumer reads only from leaders.
+    rack: String,
     /// Fetches have their own connections, so that long polls do not delay other requests.
     fetch_pool: Arc<Pool>,
     request_pool: Arc<Pool>,
@@ -108,6 +111,7 @@ impl Consumer {
             request_pool: Arc::new(Pool::new(cluster.clone())),
             cluster,
             options,
+            rack: String::new(),
             assigned: BTreeMap::new(),
             ready_queue: VecDeque::new(),
             brokers: BTreeMap::new(),
@@ -119,6 +123,35 @@ impl Consumer {
             wake_at: None,
             errors: PendingErrors::default(),
         }
+    }
+
+    /// Sets the consumer's rack, Kafka's `client.rack`. Brokers with the rack-aware
+    /// `replica.selector.class` then let it read from an in-sync follower in that rack (KIP-392).
+    /// It reads from the leader whenever there is no such follower, or that follower fails. An
+    /// empty name is no rack.
+    ///
+    /// ```no_run
+    /// use client::{Cluster, Consumer, ConsumerOptions};
+    ///
+    /// fn nearby(cluster: Cluster) -> Consumer {
+    ///     Consumer::new(cluster, ConsumerOptions::default()).with_rack("zone-b")
+    /// }
+    /// ```
+    #[must_use]
+    pub fn with_rack(mut self, rack: impl Into<String>) -> Self {
+        self.set_rack(rack.into());
+        self
+    }
+
+    pub(crate) fn set_rack(&mut self, rack: String) {
+        self.rack = rack;
+    }
+
+    /// The follower that a partition is read from, or `None` for its leader. See
+    /// [`Consumer::with_rack`].
+    #[must_use]
+    pub fn read_replica(&self, partition: &TopicPartition) -> Option<BrokerId> {
+        self.assigned.get(partition)?.read_replica.current()
     }
 
     /// Replaces the assignment. Partitions that stay assigned keep their position and pause state.

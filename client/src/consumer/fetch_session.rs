@@ -27,6 +27,8 @@ pub(super) struct FetchParams {
     pub(super) last_epoch: LeaderEpoch,
     pub(super) topic_id: Option<TopicId>,
     pub(super) bytes_max: i32,
+    /// Whether the broker is a preferred read replica, and not the leader.
+    pub(super) is_follower: bool,
 }
 
 /// A Fetch response by partition, with the parameters that each was requested with.
@@ -197,7 +199,11 @@ fn topics<'a>(
             partition: *partition,
             current_leader_epoch: requested.leader_epoch,
             fetch_offset: requested.offset,
-            last_fetched_epoch: requested.last_epoch,
+            // A follower that lags, or lacks an epoch without records, would report a divergence.
+            last_fetched_epoch: match requested.is_follower {
+                true => LeaderEpoch::default(),
+                false => requested.last_epoch,
+            },
             partition_max_bytes: requested.bytes_max,
             ..Default::default()
         });

@@ -21,7 +21,7 @@ use super::{
     fetch_session::{FetchParams, FetchSession},
     partition_state::NextAction,
     read_ahead::ReadAhead,
-    requests::{self, FetchLimits, PositionValidation},
+    requests::{self, FetchSettings, PositionValidation},
     responses::Event,
 };
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
     offsets::{OffsetQuery, OffsetSpec},
 };
 
-/// The consumer's state for one leader.
+/// The consumer's state for one broker.
 #[derive(Debug)]
 pub(super) struct BrokerState {
     /// `None` while a fetch is in flight and owns the session.
@@ -63,7 +63,7 @@ impl Default for BrokerState {
 /// The requests that the assigned partitions need.
 #[derive(Default)]
 struct Plan {
-    /// One entry per leader, even if it has nothing to fetch.
+    /// One entry per broker that is read from, even if it has nothing to fetch.
     fetches: BTreeMap<BrokerId, PlannedFetch>,
     lookups: BTreeMap<BrokerId, BTreeMap<TopicPartition, (OffsetSpec, LeaderEpoch)>>,
     validations: BTreeMap<BrokerId, BTreeMap<TopicPartition, PositionValidation>>,
@@ -79,6 +79,8 @@ struct PlannedFetch {
     is_partial: bool,
     /// Whether an unpaused partition has buffered records.
     has_ready_records: bool,
+    /// Whether a partition must be served by this broker, because its follower has failed.
+    needs_leader: bool,
 }
 
 impl Consumer {
@@ -149,7 +151,14 @@ impl Consumer {
                 plan.unknown.insert(at.topic.clone());
                 continue;
             };
-            let fetch = plan.fetches.entry(leader.id).or_default();
+            let mut follower = assigned.read_replica.follower(leader.epoch, now);
+            if let Some(id) = follower.take_if(|id| !leaders.is_in_isr(at, *id)) {
+                // The follower has left the ISR or the assignment, or the metadata is out of date.
+                assigned.read_replica.on_failed(id, now);
+                plan.unknown.insert(at.topic.clone());
+            }
+            let fetch = plan.fetches.entry(follower.unwrap_or(leader.id)).or_default();
+            fetch.needs_leader |= assigned.read_replica.is_paused(now);
             fetch.has_ready_records |= assigned.is_ready();
             if let Some(until) = assigned.retry_at.filter(|until| *until > now) {
                 self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
@@ -176,6 +185,7 @@ impl Consumer {
                         last_epoch: position.epoch,
                         topic_id,
                         bytes_max: self.options.partition_max_bytes,
+                        is_follower: follower.is_some(),
                     };
                     fetch.requested.push((
                         (assigned.bytes(), assigned.last_fetch_number),
@@ -192,7 +202,9 @@ impl Consumer {
     fn start_fetches(&mut self, fetches: BTreeMap<BrokerId, PlannedFetch>, now: Instant) {
         // Half of each broker's share is for buffered records, half for the response in flight.
         let half = self.options.read_ahead_bytes / fetches.len().max(1) / 2;
-        for (broker, PlannedFetch { mut requested, is_partial, has_ready_records }) in fetches {
+        for (broker, planned) in fetches {
+            let PlannedFetch { mut requested, is_partial, has_ready_records, needs_leader } =
+                planned;
             if requested.is_empty() {
                 continue;
             }
@@ -222,8 +234,9 @@ impl Consumer {
             let bytes_max = i32::try_from(half).unwrap_or(i32::MAX).min(self.options.max_bytes);
             // The omitted partitions will soon need a fetch, so this one must not long-poll.
             let max_wait = if is_partial { Duration::ZERO } else { self.options.max_wait };
-            let limits = FetchLimits { max_wait, bytes_max: bytes_max.max(1) };
-            self.start_fetch(broker, session, requested, limits, is_partial);
+            let rack = if needs_leader { String::new() } else { self.rack.clone() };
+            let settings = FetchSettings { rack, max_wait, bytes_max: bytes_max.max(1) };
+            self.start_fetch(broker, session, requested, settings, is_partial);
         }
     }
 
@@ -232,13 +245,13 @@ impl Consumer {
         broker: BrokerId,
         mut session: FetchSession,
         requested: Vec<(TopicPartition, FetchParams)>,
-        limits: FetchLimits,
+        settings: FetchSettings,
         is_partial: bool,
     ) {
         let (pool, options) = (self.fetch_pool.clone(), self.options.clone());
         let fetching = async move {
             let result =
-                requests::fetch(&pool, broker, &options, limits, &mut session, &requested).await;
+                requests::fetch(&pool, broker, &options, settings, &mut session, &requested).await;
             let partitions = requested.into_iter().map(|(at, _)| at).collect();
             Event::Fetched { broker, session, partitions, is_partial, result }
         };
@@ -337,5 +350,12 @@ impl<'a> Leaders<'a> {
         }
         let topic = self.last.as_ref()?.1.as_ref()?;
         Some((topic.leader(at.partition)?, topic.id))
+    }
+
+    /// Whether a broker is in the ISR of the partition that was last passed to [`Leaders::of`].
+    fn is_in_isr(&self, at: &TopicPartition, broker: BrokerId) -> bool {
+        let topic = self.last.as_ref().and_then(|(_, topic)| topic.as_ref());
+        let partition = topic.and_then(|topic| topic.partitions.get(&at.partition));
+        partition.is_some_and(|partition| partition.isr.contains(&broker))
     }
 }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     fetched::{CompletedFetch, FetchPosition},
+    read_replica::ReadReplica,
     record::ConsumerRecord,
 };
 use crate::offsets::OffsetSpec;
@@ -29,6 +30,7 @@ pub(super) struct PartitionState {
     /// Set to suspend fetching until the buffered records have been returned.
     is_draining: bool,
     pub(super) watermarks: Option<Watermarks>,
+    pub(super) read_replica: ReadReplica,
     /// Whether the application has paused the partition.
     pub(super) is_paused: bool,
     /// Whether the partition is in the consumer's ready queue.

@@ -29,9 +29,11 @@ const BY_NAME_MAX: i16 = 12;
 /// The first OffsetForLeaderEpoch version that consumers may use.
 const OFFSET_FOR_LEADER_EPOCH_VERSION_MIN: i16 = 3;
 
-/// The wait and size limits of one fetch.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct FetchLimits {
+/// The settings that differ between a consumer's fetches.
+#[derive(Clone, Debug)]
+pub(super) struct FetchSettings {
+    /// Empty if the broker must not name a preferred read replica.
+    pub(super) rack: String,
     pub(super) max_wait: Duration,
     pub(super) bytes_max: i32,
 }
@@ -42,11 +44,12 @@ pub(super) async fn fetch(
     pool: &Pool,
     broker: BrokerId,
     options: &ConsumerOptions,
-    limits: FetchLimits,
+    settings: FetchSettings,
     session: &mut FetchSession,
     requested: &[(TopicPartition, FetchParams)],
 ) -> Result<FetchResults, Error> {
-    let result = fetch_with_session_retry(pool, broker, options, limits, session, requested).await;
+    let result =
+        fetch_with_session_retry(pool, broker, options, settings, session, requested).await;
     if result.is_err() {
         session.reset();
     }
@@ -57,7 +60,7 @@ async fn fetch_with_session_retry(
     pool: &Pool,
     broker: BrokerId,
     options: &ConsumerOptions,
-    limits: FetchLimits,
+    settings: FetchSettings,
     session: &mut FetchSession,
     requested: &[(TopicPartition, FetchParams)],
 ) -> Result<FetchResults, Error> {
@@ -67,13 +70,14 @@ async fn fetch_with_session_retry(
     let versions = *FetchRequest::VERSIONS.start()..=max;
     let version = connection.version_within::<FetchRequest>(versions)?;
     let mut request = FetchRequest {
-        max_wait_ms: i32::try_from(limits.max_wait.as_millis()).unwrap_or(i32::MAX),
+        max_wait_ms: i32::try_from(settings.max_wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: options.min_bytes,
-        max_bytes: limits.bytes_max,
+        max_bytes: settings.bytes_max,
+        rack_id: settings.rack,
         isolation_level: options.isolation.level(),
         ..Default::default()
     };
-    let timeout = limits.max_wait.saturating_add(connection.request_timeout());
+    let timeout = settings.max_wait.saturating_add(connection.request_timeout());
     loop {
         session.build_request(requested, version > BY_NAME_MAX, &mut request);
         let was_full_fetch = session.is_full_fetch();

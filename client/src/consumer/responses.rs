@@ -112,11 +112,49 @@ impl Consumer {
         let is_idle = is_partial && bytes == 0;
         state.next_partial_fetch_at = is_idle.then(|| after(Instant::now(), self.options.max_wait));
         for (at, (requested, data)) in results {
+            if !self.update_read_replica(broker, &at, &requested, &data) {
+                continue;
+            }
             let error = Error::check(data.error_code, &at, None).err();
             self.clear_leader_if_stale(broker, &at, error.as_ref());
             self.on_fetched(&at, &requested, data, &reservation);
             self.enqueue_if_ready(&at);
         }
+    }
+
+    /// Follows a leader to its preferred read replica, or returns to the leader after a follower's
+    /// error. Returns false in that case: the leader decides what the error means.
+    fn update_read_replica(
+        &mut self,
+        broker: BrokerId,
+        at: &TopicPartition,
+        requested: &FetchParams,
+        data: &PartitionData,
+    ) -> bool {
+        let (preferred, now) = (data.preferred_read_replica, Instant::now());
+        let Some(assigned) = self.assigned.get_mut(at) else { return true };
+        let replica = &mut assigned.read_replica;
+        match (requested.is_follower, data.error_code) {
+            (false, ErrorCode::None) if preferred >= BrokerId(0) && preferred != broker => {
+                let lease_time = self.cluster.options().metadata_age_max;
+                replica.on_redirected(preferred, requested.leader_epoch, now, lease_time);
+            }
+            (false, _) => {}
+            (true, ErrorCode::None) => {
+                replica
+                    .on_served(data.records.as_ref().is_some_and(|bytes| !bytes.is_empty()), now);
+            }
+            (true, error) => {
+                tracing::debug!(partition = %at, %broker, %error, "follower read failed; returning to the leader");
+                replica.on_failed(broker, now);
+                let leader = &data.current_leader;
+                if !self.cluster.update_leader(at, leader.leader_id, leader.leader_epoch) {
+                    self.back_off(at);
+                }
+                return false;
+            }
+        }
+        true
     }
 
     fn on_fetched(
@@ -205,6 +243,9 @@ impl Consumer {
             self.errors.put(Subject::Broker(broker), error.clone());
         }
         for partition in partitions {
+            if let Some(assigned) = self.assigned.get_mut(partition) {
+                assigned.read_replica.on_failed(broker, Instant::now());
+            }
             self.back_off(partition);
         }
     }
@@ -245,6 +286,14 @@ impl Consumer {
     }
 
     pub(super) fn on_corrupt(&mut self, at: &TopicPartition, offset: Offset, source: BatchError) {
+        if let Some(assigned) = self.assigned.get_mut(at)
+            && let Some(follower) = assigned.read_replica.current()
+        {
+            // The leader's copy may be intact.
+            tracing::warn!(partition = %at, %follower, %offset, error = %source, "corrupt batch from a follower; returning to the leader");
+            assigned.read_replica.on_failed(follower, Instant::now());
+            return self.back_off(at);
+        }
         let source = Arc::new(source);
         self.on_failed(at, Error::Corrupt { partition: at.clone(), offset, source });
     }

@@ -6,6 +6,14 @@ use super::GroupConsumer;
 use crate::{error::Error, offsets::OffsetSpec};
 
 impl GroupConsumer {
+    /// Sets the consumer's rack, like [`Consumer::with_rack`](crate::Consumer::with_rack). It does
+    /// not affect the assignment.
+    #[must_use]
+    pub fn with_rack(mut self, rack: impl Into<String>) -> Self {
+        self.consumer.set_rack(rack.into());
+        self
+    }
+
     /// The assigned partitions, including paused ones.
     pub fn assignment(&self) -> impl Iterator<Item = &TopicPartition> {
         self.consumer.assignment()

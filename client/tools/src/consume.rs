@@ -76,6 +76,9 @@ pub struct Consume {
     /// The isolation level, as in Kafka's tools.
     #[arg(long, value_name = "LEVEL")]
     isolation_level: Option<IsolationLevel>,
+    /// Read from an in-sync replica in this rack, if the brokers select replicas by rack.
+    #[arg(long, value_name = "RACK")]
+    rack: Option<String>,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -140,7 +143,7 @@ impl Consume {
             let cluster = self.connect.cluster(false).await?;
             let lookup = OffsetLookup { admin: Admin::new(cluster.clone()), isolation };
             let partitions = self.partitions(&lookup.admin).await?;
-            let mut consumer = consumer(cluster.clone(), isolation);
+            let mut consumer = consumer(cluster.clone(), isolation).with_rack(self.rack());
             consumer.assign(partitions.iter().cloned());
             for (partition, spec) in self.range.start_positions(&lookup, &partitions).await? {
                 consumer.seek(&partition, spec)?;
@@ -188,6 +191,10 @@ impl Consume {
             partitions.extend(wanted.chain(all).map(at));
         }
         Ok(partitions)
+    }
+
+    fn rack(&self) -> &str {
+        self.rack.as_deref().unwrap_or_default()
     }
 
     fn isolation(&self) -> Isolation {

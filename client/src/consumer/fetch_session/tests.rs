@@ -17,6 +17,7 @@ fn params(offset: i64) -> FetchParams {
         last_epoch: LeaderEpoch(-1),
         topic_id: Some(Uuid([7; 16])),
         bytes_max: 100,
+        is_follower: false,
     }
 }
 

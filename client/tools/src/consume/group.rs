@@ -42,7 +42,7 @@ impl Consume {
             consumer: options(self.isolation(), self.range.offset_reset()),
             ..GroupOptions::new(group)
         };
-        let mut consumer = GroupConsumer::new(cluster.clone(), options);
+        let mut consumer = GroupConsumer::new(cluster.clone(), options).with_rack(self.rack());
         consumer.subscribe(self.topics.names());
         let print = Box::pin(self.print_from(&mut consumer, &printer, out));
         let result = select! {
