@@ -18,6 +18,7 @@ mod keys;
 mod listener;
 mod providers;
 mod quorum;
+mod replica_selector;
 mod reserve;
 mod roles;
 mod rules;
@@ -45,6 +46,7 @@ pub use groups::OffsetsTopic;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
 pub use quorum::{Quorum, Voter};
+pub use replica_selector::ReplicaSelector;
 pub use roles::Roles;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
@@ -214,6 +216,8 @@ pub struct BrokerConfig {
     pub replica_fetch_bytes_min: usize,
     /// The total size limit of a follower's fetch.
     pub replica_fetch_response_bytes_max: usize,
+    /// `replica.selector.class`.
+    pub replica_selector: ReplicaSelector,
     /// The interval between high watermark checkpoints.
     pub high_watermark_checkpoint_interval: Duration,
     /// Whether the controller moves leadership back to preferred replicas.
@@ -385,6 +389,7 @@ impl BrokerConfig {
             replica_fetch_backoff: settings.millis("replica.fetch.backoff.ms")?,
             replica_fetch_bytes_min: settings.count("replica.fetch.min.bytes")?,
             replica_fetch_response_bytes_max: settings.count("replica.fetch.response.max.bytes")?,
+            replica_selector: ReplicaSelector::from_settings(settings),
             high_watermark_checkpoint_interval: settings
                 .millis("replica.high.watermark.checkpoint.interval.ms")?,
             auto_leader_rebalance_enable: settings.boolean("auto.leader.rebalance.enable"),

@@ -16,6 +16,7 @@ mod partitions;
 mod replica_fetcher;
 pub(crate) mod served_by;
 mod storage_error;
+pub(crate) mod throttle;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -35,6 +36,7 @@ use log_dirs::LogManager;
 use partition::BatchValidator;
 pub(crate) use partitions::Partitions;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
+use throttle::Throttles;
 
 /// A partition, identified by its topic's id.
 type Key = (TopicId, PartitionIndex);
@@ -49,6 +51,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) log_dirs: Arc<LogManager>,
     pub(crate) alter_partition: Arc<AlterPartitionManager>,
     pub(crate) batch_validator: BatchValidator,
+    pub(crate) throttles: Arc<Throttles>,
     fetchers: Arc<ReplicaFetcherManager>,
     directory_assignments: Arc<DirectoryAssignments>,
     fetch_sessions: Mutex<FetchSessionCache>,
@@ -62,17 +65,20 @@ impl ReplicaManager {
         log_dirs: LogManager,
         supervisor: Supervisor,
     ) -> Self {
+        let throttles = Arc::new(Throttles::new(Arc::clone(&config)));
         let context = FetcherContext {
             config: Arc::clone(&config),
             cluster: Arc::clone(&cluster),
             net: Arc::clone(&env.net),
             clock: Arc::clone(&env.clock),
+            throttles: Arc::clone(&throttles),
         };
         Self {
             partitions: Arc::default(),
             log_dirs: Arc::new(log_dirs),
             alter_partition: Arc::default(),
             batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
+            throttles,
             fetchers: Arc::new(ReplicaFetcherManager::new(context, supervisor.clone())),
             directory_assignments: Arc::default(),
             fetch_sessions: Mutex::new(FetchSessionCache::new(config.fetch_sessions_max)),

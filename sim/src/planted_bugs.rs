@@ -105,6 +105,7 @@ planted_bugs! {
     stale_broker_epoch_joins_isr,
     unknown_epoch_ends_at_later_epoch,
     fetch_skips_epoch_check,
+    follower_serves_beyond_high_watermark,
     expand_isr_before_epoch_start,
     append_stale_fetch_response,
     min_isr_checked_only_on_append,

@@ -9,6 +9,7 @@ mod damaged_store;
 mod deleted_records;
 mod epochs;
 mod failover;
+mod follower_reads;
 mod full_disk;
 mod group_fixture;
 mod group_members;
@@ -32,6 +33,7 @@ mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
 mod swarm;
+mod throttles;
 mod transaction_failover;
 mod transaction_fixture;
 mod transaction_swarms;
@@ -153,6 +155,14 @@ scenarios! {
     LOST_RESPONSES on (owners::with_long_sessions) {
         owners::lost_heartbeat_responses_fence_no_member,
     }
+    THROTTLES on (throttles::four_brokers) {
+        throttles::listed_replicas_catch_up_at_the_throttled_rate,
+        throttles::throttled_move_ends_under_load_without_delaying_producers,
+    }
+    RACKS on (follower_reads::three_racks) {
+        follower_reads::consumer_reads_from_its_rack_through_failovers,
+        follower_reads::follower_serves_only_committed_records,
+    }
     FIVE_BROKERS on (power_loss::five_brokers) {
         power_loss::acked_records_survive_power_loss_of_fewer_than_min_isr,
     }
@@ -237,6 +247,8 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     OFFSETS_LOG,
     OFFSET_EXPIRY,
     LOST_RESPONSES,
+    THROTTLES,
+    RACKS,
     FIVE_BROKERS,
     FIVE_CONTROLLERS,
     INITIAL_CONTROLLERS,

@@ -2,6 +2,7 @@
 
 mod follower;
 mod isr;
+mod reads;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -46,4 +46,44 @@ impl ReadBounds {
             Err(ErrorCode::OffsetOutOfRange)
         }
     }
+
+    /// Like [`ReadBounds::check`], for a consumer that reads from a follower (KIP-392).
+    /// `leader_high_watermark` is the one in the leader's latest response.
+    ///
+    /// # Errors
+    /// OFFSET_NOT_AVAILABLE for an offset that is committed but not replicated here yet;
+    /// OFFSET_OUT_OF_RANGE for any other outside the log.
+    pub fn check_on_follower(
+        &self,
+        offset: Offset,
+        leader_high_watermark: Option<Offset>,
+    ) -> Result<(), ErrorCode> {
+        if offset > self.log_end_offset && Some(offset) <= leader_high_watermark {
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
+        self.check(offset)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn follower_distinguishes_unreplicated_from_unknown_offsets() {
+        let bounds = ReadBounds {
+            log_start_offset: Offset(2),
+            log_end_offset: Offset(5),
+            high_watermark: Offset(4),
+            last_stable_offset: Offset(4),
+            up_to: Offset(4),
+            leader_epoch: LeaderEpoch(0),
+        };
+        let check = |offset| bounds.check_on_follower(Offset(offset), Some(Offset(8)));
+        let (out_of_range, not_available) =
+            (Err(ErrorCode::OffsetOutOfRange), Err(ErrorCode::OffsetNotAvailable));
+        let expected = [out_of_range, Ok(()), Ok(()), not_available, not_available, out_of_range];
+        assert_eq!([1, 2, 5, 6, 8, 9].map(check), expected);
+        assert_eq!(bounds.check_on_follower(Offset(6), None), out_of_range);
+    }
 }

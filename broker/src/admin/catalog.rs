@@ -119,6 +119,11 @@ metrics! {
         REPLICATION_BYTES_IN: Counter = "kafka_server_brokertopicmetrics_replicationbytesin";
         /// Bytes of batches sent to followers.
         REPLICATION_BYTES_OUT: Counter = "kafka_server_brokertopicmetrics_replicationbytesout";
+        /// Bytes that have counted against a replication throttle. `side` is `leader` or `follower`.
+        /// `throttle` is `replication` for those of KIP-73, or `reassignment`.
+        THROTTLED_BYTES: Counter = "ottla_replication_throttled_bytes" { side, throttle };
+        /// The rate of each replication throttle that has one, in bytes per second.
+        THROTTLE_RATE: Gauge = "ottla_replication_throttle_bytes_per_second" { side, throttle };
     }
 
     "Brokers: storage" {

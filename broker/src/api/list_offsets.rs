@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let isolation = match served_by {
         // Unlike its Fetch, the debugging replica's ListOffsets sees the whole log, as in Kafka.
         ServedBy::AnyReplica => FetchIsolation::LogEnd,
-        ServedBy::Leader => {
+        ServedBy::Leader | ServedBy::InSyncReplica => {
             FetchIsolation::for_request(request.replica_id, request.isolation_level)
         }
     };

@@ -187,6 +187,7 @@ impl ReplicaManager {
     /// the fetcher assignments.
     fn apply_assignments(&self, image: &ClusterImage, delta: &Delta) {
         let (node_id, hosted) = (self.cluster.node_id, self.partitions.hosted.load());
+        self.throttles.update(image, delta);
         let configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
         if !delta.brokers.is_empty() {
@@ -219,7 +220,7 @@ impl ReplicaManager {
                 }
             }
         }
-        self.fetchers.update_partitions(following);
+        self.fetchers.update_partitions(following, image, delta);
     }
 
     fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {

@@ -1,23 +1,27 @@
-//! The replica fetchers: one task for each leader that this broker follows.
+//! The replica fetchers: for each leader that this broker follows, one task for the in-sync
+//! replicas, and one for each [`Lane`] of replicas that catch up.
 
 mod fetcher;
 mod fetcher_partitions;
+mod lane;
 mod pending_writes;
 mod session;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use client::{env::Clock, net::Net};
+use metadata::{ClusterImage, Delta};
 use protocol::{BrokerId, LeaderEpoch};
 use tokio::task::JoinHandle;
 
-use super::{Key, partition::Partition};
+use super::{Key, partition::Partition, throttle::Throttles};
 use crate::{cluster::ClusterView, config::BrokerConfig, runtime::Supervisor};
 use fetcher::ReplicaFetcher;
-use fetcher_partitions::FetcherPartitions;
+use fetcher_partitions::{FetcherPartitions, LeaderPartitions};
+use lane::{CatchUpProgress, Lane, LanePolicy};
 
 /// Assigns each follower partition to the fetcher for its leader.
 #[derive(Debug)]
@@ -34,6 +38,7 @@ pub(super) struct FetcherContext {
     pub(super) cluster: Arc<ClusterView>,
     pub(super) net: Arc<dyn Net>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) throttles: Arc<Throttles>,
 }
 
 /// A partition's leader and leader epoch.
@@ -47,7 +52,9 @@ pub(super) struct LeaderAndEpoch {
 struct ManagerState {
     /// The leader of each follower partition.
     leaders: BTreeMap<Key, LeaderAndEpoch>,
-    partitions_by_leader: BTreeMap<BrokerId, Arc<FetcherPartitions>>,
+    partitions_by_leader: BTreeMap<BrokerId, Arc<LeaderPartitions>>,
+    /// The fetchers that have been started.
+    lanes: BTreeSet<(BrokerId, Lane)>,
     fetchers: Vec<JoinHandle<()>>,
 }
 
@@ -56,34 +63,65 @@ impl ReplicaFetcherManager {
         Self { context, supervisor, state: Mutex::default() }
     }
 
-    /// Moves each partition to the fetcher for its leader, or removes it if it has no leader to
-    /// follow.
+    /// Moves each partition to a fetcher for its leader, or removes it if it has no leader to
+    /// follow. `partitions` are those that `delta` changes.
     pub(super) fn update_partitions(
         &self,
         partitions: Vec<(Arc<Partition>, Option<LeaderAndEpoch>)>,
+        image: &ClusterImage,
+        delta: &Delta,
     ) {
         let mut state = self.state();
-        let mut added: BTreeMap<BrokerId, Vec<Arc<Partition>>> = BTreeMap::new();
+        let mut added: BTreeMap<BrokerId, Vec<_>> = BTreeMap::new();
+        let mut kept = Vec::new();
         for (partition, followed) in partitions {
             let key = partition.key();
             if state.leaders.get(&key).copied() == followed {
+                kept.extend(followed.map(|followed| (key, followed.leader)));
                 continue;
             }
             state.remove(key);
             if let Some(followed) = followed {
                 state.leaders.insert(key, followed);
-                added.entry(followed.leader).or_default().push(partition);
+                let policy = self.prepare_lanes(&mut state, key, followed.leader, image);
+                added.entry(followed.leader).or_default().push((partition, followed.epoch, policy));
             }
         }
-        for (leader, partitions) in added {
-            let ManagerState { partitions_by_leader, fetchers, .. } = &mut *state;
-            let assigned = partitions_by_leader.entry(leader).or_insert_with(|| {
-                let assigned = Arc::<FetcherPartitions>::default();
-                fetchers.push(self.start_fetcher(leader, Arc::clone(&assigned)));
-                assigned
-            });
-            assigned.add(partitions);
+        if !delta.configs.is_empty() {
+            // The throttle of any partition may have changed.
+            kept = state.leaders.iter().map(|(key, followed)| (*key, followed.leader)).collect();
         }
+        for (key, leader) in kept {
+            let policy = self.prepare_lanes(&mut state, key, leader, image);
+            state.partitions_of(leader).set_policy(key, policy);
+        }
+        for (leader, partitions) in added {
+            state.partitions_of(leader).add(partitions);
+        }
+    }
+
+    /// Returns a partition's policy, and starts the fetchers that it may be assigned to.
+    fn prepare_lanes(
+        &self,
+        state: &mut ManagerState,
+        key: Key,
+        leader: BrokerId,
+        image: &ClusterImage,
+    ) -> LanePolicy {
+        let registration = image.topics().partition(key.0, key.1);
+        let local = self.context.cluster.node_id;
+        let policy = LanePolicy {
+            is_in_isr: registration.is_some_and(|partition| partition.isr.contains(&local)),
+            throttle: self.context.throttles.follower_kind(key),
+        };
+        for lane in [Lane::InSync, policy.lane(&CatchUpProgress::default())] {
+            if state.lanes.insert((leader, lane)) {
+                let assigned =
+                    FetcherPartitions::new(Arc::clone(state.partitions_of(leader)), lane);
+                state.fetchers.push(self.start_fetcher(leader, Arc::new(assigned)));
+            }
+        }
+        policy
     }
 
     /// Removes a partition that this broker no longer hosts.
@@ -113,6 +151,10 @@ impl ReplicaFetcherManager {
 }
 
 impl ManagerState {
+    fn partitions_of(&mut self, leader: BrokerId) -> &Arc<LeaderPartitions> {
+        self.partitions_by_leader.entry(leader).or_default()
+    }
+
     fn remove(&mut self, key: Key) {
         if let Some(LeaderAndEpoch { leader, .. }) = self.leaders.remove(&key)
             && let Some(assigned) = self.partitions_by_leader.get(&leader)

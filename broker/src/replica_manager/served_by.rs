@@ -9,6 +9,8 @@ const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ServedBy {
     Leader,
+    /// Followers in the ISR too: the request is a consumer's Fetch (KIP-392).
+    InSyncReplica,
     /// Followers too: the request is from the [`DEBUGGING_REPLICA`].
     AnyReplica,
 }

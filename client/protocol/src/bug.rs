@@ -42,6 +42,8 @@ bugs! {
     UnknownEpochEndsAtLaterEpoch,
     /// A leader does not check the leader epoch of a follower's fetch (KIP-320).
     FetchSkipsEpochCheck,
+    /// A follower serves a consumer beyond its high watermark (KIP-392).
+    FollowerServesBeyondHighWatermark,
     /// A follower joins the ISR before it reaches the start offset of the leader's epoch.
     ExpandIsrBeforeEpochStart,
     /// A follower appends a fetch response from an earlier leader epoch.

@@ -106,6 +106,21 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     page.family(&catalog::METADATA_LAG).value(controller_applied.saturating_sub(applied).max(0));
     write_directories(broker, page);
     write_traffic(broker, page);
+    write_throttles(broker, page);
+}
+
+fn write_throttles(broker: &Broker, page: &mut Exposition) {
+    let throttles = broker.replicas.throttles.all();
+    let mut bytes = page.family(&catalog::THROTTLED_BYTES);
+    for throttle in throttles {
+        bytes.sample(&[throttle.side.name(), throttle.kind.name()], throttle.charged_bytes());
+    }
+    let mut rates = page.family(&catalog::THROTTLE_RATE);
+    for throttle in throttles {
+        if let Some(rate) = throttle.rate() {
+            rates.sample(&[throttle.side.name(), throttle.kind.name()], rate);
+        }
+    }
 }
 
 fn write_directories(broker: &Broker, page: &mut Exposition) {

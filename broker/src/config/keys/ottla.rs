@@ -19,6 +19,10 @@ metadata::config_keys! {
     /// consumer of a partition, and `max.decompressed.message.bytes` and the timestamp limits no
     /// longer hold for each record.
     "ottla.compressed.batch.validation.enable": Boolean = "true";
+    /// The limit on the bytes per second that a broker sends, and on those that it fetches, for the
+    /// replicas that reassignments are adding. The partitions' own produce rate is allowed on top.
+    /// -1 is no limit. It does not apply where a `replication.throttled.rate` does.
+    "ottla.reassignment.throttle.bytes.per.second": Long = "52428800", at_least(-1), cluster_wide;
     /// The time from which a request is logged as slow, in milliseconds; -1 logs none. It excludes
     /// the waits that the client asked for, such as long polls, and the sending of the response.
     "ottla.request.slow.ms": Long = "1000", at_least(-1);

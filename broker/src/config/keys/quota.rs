@@ -1,6 +1,7 @@
 //! The keys of quotas.
 
 const NO_QUOTAS: &str = "quotas are not supported yet";
+const TOKEN_BUCKET: &str = "replication throttles use a token bucket, which has no samples";
 
 metadata::config_keys! {
     /// Quotas and their sampling windows.
@@ -11,9 +12,9 @@ metadata::config_keys! {
     /// The length of a sample for client quotas, in seconds.
     "quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
     /// The number of samples retained for replication quotas.
-    "replication.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
+    "replication.quota.window.num": Int = "11", at_least(1), low, ignored(TOKEN_BUCKET);
     /// The length of a sample for replication quotas, in seconds.
-    "replication.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
+    "replication.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(TOKEN_BUCKET);
     /// The number of samples retained for the quota on moving replicas between log directories.
     "alter.log.dirs.replication.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
     /// The length of a sample for the quota on moving replicas between log directories, in seconds.

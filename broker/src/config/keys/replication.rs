@@ -38,8 +38,15 @@ metadata::config_keys! {
         high, ignored("replicas can't be moved between log directories yet");
     /// The interval between high watermark checkpoints, in milliseconds.
     "replica.high.watermark.checkpoint.interval.ms": Long = "5000", high;
-    /// A Java class that chooses the replica that a consumer reads from.
-    "replica.selector.class": String = null, plugin;
+    /// The choice of the replica that a consumer reads from: the leader by default, or one in the
+    /// consumer's rack with `org.apache.kafka.common.replica.RackAwareReplicaSelector`.
+    "replica.selector.class": String = null;
+    /// The limit on the bytes per second that a broker sends for the replicas in
+    /// `leader.replication.throttled.replicas`. In-sync followers count, but are never delayed.
+    "leader.replication.throttled.rate": Long = "9223372036854775807", at_least(0), cluster_wide;
+    /// The limit on the bytes per second that a broker fetches for the replicas in
+    /// `follower.replication.throttled.replicas`. In-sync replicas count, but are never delayed.
+    "follower.replication.throttled.rate": Long = "9223372036854775807", at_least(0), cluster_wide;
     /// Whether the controller moves leadership back to preferred replicas.
     "auto.leader.rebalance.enable": Boolean = "true", high;
     /// The interval between checks for preferred leader elections, in seconds.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, bug};
-use replica::ReadUpTo;
+use replica::{ReadUpTo, Role};
 use storage::Slice;
 use tokio::time::{Instant, sleep};
 
@@ -25,9 +25,19 @@ impl ServedBy {
     fn check(self, state: &PartitionState) -> Result<(), ErrorCode> {
         match (state.replica.leader(), self) {
             (Err(ErrorCode::NotLeaderOrFollower), Self::AnyReplica) if state.is_in_use() => Ok(()),
+            (_, Self::InSyncReplica) if is_in_sync_follower(state) => Ok(()),
             (leader, _) => leader.map(drop),
         }
     }
+}
+
+/// Whether the replica follows a leader as a member of the ISR. Any other follower may be far
+/// behind, or hold records that an unclean election has lost, so its consumers go to the leader.
+fn is_in_sync_follower(state: &PartitionState) -> bool {
+    let local = state.observer.replica_id.broker;
+    matches!(state.replica.role(), Role::Follower { leader: Some(_) })
+        && !state.log.is_truncating()
+        && state.assignment.as_ref().is_some_and(|assignment| assignment.isr.contains(&local))
 }
 
 /// The offset up to which a fetch may read.
@@ -73,6 +83,13 @@ pub(crate) struct ReadSpec {
     pub(crate) log_start_offset: Offset,
     pub(crate) current_leader_epoch: LeaderEpoch,
     pub(crate) last_fetched_epoch: LeaderEpoch,
+}
+
+impl ReadSpec {
+    /// The same read for the offsets alone.
+    pub(crate) fn without_records(self) -> Self {
+        Self { bytes_max: 0, min_one_batch: false, ..self }
+    }
 }
 
 /// The located records, and the partition's offsets at the time of the read.
@@ -134,7 +151,15 @@ impl Partition {
             state.replica.check_leader_epoch(spec.current_leader_epoch)?;
         }
         spec.served_by.check(&state)?;
-        let bounds = state.replica.read_bounds(spec.isolation.up_to());
+        let mut bounds = state.replica.read_bounds(spec.isolation.up_to());
+        let is_follower_read =
+            spec.served_by == ServedBy::InSyncReplica && state.replica.leader().is_err();
+        if is_follower_read {
+            bounds.check_on_follower(spec.offset, state.leader_high_watermark)?;
+            if bug!(FollowerServesBeyondHighWatermark) {
+                bounds.up_to = bounds.log_end_offset;
+            }
+        }
         let offsets = CachedOffsets {
             high_watermark: bounds.high_watermark,
             last_stable_offset: bounds.last_stable_offset,
@@ -147,7 +172,8 @@ impl Partition {
             may_join_isr: false,
             records: None,
         };
-        if spec.last_fetched_epoch >= LeaderEpoch(0) && checks_epochs {
+        // Only the leader can report a divergence: a follower does not know the epochs without records.
+        if spec.last_fetched_epoch >= LeaderEpoch(0) && checks_epochs && !is_follower_read {
             let (epoch, end) = state.epoch_end_offset(spec.last_fetched_epoch);
             if epoch < LeaderEpoch(0) {
                 return Err(ErrorCode::OffsetOutOfRange);
@@ -166,7 +192,7 @@ impl Partition {
             state.replica.update_follower_log_start_offset(follower.broker, spec.log_start_offset);
             read.offsets.high_watermark = state.replica.high_watermark();
             read.offsets.last_stable_offset = state.replica.last_stable_offset();
-        } else if !is_replica && state.replica.leader().is_ok() {
+        } else if is_follower_read || (!is_replica && state.replica.leader().is_ok()) {
             let (up_to, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
@@ -209,6 +235,23 @@ impl Partition {
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
     }
 
+    /// As a leader: whether the high watermark waits for a follower, or is about to.
+    pub(crate) fn is_follower_in_sync(&self, follower: BrokerId) -> bool {
+        let state = self.state();
+        let high_watermark = state.replica.high_watermark();
+        state.replica.leader().is_ok_and(|leader| leader.is_in_sync(follower, high_watermark))
+    }
+
+    /// As a leader: the follower that a consumer at `offset` should read from, among those for which
+    /// `is_eligible` holds (KIP-392).
+    pub(crate) fn preferred_read_replica(
+        &self,
+        offset: Offset,
+        is_eligible: impl Fn(BrokerId) -> bool,
+    ) -> Option<BrokerId> {
+        self.state().replica.leader().ok()?.preferred_read_replica(offset, is_eligible)
+    }
+
     /// The low watermark: the smallest log start offset among the replicas on active brokers
     /// (KIP-107).
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
@@ -216,19 +259,20 @@ impl Partition {
     }
 
     /// Registers a waiting fetch. Returns true instead if the fetch should read again now, because
-    /// the readable end is no longer `seen_end` or this broker is not the leader.
+    /// the readable end is no longer `seen_end` or this replica no longer serves it.
     ///
     /// A follower is also notified of a high watermark above `known_high_watermark`.
     pub(crate) fn register_waiter(
         &self,
         waiter: &Arc<FetchWaiter>,
         isolation: FetchIsolation,
+        served_by: ServedBy,
         seen_end: Offset,
         known_high_watermark: Offset,
     ) -> bool {
         let mut state = self.state();
         let bounds = state.replica.read_bounds(isolation.up_to());
-        if bounds.up_to != seen_end || state.replica.leader().is_err() {
+        if bounds.up_to != seen_end || served_by.check(&state).is_err() {
             return true;
         }
         let is_replica = isolation == FetchIsolation::LogEnd;

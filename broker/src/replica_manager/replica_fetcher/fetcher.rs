@@ -1,11 +1,11 @@
-//! A replica fetcher: fetches all partitions that this broker follows from one leader, in one fetch
+//! A replica fetcher: fetches the partitions of one [`Lane`] from one leader, in one fetch
 //! session with one request in flight (KIP-227). Kafka's `ReplicaFetcherThread`.
 //!
 //! A fetch offset is an acknowledgement, so a fetch is sent only after the previous response was
 //! appended, and synced if the topic requires it. The leader holds a fetch until it has records or
 //! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch and
 //! closes its connection. It never cancels two in a row, or the existing partitions would starve
-//! while many topics are created.
+//! while many topics are created. The fetch after a cancelled one therefore does not wait.
 //!
 //! A partition that cannot append or sync its fetched records is reported as stalled in the next
 //! request, and again after each retry. A leader that does not know the field falls back on
@@ -22,15 +22,21 @@ use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Message as _, Timestamp,
     api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
 };
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
 use super::{
-    FetcherContext, Key, fetcher_partitions::FetcherPartitions, pending_writes::PendingWrites,
+    FetcherContext, Key,
+    fetcher_partitions::{FetcherPartitions, ResponseSummary},
+    lane::Lane,
+    pending_writes::PendingWrites,
     session::FetchSessionHandler,
 };
 use crate::{
-    replica_manager::partition::{FetchBlocked, FetchOutcome, FollowerFetch, Partition, Stall},
+    replica_manager::{
+        partition::{FetchBlocked, FetchOutcome, FollowerFetch, Partition, Stall},
+        throttle::{Side, ThrottleKind},
+    },
     runtime::YieldBudget,
 };
 
@@ -42,6 +48,10 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// older version, the leader would treat the request as a consumer's.
 const FETCH_VERSION_MIN: i16 = 15;
 
+/// The interval of the fetches without records that a waiting reassignment throttle sends. Their
+/// responses report the bytes produced meanwhile, which the throttle allows on top of its rate.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Fetches from one leader.
 pub(super) struct ReplicaFetcher {
     context: FetcherContext,
@@ -51,6 +61,8 @@ pub(super) struct ReplicaFetcher {
     session: FetchSessionHandler,
     /// Whether the last fetch was cancelled because a partition was added.
     was_cancelled: bool,
+    /// When the last throttled fetch ended.
+    throttled_fetch_at: Option<Instant>,
     /// The number of consecutive connection or request failures.
     failures: u32,
     warnings: Warnings,
@@ -66,8 +78,8 @@ pub(super) struct ReplicaFetcher {
 struct PendingFetch {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
-    /// Whether the leader responded without an error.
-    is_served: bool,
+    /// `None` if the leader responded with an error.
+    response: Option<ResponseSummary>,
 }
 
 /// The backoff of a partition whose last fetch failed.
@@ -101,6 +113,7 @@ impl ReplicaFetcher {
             connection,
             session,
             was_cancelled: false,
+            throttled_fetch_at: None,
             failures: 0,
             warnings: Warnings::default(),
             delayed: BTreeMap::new(),
@@ -118,18 +131,41 @@ impl ReplicaFetcher {
             let (fetchable, next_retry) = self.fetchable_partitions();
             let is_idle = fetchable.is_empty() && self.stalls.is_empty();
             if is_idle && next_retry.is_none() {
-                self.connection = None;
-                self.session = FetchSessionHandler::default();
+                // The session's id is kept, so that the next fetch frees its slot on the leader.
+                self.disconnect();
                 self.warnings.end();
                 self.partitions.wait_for_added().await;
             } else if is_idle {
                 let pause = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
                 let _added =
                     timeout(pause.unwrap_or_default(), self.partitions.wait_for_added()).await;
+            } else if let Lane::Throttled(kind) = self.partitions.lane() {
+                self.fetch_throttled(kind, &fetchable, next_retry).await;
             } else {
-                self.fetch(&fetchable, next_retry).await;
+                self.fetch(&fetchable, next_retry, usize::MAX).await;
             }
         }
+    }
+
+    /// Sends a fetch if the throttle admits one, and otherwise pauses. The leader's session rotates
+    /// the partitions, so that they share the small responses.
+    async fn fetch_throttled(
+        &mut self,
+        kind: ThrottleKind,
+        fetchable: &Fetchable,
+        next_retry: Option<Instant>,
+    ) {
+        let throttles = Arc::clone(&self.context.throttles);
+        let is_probe_due = kind == ThrottleKind::Reassignment
+            && self.throttled_fetch_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+        let admitted = throttles.get(Side::Follower, kind).admit(self.leader);
+        let bytes_max = match &admitted {
+            Ok(permit) => permit.bytes_max(),
+            Err(_) if is_probe_due => 0,
+            Err(pause) => return sleep(*pause).await,
+        };
+        self.fetch(fetchable, next_retry, bytes_max).await;
+        self.throttled_fetch_at = Some(Instant::now());
     }
 
     /// The partitions to fetch now, and the earliest time at which a delayed partition is retried.
@@ -178,9 +214,14 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Sends one fetch and processes its response.
-    async fn fetch(&mut self, fetchable: &Fetchable, next_retry: Option<Instant>) {
-        let request = self.build_request(fetchable, next_retry);
+    /// Sends one fetch for at most `bytes_max`, and processes its response.
+    async fn fetch(
+        &mut self,
+        fetchable: &Fetchable,
+        next_retry: Option<Instant>,
+        bytes_max: usize,
+    ) {
+        let request = self.build_request(fetchable, next_retry, bytes_max);
         let partitions = Arc::clone(&self.partitions);
         let may_cancel = !std::mem::take(&mut self.was_cancelled);
         let result = tokio::select! {
@@ -225,6 +266,7 @@ impl ReplicaFetcher {
         &mut self,
         fetchable: &Fetchable,
         next_retry: Option<Instant>,
+        bytes_max: usize,
     ) -> FetchRequest {
         let config = &self.context.config;
         let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
@@ -232,6 +274,7 @@ impl ReplicaFetcher {
         // one.
         let until_next_retry = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
         let max_wait = config.replica_fetch_wait_max.min(until_next_retry.unwrap_or(Duration::MAX));
+        let max_wait = if self.was_cancelled { Duration::ZERO } else { max_wait };
         let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
             topic_id,
             partition,
@@ -246,7 +289,8 @@ impl ReplicaFetcher {
             },
             max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: bytes(config.replica_fetch_bytes_min),
-            max_bytes: bytes(config.replica_fetch_response_bytes_max),
+            // Only a probe may ask for 0 bytes, which returns not even one batch.
+            max_bytes: bytes(config.replica_fetch_response_bytes_max.max(1).min(bytes_max)),
             stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
             ..FetchRequest::default()
         };
@@ -318,7 +362,7 @@ impl ReplicaFetcher {
             let fetched = PendingFetch {
                 partition: Arc::clone(partition),
                 leader_epoch: requested.position.leader_epoch,
-                is_served: data.error_code.is_none(),
+                response: ResponseSummary::of(&data),
             };
             let now = self.context.clock.now();
             let write = Self::process_partition(Arc::clone(partition), requested, data, now);
@@ -342,13 +386,16 @@ impl ReplicaFetcher {
         fetched: PendingFetch,
         outcome: FetchOutcome,
     ) -> Option<Arc<Partition>> {
-        let PendingFetch { partition, leader_epoch, is_served } = fetched;
+        let PendingFetch { partition, leader_epoch, response } = fetched;
+        if let Some(response) = response {
+            self.partitions.record_response(key, leader_epoch, response, &self.context.throttles);
+        }
         match outcome {
             FetchOutcome::Processed => drop(self.delayed.remove(&key)),
             FetchOutcome::Failed => {
                 self.delay_partition(key, leader_epoch);
                 // An error from the leader is not a stall of this replica.
-                if is_served {
+                if response.is_some() {
                     self.stalls.insert(key, partition.append_stall(leader_epoch));
                 }
             }

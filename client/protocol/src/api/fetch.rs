@@ -135,6 +135,9 @@ crate::api! {
         preferred_read_replica: BrokerId { 11.. },
         /// Whole record batches, as stored in the log.
         records: Option<Bytes> { 4.. },
+        /// Ottla's extension, for a replica that a reassignment is adding: a counter of the bytes that
+        /// producers have appended on this leader. -1 = not reported.
+        produced_bytes: i64 { 15.., tag 10110, default -1 },
     }
 
     struct EpochEndOffset {

@@ -127,6 +127,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "is_atomic",
     "catch_up",
     "is_stale",
+    "produced_bytes",
     "sequence",
     "leader_epochs",
     "software_version",

@@ -6,7 +6,6 @@ use super::{
 };
 
 const MAX: &str = "9223372036854775807";
-const NO_THROTTLE: &str = "replication throttling is not implemented";
 const ONE_LZ4_LEVEL: &str = "only the fastest lz4 level is supported";
 const NO_TIERS: &str = "tiered storage is not implemented";
 
@@ -50,13 +49,15 @@ crate::config_keys! {
             BrokerSynonym("log.flush.interval.ms", Same, None),
             BrokerSynonym("log.flush.scheduler.interval.ms", Same, Some(MAX)),
         ]);
-    /// The replicas to throttle on the follower side, as partition:broker pairs or `*`.
-    "follower.replication.throttled.replicas": List = "", throttled_replicas, ignored(NO_THROTTLE);
+    /// The replicas that `follower.replication.throttled.rate` applies to, as partition:broker
+    /// pairs or `*`.
+    "follower.replication.throttled.replicas": List = "", throttled_replicas;
     /// The number of log bytes between two entries of the offset index.
     "index.interval.bytes": Int = "4096", at_least(0),
         from_broker(&[BrokerSynonym("log.index.interval.bytes", Same, Some("4096"))]);
-    /// The replicas to throttle on the leader side, as partition:broker pairs or `*`.
-    "leader.replication.throttled.replicas": List = "", throttled_replicas, ignored(NO_THROTTLE);
+    /// The replicas that `leader.replication.throttled.rate` applies to while they lead, as
+    /// partition:broker pairs or `*`.
+    "leader.replication.throttled.replicas": List = "", throttled_replicas;
     /// How many bytes of a tiered log stay local; -2 follows `retention.bytes`.
     "local.retention.bytes": Long = "-2", at_least(-2), ignored(NO_TIERS),
         from_broker(&[BrokerSynonym("log.local.retention.bytes", Same, Some("-2"))]);

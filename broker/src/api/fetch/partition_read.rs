@@ -1,0 +1,206 @@
+//! The read of one partition of a fetch.
+
+use std::{pin::pin, sync::Arc};
+
+use bytes::Bytes;
+use protocol::{
+    BrokerId, ErrorCode, Offset,
+    api::fetch::{EpochEndOffset, PartitionData},
+    bug,
+    records::Batches,
+};
+use tokio::time::Instant;
+
+use super::{
+    Fetch,
+    throttling::{PassThrottles, Throttling},
+};
+use crate::{
+    api::dispatch::time_suspensions,
+    metrics::Waits,
+    replica_manager::{
+        fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
+        partition::{FetchIsolation, Follower, LogReadInfo, Partition, ReadSpec, Records},
+    },
+    security::{Operation, Resource},
+};
+
+/// The last version whose clients do not refresh their metadata on KAFKA_STORAGE_ERROR.
+const WITHOUT_STORAGE_ERRORS_UP_TO: i16 = 5;
+
+pub(super) struct PartitionResult {
+    /// `None` if the read failed.
+    pub(super) partition: Option<Arc<Partition>>,
+    pub(super) data: PartitionData,
+    pub(super) offsets: Option<CachedOffsets>,
+    /// The offset up to which this fetch may read.
+    pub(super) readable_end: Offset,
+    pub(super) throttling: Throttling,
+}
+
+impl PartitionResult {
+    /// Whether readable records follow the returned batches.
+    pub(super) fn has_unread_records(&self, requested: &FetchPartition) -> bool {
+        let records = self.data.records.as_deref().unwrap_or_default();
+        let last = Batches::new(records).filter_map(Result::ok).last();
+        last.map_or(requested.fetch_offset, |(header, _)| header.next_offset()) < self.readable_end
+    }
+
+    /// Whether the client must continue at another offset or on another replica.
+    pub(super) fn redirects(&self) -> bool {
+        self.data.diverging_epoch != EpochEndOffset::default()
+            || self.data.preferred_read_replica >= BrokerId(0)
+    }
+}
+
+/// The size limit for reading the next partition.
+pub(super) struct ReadLimits {
+    pub(super) bytes_max: usize,
+    /// Whether the first batch is returned even if it exceeds `bytes_max`.
+    pub(super) first_whole: bool,
+}
+
+impl<'a> Fetch<'a> {
+    fn partition(&self, requested: &FetchPartition) -> Result<Arc<Partition>, ErrorCode> {
+        let (hosted, image) = (&self.broker.replicas.partitions, self.broker.image());
+        match &requested.topic {
+            FetchTopic::Id(id) => hosted.by_id(&image, *id, requested.partition),
+            FetchTopic::Name(name) => hosted.by_name(&image, name, requested.partition),
+        }
+    }
+
+    pub(super) async fn read_partition(
+        &self,
+        requested: &FetchPartition,
+        limits: ReadLimits,
+        follower_to_update: Option<Follower>,
+        throttles: &mut PassThrottles<'a>,
+        started_at: Instant,
+        waits: &mut Waits,
+    ) -> Result<PartitionResult, ErrorCode> {
+        let partition = self.partition(requested)?;
+        let topic = Resource::Topic(partition.topic());
+        if !self.broker.authorize(self.context, Operation::Read, topic) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        let spec = ReadSpec {
+            offset: requested.fetch_offset,
+            bytes_max: usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max),
+            min_one_batch: limits.first_whole,
+            isolation: self.limits.isolation,
+            served_by: self.served_by,
+            follower: follower_to_update,
+            log_start_offset: requested.log_start_offset,
+            current_leader_epoch: requested.current_leader_epoch,
+            last_fetched_epoch: requested.last_fetched_epoch,
+        };
+        if let Some(follower) = self.follower {
+            return self.read_for_follower(&partition, spec, requested, follower, throttles).await;
+        }
+        match self.read_for_consumer(&partition, spec, requested).await {
+            Err(ErrorCode::OffsetOutOfRange)
+                if partition.leader_log_start_offset() < Some(spec.offset)
+                    && !bug!(DeposedLeaderReportsOutOfRange) =>
+            {
+                // The offset is past the log end, but a newer leader may have it. Confirm
+                // leadership, or ISR membership on a follower, before reporting OFFSET_OUT_OF_RANGE.
+                let confirming = pin!(self.broker.read_barrier.wait(started_at));
+                time_suspensions(confirming, &mut waits.remote).await?;
+                self.read_bytes(&partition, &spec, requested).await
+            }
+            read => read,
+        }
+    }
+
+    pub(super) async fn read_bytes(
+        &self,
+        partition: &Arc<Partition>,
+        spec: &ReadSpec,
+        requested: &FetchPartition,
+    ) -> Result<PartitionResult, ErrorCode> {
+        let read = partition.read(spec)?;
+        let LogReadInfo { offsets, readable_end, diverging, may_join_isr, records } = read;
+        if may_join_isr {
+            self.broker.replicas.alter_partition.schedule_isr_check(partition);
+        }
+        let mut records = match records {
+            Some(located) => partition.read_records(located).await?,
+            None => Records::default(),
+        };
+        // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
+        // such as KafkaJS, advance only past a record.
+        while self.follower.is_none()
+            && let Some(next) = end_of_empty_batches(&records.batches)
+            && next < readable_end
+        {
+            match partition.read_more(spec, next..readable_end).await? {
+                more if more.batches.is_empty() => break,
+                more => records = more,
+            }
+        }
+        let diverging_epoch = diverging.map_or_else(EpochEndOffset::default, |(epoch, end)| {
+            EpochEndOffset { epoch, end_offset: end }
+        });
+        let data = PartitionData {
+            partition_index: requested.partition,
+            high_watermark: offsets.high_watermark,
+            last_stable_offset: offsets.last_stable_offset,
+            log_start_offset: offsets.log_start_offset,
+            diverging_epoch,
+            aborted_transactions: (spec.isolation == FetchIsolation::ReadCommitted)
+                .then_some(records.aborted),
+            preferred_read_replica: BrokerId(-1),
+            records: Some(records.batches),
+            ..PartitionData::default()
+        };
+        let partition = Some(Arc::clone(partition));
+        // A diverging fetcher truncates and ignores these offsets, so the session must not cache
+        // them.
+        let offsets = diverging.is_none().then_some(offsets);
+        Ok(PartitionResult { partition, data, offsets, readable_end, throttling: Throttling::None })
+    }
+
+    pub(super) fn error_result(
+        &self,
+        requested: &FetchPartition,
+        error_code: ErrorCode,
+    ) -> PartitionResult {
+        let error_code = match error_code {
+            ErrorCode::KafkaStorageError
+                if self.context.api_version <= WITHOUT_STORAGE_ERRORS_UP_TO =>
+            {
+                ErrorCode::NotLeaderOrFollower
+            }
+            other => other,
+        };
+        let mut data = PartitionData {
+            partition_index: requested.partition,
+            error_code,
+            high_watermark: Offset(-1),
+            preferred_read_replica: BrokerId(-1),
+            records: Some(Bytes::new()),
+            ..PartitionData::default()
+        };
+        if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
+            // The log start offset saves the follower a ListOffsets request.
+            let start = self.partition(requested).ok().and_then(|at| at.leader_log_start_offset());
+            data.log_start_offset = start.unwrap_or(data.log_start_offset);
+        }
+        PartitionResult {
+            partition: None,
+            data,
+            offsets: None,
+            readable_end: Offset(-1),
+            throttling: Throttling::None,
+        }
+    }
+}
+
+/// The offset after the last batch, if there are batches and all of them are empty.
+fn end_of_empty_batches(batches: &[u8]) -> Option<Offset> {
+    let mut headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
+    let first = headers.next().filter(|first| first.record_count == 0)?;
+    headers.try_fold(first.next_offset(), |_, header| {
+        (header.record_count == 0).then(|| header.next_offset())
+    })
+}

@@ -1,0 +1,246 @@
+//! The passes of a fetch over its partitions, the wait between two passes, and the response.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use protocol::{
+    api::fetch::{FetchResponse, FetchableTopicResponse},
+    bug,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    Fetch,
+    partition_read::{PartitionResult, ReadLimits},
+    throttling::{PassThrottles, Throttling},
+};
+use crate::{
+    api::current_leaders::add_to_fetch,
+    metrics::Waits,
+    network::MemoryPermit,
+    replica_manager::{
+        fetch_session::{FetchKey, FetchPartition, FetchTopic},
+        partition::{FetchWaiter, Follower},
+    },
+    runtime::YieldBudget,
+};
+
+/// The pause between reads of a fetch that is short of `min_bytes` while appends keep arriving.
+const READING_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long a follower's fetch keeps waiting for records after the high watermark has advanced.
+/// Under steady load the next batch carries the new high watermark; an immediate response would
+/// cost two fetches per batch (KAFKA-9952).
+const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(2);
+
+/// A consumer's response may use at most the free response memory divided by this, so that slow
+/// consumers never exhaust the budget.
+const FREE_MEMORY_DIVISOR: usize = 8;
+
+/// The result of one pass over all partitions of the fetch.
+pub(super) struct ReadPass<'a> {
+    results: Vec<(FetchKey, PartitionResult)>,
+    bytes: usize,
+    /// The response memory that the records hold.
+    permit: MemoryPermit,
+    /// Whether a partition requires an immediate response.
+    urgent: bool,
+    throttles: PassThrottles<'a>,
+}
+
+impl<'a> Fetch<'a> {
+    /// Reads until `min_bytes` are available, an immediate response is required, or the deadline
+    /// passes.
+    pub(super) async fn read_until(
+        &self,
+        mut deadline: Instant,
+        waits: &mut Waits,
+    ) -> ReadPass<'a> {
+        // Only the first read updates the follower's position on the leader.
+        let mut follower_to_update = self.follower;
+        let (mut has_reread, mut has_waited) = (false, false);
+        loop {
+            let mut pass = self.read(follower_to_update.take(), waits).await;
+            if has_waited && bug!(ParkedFetchOmitsAbortedList) {
+                pass.results.iter_mut().for_each(|(_, read)| read.data.aborted_transactions = None);
+            }
+            let enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
+            if enough || pass.urgent || self.session_context.partitions.is_empty() {
+                return pass;
+            }
+            let parked_at = Instant::now();
+            let left = deadline.saturating_duration_since(parked_at);
+            if left.is_zero() || self.broker.shutdown.draining.is_requested() {
+                return pass;
+            }
+            let missing = self.limits.bytes_min - pass.bytes;
+            let waiter = FetchWaiter::new(i64::try_from(missing).expect("a message's size"));
+            // An append since the read shows as a different end offset, and triggers another read.
+            let changed = self.register_waiter(&waiter, &pass);
+            let until_admitted = pass.throttles.retry_after.map_or(left, |pause| pause.min(left));
+            // Release the records and their memory permit while waiting; the next pass reads them
+            // again.
+            drop(pass);
+            if changed && !std::mem::replace(&mut has_reread, true) {
+                continue;
+            }
+            has_waited = true;
+            // Under constant appends, read at most once per `READING_INTERVAL`.
+            let wait = if changed { until_admitted.min(READING_INTERVAL) } else { until_admitted };
+            tokio::select! {
+                biased;
+                () = self.broker.shutdown.draining.requested() => {}
+                _in_time = timeout(wait, waiter.woken()) => {}
+                // The high watermark has advanced. Respond soon: if this follower becomes leader
+                // below the minimum ISR, consumers see only up to the high watermark that it has
+                // received.
+                () = waiter.wait_for_high_watermark().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
+                    deadline = Instant::now();
+                }
+            }
+            // A wake-up after the deadline is the node's delay, and not the client's request.
+            let parked = parked_at.elapsed();
+            waits.remote += parked;
+            waits.requested += parked.min(left);
+        }
+    }
+
+    /// Registers the waiter with each partition. Returns whether a partition has changed since
+    /// `pass` read it.
+    fn register_waiter(&self, waiter: &Arc<FetchWaiter>, pass: &ReadPass<'_>) -> bool {
+        self.readable(pass).any(|(requested, result)| {
+            result.partition.as_ref().is_some_and(|partition| {
+                partition.register_waiter(
+                    waiter,
+                    self.limits.isolation,
+                    self.served_by,
+                    result.readable_end,
+                    requested.high_watermark,
+                )
+            })
+        })
+    }
+
+    /// The partitions that no throttle holds back. The others neither end nor interrupt the wait.
+    fn readable<'p>(
+        &'p self,
+        pass: &'p ReadPass<'_>,
+    ) -> impl Iterator<Item = (&'p FetchPartition, &'p PartitionResult)> {
+        let results = pass.results.iter().map(|(_, result)| result);
+        let pairs = self.session_context.partitions.iter().zip(results);
+        pairs.filter(|(_, result)| result.throttling != Throttling::HeldBack)
+    }
+
+    /// Whether a size limit or a segment boundary ended a read early. Waiting for more bytes would
+    /// then delay records that are already available.
+    fn has_unread_records(&self, pass: &ReadPass<'_>) -> bool {
+        self.readable(pass).any(|(requested, result)| result.has_unread_records(requested))
+    }
+
+    async fn read(&self, follower_to_update: Option<Follower>, waits: &mut Waits) -> ReadPass<'a> {
+        let started_at = Instant::now();
+        let results = Vec::with_capacity(self.session_context.partitions.len());
+        let mut pass = ReadPass {
+            results,
+            bytes: 0,
+            permit: MemoryPermit::default(),
+            urgent: false,
+            throttles: PassThrottles::new(&self.broker.replicas.throttles, self.follower),
+        };
+        let mut budget = YieldBudget::start();
+        let bytes_max = self.limits.bytes_max.min(self.free_bytes() / FREE_MEMORY_DIVISOR);
+        for requested in &self.session_context.partitions {
+            budget.maybe_yield().await;
+            let left = ReadLimits {
+                // Concurrent fetches use the same budget.
+                bytes_max: bytes_max.saturating_sub(pass.bytes).min(self.free_bytes()),
+                // The first batch of the first non-empty partition ignores the limits, so that an
+                // oversized batch cannot block the consumer (KIP-74).
+                first_whole: pass.bytes == 0,
+            };
+            // Reserve the memory before a possibly slow disk read, so that concurrent fetches
+            // account for it.
+            let requested_bytes =
+                usize::try_from(requested.max_bytes).unwrap_or(0).min(left.bytes_max);
+            let memory = &self.broker.socket_server.response_memory;
+            let reserved = self.follower.is_none().then(|| memory.acquire_up_to(requested_bytes));
+            let result = match self
+                .read_partition(
+                    requested,
+                    left,
+                    follower_to_update,
+                    &mut pass.throttles,
+                    started_at,
+                    waits,
+                )
+                .await
+            {
+                Ok(result) => result,
+                Err(error) => {
+                    pass.urgent = true;
+                    self.error_result(requested, error)
+                }
+            };
+            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
+            pass.bytes += bytes;
+            drop(reserved);
+            pass.permit.merge(memory.acquire_up_to(bytes));
+            // Another pass would have to wait for the throttle again.
+            let was_admitted = matches!(result.throttling, Throttling::Admitted(_)) && bytes > 0;
+            pass.urgent |= was_admitted || result.redirects();
+            pass.results.push((requested.key(), result));
+        }
+        pass
+    }
+
+    /// The memory available to this response. Followers are exempt: they are few, and slow
+    /// consumers must not delay replication.
+    fn free_bytes(&self) -> usize {
+        match self.follower {
+            Some(_) => usize::MAX,
+            None => self.broker.socket_server.response_memory.free_bytes(),
+        }
+    }
+
+    pub(super) fn respond(&self, pass: ReadPass<'_>) -> (MemoryPermit, FetchResponse) {
+        let mut sessions = self.broker.replicas.fetch_sessions();
+        let mut topics: Vec<FetchableTopicResponse> = Vec::new();
+        let mut topic_indexes: BTreeMap<FetchTopic, usize> = BTreeMap::new();
+        for (key, result) in pass.results {
+            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
+            let (has_records, redirects) = (bytes > 0, result.redirects());
+            if let Some(partition) = result.partition.filter(|_| has_records) {
+                partition.count_sent(bytes, self.follower.is_some());
+                pass.throttles.charge(result.throttling, bytes);
+            }
+            let has_changed = sessions.update_response(
+                self.session_context.session_id,
+                &key,
+                result.offsets,
+                has_records,
+            );
+            if self.session_context.incremental && !has_changed && !redirects {
+                continue;
+            }
+            let topic_index = *topic_indexes.entry(key.0.clone()).or_insert_with(|| {
+                let mut topic = FetchableTopicResponse::default();
+                match key.0 {
+                    FetchTopic::Id(id) => topic.topic_id = id,
+                    FetchTopic::Name(name) => topic.topic = name,
+                }
+                topics.push(topic);
+                topics.len() - 1
+            });
+            topics[topic_index].partitions.push(result.data);
+        }
+        drop(sessions);
+        let mut response = FetchResponse {
+            session_id: self.session_context.session_id,
+            responses: topics,
+            ..FetchResponse::default()
+        };
+        add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
+        (pass.permit, response)
+    }
+}
