@@ -5,7 +5,7 @@ use crate::clients;
 use crate::project::Project;
 use crate::sim;
 use crate::toolchain::{BuildMode, Toolchain};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -19,21 +19,35 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     {
         return run_for_exit_code(Command::new(program).arg("list"));
     }
-    let mut ottla = toolchain.cargo(BuildMode::Real, "build");
-    build(ottla.args(["--release", "--package", "broker", "--bin", "ottla"]))?;
+    let mut arguments = arguments.to_vec();
+    let ottla = match arguments.iter().position(|argument| argument == "--ottla") {
+        Some(at) => {
+            arguments.remove(at);
+            ensure!(at < arguments.len(), "--ottla needs the path of a prebuilt binary");
+            PathBuf::from(arguments.remove(at))
+        }
+        None => {
+            let mut cargo = toolchain.cargo(BuildMode::Real, "build");
+            build(cargo.args(["--release", "--package", "broker", "--bin", "ottla"]))?;
+            project.target.join("release/ottla")
+        }
+    };
 
     let directory = project.target.join("bench");
     std::fs::create_dir_all(&directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     let results = directory.join("results.json");
     let mut run = Command::new(program);
-    run.arg("run").args(arguments);
-    run.arg("--ottla").arg(project.target.join("release/ottla"));
+    run.arg("run").args(&arguments);
+    run.arg("--ottla").arg(ottla);
     run.arg("--dir").arg(&directory).arg("--results").arg(&results);
-    if is_cluster_run(arguments) {
+    let group = first_word(&arguments);
+    if group == Some("cluster") {
         build(&mut sim::build(&toolchain))?;
         run.arg("--sim").arg(sim::program(&project));
-    } else if let Some(rdkafka) = rdkafka(&project)? {
+    } else if group != Some("network")
+        && let Some(rdkafka) = rdkafka(&project)?
+    {
         run.arg("--rdkafka").arg(rdkafka);
     }
     let code = run_for_exit_code(&mut run)?;
@@ -41,10 +55,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     Ok(code)
 }
 
-/// Whether the first positional argument selects the cluster benchmarks.
-fn is_cluster_run(arguments: &[String]) -> bool {
-    let mut words = arguments.iter().filter(|argument| !argument.starts_with("--"));
-    words.next().is_some_and(|word| word == "cluster")
+/// The first positional argument, which may select a group of benchmarks.
+fn first_word(arguments: &[String]) -> Option<&str> {
+    arguments.iter().map(String::as_str).find(|argument| !argument.starts_with("--"))
 }
 
 /// Builds the librdkafka client program. Returns `None` if a build tool is missing.

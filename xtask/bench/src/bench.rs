@@ -7,6 +7,7 @@ use crate::command_line::CommandLine;
 use crate::control::{self, Control};
 use crate::machine::Machine;
 use crate::measure::{Measure, Quantity};
+use crate::namespaces;
 use crate::report::{CellReport, Report};
 use crate::server::Server;
 use anyhow::{Context, Result, bail};
@@ -83,10 +84,14 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
     if selected.is_empty() {
         bail!("no cell matches; run `bench list` for the names");
     }
+    let is_network_run = filters.first().is_some_and(|first| first == cells::NETWORK);
+    if is_network_run {
+        namespaces::isolate()?;
+    }
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;
-    let report = bench.run(selected);
+    let report = bench.run(selected, is_network_run);
     std::fs::remove_dir_all(&bench.directory).context("removing the data")?;
     let report = report?;
     let text = serde_json::to_string_pretty(&report.to_json()).context("writing the results")?;
@@ -96,12 +101,13 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
 }
 
 impl Bench {
-    fn run(&self, cells: Vec<Cell>) -> Result<Report> {
+    fn run(&self, cells: Vec<Cell>, is_network_run: bool) -> Result<Report> {
         raise_file_limit();
         let started_at = Instant::now();
         let machine = Machine::detect(&self.directory)?;
         let load_before = control::load_average()?;
-        let touched = control::touch_free_memory(&self.directory)?;
+        // The network cells write too little for the first use of memory to matter.
+        let touched = if is_network_run { 0 } else { control::touch_free_memory(&self.directory)? };
         eprintln!("{machine}; load {load_before}; {:.0} GB touched", touched as f64 / 1e9);
         let mut reports = Vec::new();
         for cell in cells {

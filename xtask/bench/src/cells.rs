@@ -4,6 +4,7 @@ mod cluster;
 mod latency;
 mod librdkafka;
 mod memory;
+mod network;
 mod produce;
 mod read;
 mod startup;
@@ -13,11 +14,15 @@ use crate::cell::Cell;
 /// The first argument that selects the cluster cells.
 pub(crate) const CLUSTER: &str = "cluster";
 
-/// Selects cells by name, in table order: cluster cells if the first filter is `cluster`, otherwise
-/// single-node cells.
+/// The first argument that selects the cells whose brokers have links of limited bandwidth.
+pub(crate) const NETWORK: &str = "network";
+
+/// Selects cells by name, in table order: cluster or network cells if the first filter says so,
+/// otherwise single-node cells.
 pub(crate) fn select(filters: &[String]) -> Vec<Cell> {
     let (mut cells, filters) = match filters.split_first() {
         Some((first, filters)) if first == CLUSTER => (cluster::cells(), filters),
+        Some((first, filters)) if first == NETWORK => (network::cells(), filters),
         _ => (single_node_cells(), filters),
     };
     cells.retain(|cell| cell.matches(filters));
@@ -45,6 +50,9 @@ pub(crate) fn list() {
     for cell in cluster::cells() {
         println!("{CLUSTER}: {}", cell.name);
     }
+    for cell in network::cells() {
+        println!("{NETWORK}: {}", cell.name);
+    }
 }
 
 #[cfg(test)]
@@ -55,7 +63,7 @@ mod tests {
             let filters: Vec<String> = filters.iter().map(|&word| word.to_owned()).collect();
             super::select(&filters)
         };
-        for matrix in [&[][..], &["cluster"]] {
+        for matrix in [&[][..], &["cluster"], &["network"]] {
             let all = select(matrix);
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();

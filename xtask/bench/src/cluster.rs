@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(crate) const NODES: i16 = 3;
 
 /// An arbitrary cluster id.
-const CLUSTER_ID: &str = "b3R0bGEtYmVuY2gtMDAwMA";
+pub(crate) const CLUSTER_ID: &str = "b3R0bGEtYmVuY2gtMDAwMA";
 
 /// Below the ephemeral port range, so that a killed node finds its ports free when it restarts.
 const PORTS: Range<u16> = 20_000..30_000;

@@ -16,6 +16,7 @@ mod frame;
 mod load;
 mod machine;
 mod measure;
+mod namespaces;
 mod offsets;
 mod payload;
 mod prepared;
@@ -36,9 +37,9 @@ const HELP: &str = "\
 bench COMMAND
 
   run --ottla PROGRAM --dir DIR --results FILE [--rdkafka PROGRAM] [--sim PROGRAM] [--quick]
-      [cluster] [WORD..]
-      runs the single-node cells, or the cluster cells, and prints a table; with WORDs, runs only
-      the cells whose names contain one of them
+      [cluster|network] [WORD..]
+      runs the single-node, cluster or network cells, and prints a table; with WORDs, runs only the
+      cells whose names contain one of them
   list
       lists the cells
   touch --dir DIR [--megabytes N]
