@@ -72,6 +72,7 @@ fn settings() -> Vec<String> {
         "min.insync.replicas=2".to_owned(),
         format!("ottla.reassignment.throttle.bytes.per.second={THROTTLE_BYTES_PER_SECOND}"),
         "ottla.balancer.enable=true".to_owned(),
+        "ottla.balancer.settle.ms=2000".to_owned(),
     ]
 }
 
