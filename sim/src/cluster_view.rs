@@ -94,6 +94,18 @@ impl ClusterView {
         progress.applied.get(&controller).is_some_and(|applied| applied + 1 < end)
     }
 
+    /// All partitions, in the order of their names.
+    pub(crate) fn partitions(&self) -> Vec<(TopicPartition, metadata::Partition)> {
+        let image = self.image();
+        let partitions = image.topics().iter().flat_map(|topic| {
+            topic.partitions().map(|(index, partition)| {
+                let at = TopicPartition { topic: topic.name.clone(), partition: index };
+                (at, partition.clone())
+            })
+        });
+        partitions.collect()
+    }
+
     /// The leader of a partition.
     #[must_use]
     pub fn leader_of(&self, partition: &TopicPartition) -> Option<BrokerId> {
@@ -160,12 +172,14 @@ impl ClusterView {
         })
     }
 
-    /// Whether no partition is under-replicated.
+    /// Whether no partition is under-replicated. Replicas that a move is adding do not count.
     #[must_use]
     pub fn is_fully_replicated(&self) -> bool {
         let image = self.image();
         let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
-        partitions.all(|(_, partition)| partition.isr.len() == partition.replicas.len())
+        partitions.all(|(_, partition)| {
+            partition.original_replicas().all(|id| partition.isr.contains(&id))
+        })
     }
 
     /// The broker epoch of an active broker.

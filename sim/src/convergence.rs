@@ -74,7 +74,7 @@ pub(crate) async fn wait_for_transactions(world: &World, cluster: &Cluster) -> R
         check_all_committed(&world.cast)
     })
     .await?;
-    let ends = partitions(&world.cast).into_iter().map(|(at, _)| (at, OffsetSpec::End)).collect();
+    let ends = world.cast.partitions().into_iter().map(|(at, _)| (at, OffsetSpec::End)).collect();
     let admin = Admin::new(cluster.clone());
     // In this order, an append between the two requests cannot cause a false alarm.
     let high_watermarks = admin.list_offsets(&ends, Isolation::ReadUncommitted).await?;
@@ -137,7 +137,7 @@ async fn check_active_controller(world: &World) -> Result<(), Violation> {
 }
 
 fn check_leaders(view: &ClusterView) -> Result<(), Violation> {
-    for (at, partition) in partitions(view) {
+    for (at, partition) in view.partitions() {
         if partition.leader.is_none() {
             let details = format!("no leader: {partition:?}");
             return Err(Violation { property: LEADERS_ELECTED, partition: Some(at), details });
@@ -147,9 +147,9 @@ fn check_leaders(view: &ClusterView) -> Result<(), Violation> {
 }
 
 fn check_full_isrs(view: &ClusterView) -> Result<(), Violation> {
-    for (at, partition) in partitions(view) {
-        if partition.isr.len() != partition.replicas.len() {
-            let details = format!("under-replicated: {partition:?}");
+    for (at, partition) in view.partitions() {
+        if partition.isr.len() != partition.replicas.len() || partition.is_reassigning() {
+            let details = format!("under-replicated or still moving: {partition:?}");
             return Err(Violation { property: REPLICAS_CONVERGE, partition: Some(at), details });
         }
     }
@@ -158,7 +158,7 @@ fn check_full_isrs(view: &ClusterView) -> Result<(), Violation> {
 
 /// Checks that every replica's high watermark has reached its log end offset.
 pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
-    for (at, partition) in partitions(view) {
+    for (at, partition) in view.partitions() {
         let mut replicas = partition.replicas.iter();
         if let Some(lagging) = replicas.find(|broker| !view.is_committed_on(&at, **broker)) {
             let details =
@@ -169,16 +169,18 @@ pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that the logs of deleted topics are gone, also on brokers that were offline at the time.
+/// Checks that the logs of deleted topics and moved replicas are gone, also on brokers that were
+/// offline at the time, and that every move between log directories has ended.
 fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
-    let partitions = partitions(&world.cast);
+    let partitions = world.cast.partitions();
     for machine in world.brokers() {
         let assigned = partitions.iter().filter(|(_, one)| one.replicas.contains(&machine.id()));
         let assigned: BTreeSet<String> = assigned.map(|(at, _)| at.to_string()).collect();
         let logs = machine.logs().into_iter().filter_map(|log| {
             let name = log.file_name()?.to_str()?.to_owned();
             let index = name.rsplit_once('-')?.1;
-            (index == "delete" || index.parse::<u32>().is_ok()).then_some(name)
+            (matches!(index, "delete" | "future" | "stray") || index.parse::<u32>().is_ok())
+                .then_some(name)
         });
         if let Some(stray) = logs.into_iter().find(|name| !assigned.contains(name)) {
             let details =
@@ -191,7 +193,7 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
 
 fn check_logs_equal(world: &World) -> Result<(), Violation> {
     let (image, static_overrides) = (world.cast.image(), Overrides::default());
-    for (at, partition) in partitions(&world.cast) {
+    for (at, partition) in world.cast.partitions() {
         let layers = image.configs().layers(at.topic.as_str(), &static_overrides);
         // Replicas compact independently, so compacted logs are compared in a normal form.
         let config = TopicConfig::resolve(&layers);
@@ -300,17 +302,6 @@ fn find_corruption(log: &[u8]) -> Option<String> {
         }
         Err(error) => Some(format!("all replicas have a corrupt log: {error}")),
     })
-}
-
-fn partitions(view: &ClusterView) -> Vec<(TopicPartition, metadata::Partition)> {
-    let image = view.image();
-    let topics = image.topics().iter().flat_map(|topic| {
-        topic.partitions().map(|(index, partition)| {
-            let at = TopicPartition { topic: topic.name.clone(), partition: index };
-            (at, partition.clone())
-        })
-    });
-    topics.collect()
 }
 
 /// Concatenates the segments of a replica.

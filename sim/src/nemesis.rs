@@ -10,6 +10,7 @@ pub mod full_disk;
 pub mod io_error;
 pub mod kill;
 pub mod late_duplicate;
+pub(crate) mod operations;
 pub mod partition;
 pub mod pause;
 pub mod power_loss;

@@ -19,6 +19,7 @@ mod late_requests;
 mod min_isr;
 mod new_topics;
 mod offsets_log;
+mod operations;
 mod owners;
 mod partition_fixture;
 mod power_loss;
@@ -199,6 +200,15 @@ scenarios! {
     PIPELINE_SWARMS on (transaction_swarms::with_expiring_ids) {
         transaction_swarms::pipeline_swarm_all_faults,
     }
+    CLUSTER_OPERATIONS on (|| operations::with_spare_nodes(ClusterSpec::random())) {
+        operations::cluster_swarm_with_operations,
+    }
+    GROUP_OPERATIONS on (|| operations::with_spare_nodes(groups::with_groups())) {
+        operations::group_swarm_with_operations,
+    }
+    TRANSACTION_OPERATIONS on (|| operations::with_spare_nodes(transaction_swarms::with_transactions())) {
+        operations::transaction_swarm_with_operations,
+    }
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
         late_requests::late_produce_opens_no_transaction,
         late_requests::verification_does_not_survive_a_marker,
@@ -278,14 +288,23 @@ pub fn all() -> impl Iterator<Item = &'static Scenario> {
 /// The name that lets the seed pick among the scenarios of transactions.
 const TRANSACTION_CAMPAIGN: &str = "transactions";
 
-/// Returns the named scenario. Without a name the seed picks one, and six of ten seeds pick
-/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions.
+/// The name that lets the seed pick among the swarms with operations.
+const OPERATIONS_CAMPAIGN: &str = "operations";
+
+/// Those swarms. One that is listed twice runs twice as often.
+const OPERATION_SWARMS: &[&[Scenario]] =
+    &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, CLUSTER_OPERATIONS, TRANSACTION_OPERATIONS];
+
+/// Returns the named scenario. Without a name the seed picks one, and half of the seeds pick
+/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions, and
+/// with `operations` a swarm with operations.
 ///
 /// # Errors
 /// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let (round, slot) = (seed / 10, seed % 10);
     let name = match (name, slot) {
+        (None, 5) => return in_rotation(OPERATION_SWARMS, round),
         (None, 6) => return Ok(&GROUP_SWARMS[0]),
         (None, 7) => return in_rotation(&[SINGLE_SWARMS], round),
         (None, 8) => return in_rotation(DIRECTED_ON_CLUSTERS, round),
@@ -295,6 +314,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(TRANSACTION_CAMPAIGN), _) => {
             return in_rotation(&[TRANSACTION_SWARMS, PIPELINE_SWARMS], slot);
         }
+        (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(name), _) => name,
     };
     let name = deprecated::current_scenario_name(name);

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::{
     convergence,
     invariant::{self, AckGuarantee},
-    nemesis::{self, CLUSTER_FAULTS, FaultKind, schedule::FaultSchedule},
+    nemesis::{CLUSTER_FAULTS, FaultKind, operations::Operations, schedule::FaultSchedule},
     property::{
         ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
         RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS, Violation,
@@ -56,19 +56,24 @@ const LONG_TIMEOUT: Writer = Writer { patience: Duration::from_secs(600), ..Writ
 
 /// Committed records survive any faults that affect fewer than `min.insync.replicas` replicas.
 pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
+    swarm_with(world, &Operations::NONE).await
+}
+
+/// Runs the swarm under random faults and these operations.
+pub(super) async fn swarm_with(world: World, operations: &Operations) -> Result<()> {
     let flush =
         if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
     let faults = FaultSchedule::random(CLUSTER_FAULTS, flush);
-    swarm(world, &faults).await
+    swarm(world, &faults, operations).await
 }
 
 /// The same workloads and checks without faults.
 pub(super) async fn cluster_swarm_no_faults(world: World) -> Result<()> {
     let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
-    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }).await
+    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }, &Operations::NONE).await
 }
 
-async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
+async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) -> Result<()> {
     tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
@@ -110,8 +115,7 @@ async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
     };
     let id_requester = ProducerIdWorkload::start(&world, &stop);
 
-    faults.run(&world, FAULT_TIME).await?;
-    nemesis::heal(&world).await?;
+    operations.run_with_faults(&world, faults, FAULT_TIME).await?;
     convergence::wait_for_convergence(&world).await?;
     sleep(COOLDOWN_TIME).await;
     stop.stop();

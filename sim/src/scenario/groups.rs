@@ -15,7 +15,7 @@ use crate::{
     cluster_spec::ClusterSpec,
     convergence,
     invariant::{self, AckGuarantee},
-    nemesis::{self, CLUSTER_FAULTS, schedule::FaultSchedule},
+    nemesis::{CLUSTER_FAULTS, operations::Operations, schedule::FaultSchedule},
     property::GROUP_PROGRESS,
     workload::{
         Flush, StopSignal,
@@ -88,17 +88,22 @@ pub(super) fn with_short_sessions(shape: ClusterSpec) -> ClusterSpec {
 
 /// Committed offsets are durable, no record is skipped, and no partition has two owners at once.
 pub(super) async fn group_swarm_all_faults(world: World) -> Result<()> {
+    swarm_with(world, &Operations::NONE).await
+}
+
+/// Runs the swarm under random faults and these operations.
+pub(super) async fn swarm_with(world: World, operations: &Operations) -> Result<()> {
     let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
-    swarm(world, &faults).await
+    swarm(world, &faults, operations).await
 }
 
 /// The same workloads without cluster faults. Members still crash and pause.
 pub(super) async fn group_swarm_no_faults(world: World) -> Result<()> {
     let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
-    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }).await
+    swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }, &Operations::NONE).await
 }
 
-async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
+async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) -> Result<()> {
     tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
@@ -118,8 +123,7 @@ async fn swarm(world: World, faults: &FaultSchedule) -> Result<()> {
             world.network.lose_responses(api, RESPONSE_LOSS);
         }
     }
-    faults.run(&world, FAULT_TIME).await?;
-    nemesis::heal(&world).await?;
+    operations.run_with_faults(&world, faults, FAULT_TIME).await?;
     members.settle();
     convergence::wait_for_convergence(&world).await?;
     sleep(COOLDOWN_TIME).await;

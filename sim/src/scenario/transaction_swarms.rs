@@ -18,7 +18,7 @@ use super::{
 use crate::{
     cluster_spec::ClusterSpec,
     convergence, invariant,
-    nemesis::{self, CLUSTER_FAULTS, schedule::FaultSchedule},
+    nemesis::{CLUSTER_FAULTS, operations::Operations, schedule::FaultSchedule},
     property::{COMPACTION_KEEPS_LATEST, GROUP_PROGRESS, TRANSACTIONS_COMPLETE},
     trace::now,
     workload::{
@@ -82,6 +82,11 @@ pub(super) fn with_expiring_ids() -> ClusterSpec {
 
 /// Transactions across partitions are atomic, also in topics with compaction or retention.
 pub(super) async fn transaction_swarm_all_faults(world: World) -> Result<()> {
+    atomic_writes_with(world, &Operations::NONE).await
+}
+
+/// Runs that swarm under random faults and these operations.
+pub(super) async fn atomic_writes_with(world: World, operations: &Operations) -> Result<()> {
     let swarm = Swarm::start(&world).await?;
     let workload = AtomicWrites {
         plain: swarm.create("orders", thread_rng().gen_range(2..=3), &[]).await?,
@@ -104,7 +109,7 @@ pub(super) async fn transaction_swarm_all_faults(world: World) -> Result<()> {
     let readers = Readers::start(&world, &swarm.cluster, &workload.plain, &unrecorded);
     let writers = workload.start(&world);
 
-    swarm.inject_faults().await?;
+    swarm.inject_faults(operations).await?;
     writers.heal();
     as_violation(TRANSACTIONS_COMPLETE, wait_for_commits_of_all_writers(&world).await)?;
     writers.finish().await?;
@@ -142,7 +147,7 @@ pub(super) async fn pipeline_swarm_all_faults(world: World) -> Result<()> {
     let input = pipeline.start_input(&world.history, &swarm.cluster, &stop_input);
     let members = pipeline.start(&world);
 
-    swarm.inject_faults().await?;
+    swarm.inject_faults(&Operations::NONE).await?;
     members.heal();
     sleep(COOLDOWN_TIME).await;
     stop_input.stop();
@@ -234,7 +239,7 @@ impl Swarm {
     }
 
     /// Injects the faults, and then heals them.
-    async fn inject_faults(&self) -> Result<()> {
+    async fn inject_faults(&self, operations: &Operations) -> Result<()> {
         let Self { world, faults, .. } = self;
         for (api, probability_max) in TRANSACTION_APIS {
             if thread_rng().gen_bool(0.6) {
@@ -253,8 +258,7 @@ impl Swarm {
                 set_transaction_version(&cluster, 2).await
             })
         });
-        faults.run(world, FAULT_TIME).await?;
-        nemesis::heal(world).await?;
+        operations.run_with_faults(world, faults, FAULT_TIME).await?;
         if let Some(upgrade) = upgrade {
             upgrade.await.context("the upgrade was cancelled")??;
         }

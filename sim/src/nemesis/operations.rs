@@ -1,0 +1,162 @@
+//! An operator who changes the cluster while faults are injected: reassignments, throttles, moves
+//! between log directories, decommissions and voter changes.
+//!
+//! Any request may be refused or lost, so no check depends on its result. The observer and the
+//! convergence checks judge the state that the requests leave.
+
+mod decommission;
+mod replicas;
+mod voters;
+
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+
+use anyhow::{Result, ensure};
+use client::{Admin, ConfigResource, admin::ConfigChange};
+use futures_util::future::try_join_all;
+use madsim::rand::{Rng, thread_rng};
+use metadata::CORDONED_LOG_DIRS;
+use tokio::{
+    select,
+    time::{sleep, timeout},
+};
+
+use super::{log_uniform, schedule::FaultSchedule};
+use crate::{workload::Flush, world::World};
+
+/// How long the operator waits for one request, with its retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The broker keys that [`Operation::Throttle`] sets.
+const THROTTLES: [&str; 2] = [
+    "ottla.reassignment.throttle.bytes.per.second",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
+
+/// A kind of change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Operation {
+    /// Starts, redirects or cancels reassignments.
+    Reassign,
+    /// Changes a throttle, so that moves overlap with faults.
+    Throttle,
+    /// Moves a replica to its broker's other log directory.
+    MoveLogDir,
+    /// Empties a broker, alive or dead.
+    Decommission,
+    /// Adds or removes a voter.
+    ChangeVoters,
+}
+
+impl Operation {
+    const ALL: [Self; 5] =
+        [Self::Reassign, Self::Throttle, Self::MoveLogDir, Self::Decommission, Self::ChangeVoters];
+
+    /// Repeats the operation with random pauses.
+    async fn repeat(self, operator: &Operator<'_>) -> Result<Infallible> {
+        let pause_max = match self {
+            Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
+            Self::Throttle | Self::ChangeVoters => Duration::from_secs(15),
+            Self::Decommission => Duration::from_secs(40),
+        };
+        loop {
+            sleep(log_uniform(pause_max / 30, pause_max)).await;
+            match self {
+                Self::Reassign => replicas::reassign(operator).await,
+                Self::Throttle => operator.throttle().await,
+                Self::MoveLogDir => replicas::move_log_dir(operator).await,
+                Self::Decommission => decommission::run(operator).await?,
+                Self::ChangeVoters => voters::change(operator.world).await?,
+            }
+        }
+    }
+}
+
+/// The kinds of changes that a swarm makes.
+#[derive(Clone, Debug)]
+pub(crate) struct Operations(Vec<Operation>);
+
+impl Operations {
+    /// No changes.
+    pub(crate) const NONE: Self = Self(Vec::new());
+
+    /// A subset chosen by the seed.
+    pub(crate) fn random() -> Self {
+        Self(Operation::ALL.into_iter().filter(|_| thread_rng().gen_bool(0.7)).collect())
+    }
+
+    /// Injects faults and makes changes for `duration`, and heals the faults. Then it removes the
+    /// throttles and cordons, and leaves the moves in progress to finish.
+    pub(crate) async fn run_with_faults(
+        &self,
+        world: &World,
+        faults: &FaultSchedule,
+        duration: Duration,
+    ) -> Result<()> {
+        if self.0.is_empty() {
+            faults.run(world, duration).await?;
+            return super::heal(world).await;
+        }
+        tracing::debug!(target: "sim", "{self:?}");
+        let admin = Admin::new(world.client().await?);
+        let operator = Operator { world, admin, flush: faults.flush };
+        let changes = try_join_all(self.0.iter().map(|operation| operation.repeat(&operator)));
+        select! {
+            biased;
+            result = faults.run(world, duration) => result?,
+            Err(error) = changes => return Err(error),
+        }
+        super::heal(world).await?;
+        operator.remove_limits().await
+    }
+}
+
+struct Operator<'a> {
+    world: &'a World,
+    admin: Admin,
+    /// The flush policy, for the fault budget.
+    flush: Flush,
+}
+
+impl Operator<'_> {
+    /// Sends a request, and writes its outcome to the trace. `None` if it failed or timed out.
+    async fn attempt<R: std::fmt::Debug>(
+        &self,
+        action: String,
+        request: impl Future<Output = Result<R, client::Error>>,
+    ) -> Option<R> {
+        self.world.trace.note(format_args!("operator: {action}"));
+        let outcome = timeout(REQUEST_TIMEOUT, request).await;
+        tracing::debug!(target: "sim", "operator: {action}: {outcome:?}");
+        outcome.ok()?.ok()
+    }
+
+    /// Sets or, for `None`, deletes a broker key. Returns whether that is known to have worked.
+    async fn configure(&self, resource: ConfigResource, key: &str, value: Option<&str>) -> bool {
+        let action = format!("{key} of {resource:?} to {value:?}");
+        let change =
+            value.map_or_else(|| ConfigChange::delete(key), |value| ConfigChange::set(key, value));
+        let changes = BTreeMap::from([(resource, vec![change])]);
+        let results = self.attempt(action, self.admin.incremental_alter_configs(&changes, false));
+        results.await.is_some_and(|results| results.values().all(Result::is_ok))
+    }
+
+    async fn throttle(&self) {
+        let key = THROTTLES[thread_rng().gen_range(0..THROTTLES.len())];
+        let bytes_per_second = 1_u32 << thread_rng().gen_range(11..20);
+        self.configure(ConfigResource::EveryBroker, key, Some(&bytes_per_second.to_string())).await;
+    }
+
+    async fn remove_limits(&self) -> Result<()> {
+        let throttles = THROTTLES.map(|key| (ConfigResource::EveryBroker, key));
+        let brokers = self.world.brokers().map(|broker| ConfigResource::Broker(broker.id()));
+        for (resource, key) in brokers.map(|broker| (broker, CORDONED_LOG_DIRS)).chain(throttles) {
+            let mut attempts_left = 10;
+            while !self.configure(resource.clone(), key, None).await {
+                attempts_left -= 1;
+                ensure!(attempts_left > 0, "a healed cluster refuses to delete {key}");
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+        Ok(())
+    }
+}
