@@ -1,6 +1,7 @@
 //! The client's handle to a cluster: bootstrap, metadata refresh, leader lookup and retries.
 
 mod detached;
+mod fence_watch;
 mod pool;
 
 use std::{
@@ -32,6 +33,7 @@ use crate::{
 };
 
 use detached::spawn_detached;
+use fence_watch::FenceWatch;
 pub use pool::Pool;
 
 #[allow(deprecated)]
@@ -125,6 +127,8 @@ struct Shared {
     /// topic send one request. Only spawned tasks take the lock, because an application may stop
     /// polling its futures at any time.
     metadata_connection: tokio::sync::Mutex<MetadataConnection>,
+    /// Also locked only by spawned tasks.
+    fence_watch: tokio::sync::Mutex<FenceWatch>,
     /// Limits how often the metadata connection moves to another broker.
     switch_throttle: Mutex<Throttle>,
     /// The number of broker switches since a refresh last changed the cached topics.
@@ -169,6 +173,7 @@ impl Cluster {
                 bootstrap,
                 cache: Mutex::default(),
                 metadata_connection: tokio::sync::Mutex::default(),
+                fence_watch: tokio::sync::Mutex::default(),
                 switch_throttle: Mutex::default(),
                 switch_count: AtomicU32::new(0),
                 refresh_throttle: Mutex::default(),

@@ -90,6 +90,8 @@ struct ConnectionState {
     permits: Arc<Semaphore>,
     /// The reason for closing, set once.
     ended: OnceLock<Error>,
+    /// Makes the driver close the connection.
+    abandoned: tokio::sync::Notify,
 }
 
 /// An encoded request that waits to be written.
@@ -182,7 +184,12 @@ impl Connection {
     fn start(stream: Stream, address: Arc<str>, options: &ConnectionOptions) -> Self {
         let (queue, outgoing) = mpsc::unbounded_channel();
         let permits = Arc::new(Semaphore::new(options.in_flight_max));
-        let state = Arc::new(ConnectionState { address, permits, ended: OnceLock::new() });
+        let state = Arc::new(ConnectionState {
+            address,
+            permits,
+            ended: OnceLock::new(),
+            abandoned: tokio::sync::Notify::new(),
+        });
         tokio::spawn(driver::run(stream, outgoing, state.clone(), options.response_bytes_max));
         let correlation_id = AtomicI32::new(0);
         let shared = Shared { options: options.clone(), correlation_id, queue, state };
@@ -235,6 +242,11 @@ impl Connection {
     #[must_use]
     pub fn ended(&self) -> Option<&Error> {
         self.shared.state.ended.get()
+    }
+
+    /// Closes the connection because its broker was fenced. All requests in flight fail.
+    pub(crate) fn abandon(&self) {
+        self.shared.state.abandoned.notify_one();
     }
 
     /// The default timeout of a request.

@@ -4,13 +4,14 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, Shared},
 };
-use protocol::BrokerId;
+use protocol::{BrokerId, ErrorCode};
 
 use super::{Cluster, spawn_detached, unavailable};
 use crate::{connection::Connection, endpoint::Endpoint, error::Error};
@@ -91,6 +92,32 @@ impl Pool {
             }
         };
         result.await
+    }
+
+    /// Runs `exchange`, a request to broker `id`, and gives up if the broker is fenced before it
+    /// responds. `requested_wait` is the time for which the request asks the broker to wait.
+    ///
+    /// # Errors
+    /// The error of `exchange`, or REQUEST_TIMED_OUT. The request may have taken effect.
+    pub(crate) async fn unless_fenced<T>(
+        &self,
+        id: BrokerId,
+        requested_wait: Duration,
+        exchange: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            result = exchange => return result,
+            () = self.cluster.wait_until_fenced(id, requested_wait) => {}
+        }
+        // The later requests on the connection fail too, so that their retries keep their order.
+        let last = self.last_attempts.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        if let Some(Ok(connection)) = last.as_ref().and_then(|last| last.result.peek()) {
+            connection.abandon();
+        }
+        self.cluster.invalidate_broker(id);
+        let message = "the broker was fenced before it responded";
+        Err(Error::from_code(ErrorCode::RequestTimedOut, format!("broker {id}"), Some(message)))
     }
 
     fn open(

@@ -31,6 +31,9 @@ pub(super) async fn run(
         reason = read(&mut reader, &in_flight, response_bytes_max) => Some(reason),
         reason = write(&mut writer, &mut outgoing, &in_flight) => reason,
         reason = wait_for_timeout(&in_flight) => Some(reason),
+        () = state.abandoned.notified() => {
+            Some(std::io::Error::other("the broker was fenced before it responded").into())
+        }
     };
     let Some(reason) = reason else { return };
     tracing::debug!(address = %state.address, %reason, "connection closed");

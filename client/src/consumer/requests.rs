@@ -48,8 +48,9 @@ pub(super) async fn fetch(
     session: &mut FetchSession,
     requested: &[(TopicPartition, FetchParams)],
 ) -> Result<FetchResults, Error> {
-    let result =
-        fetch_with_session_retry(pool, broker, options, settings, session, requested).await;
+    let requested_wait = settings.max_wait;
+    let exchange = fetch_with_session_retry(pool, broker, options, settings, session, requested);
+    let result = pool.unless_fenced(broker, requested_wait, exchange).await;
     if result.is_err() {
         session.reset();
     }

@@ -228,7 +228,8 @@ impl Sender {
             (shared.options.transactional_id.clone(), shared.manager().protocol())
         });
         let producing = async move {
-            let result = produce(&shared, &pool, broker, batches, transaction).await;
+            let exchange = produce(&shared, &pool, broker, batches, transaction);
+            let result = pool.unless_fenced(broker, Duration::ZERO, exchange).await;
             Event::Produced { broker, sent, result }
         };
         self.events.push(producing.boxed());
