@@ -59,6 +59,7 @@ mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
+mod probe_broker;
 mod produce;
 mod quorum;
 mod refused_batches;

@@ -4,6 +4,7 @@ mod active_controller;
 mod broker_channel;
 mod clock_check;
 mod controller_channel;
+mod controller_search;
 mod forwarding;
 mod known_voters;
 mod metadata_cache;
@@ -18,6 +19,7 @@ pub(crate) use broker_channel::BrokerChannel;
 pub(crate) use controller_channel::{
     ChannelError, ChannelTimeouts, ControllerChannel, ControllerChannels,
 };
+pub(crate) use controller_search::ControllerSearch;
 pub(crate) use forwarding::{Forwarder, Requester};
 pub(crate) use known_voters::KnownVoters;
 pub(crate) use metadata_cache::MetadataCache;

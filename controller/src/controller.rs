@@ -43,6 +43,7 @@ use crate::{
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
     events::EventLog,
+    failover::{SlowDiskDetector, UnresponsiveBrokerDetector},
     fencing::BrokerFencer,
     heartbeats::Sessions,
     message::{
@@ -258,10 +259,31 @@ impl Controller {
             heartbeat_interval: config.broker_heartbeat_interval,
             disconnects: disconnected,
         };
+        let unresponsive_brokers = UnresponsiveBrokerDetector {
+            node: config.node_id,
+            cluster_id: cluster_id.clone(),
+            settings: settings.clone(),
+            net: env.net.clone(),
+            quorum: quorum.clone(),
+            published: published.clone(),
+            sessions: sessions.clone(),
+            proposer: proposer.clone(),
+        };
+        let slow_disks = SlowDiskDetector {
+            node: config.node_id,
+            heartbeat_interval: config.broker_heartbeat_interval,
+            settings: settings.clone(),
+            quorum: quorum.clone(),
+            published: published.clone(),
+            sessions: sessions.clone(),
+            proposer: proposer.clone(),
+        };
         let mut tasks = vec![
             tokio::spawn(quorum_loop.run(requests)),
             tokio::spawn(fencer.run()),
             tokio::spawn(prober.run()),
+            tokio::spawn(unresponsive_brokers.run()),
+            tokio::spawn(slow_disks.run()),
         ];
         let (electing, beating) = (quorum.clone(), quorum.clone());
         tasks.push(tokio::spawn(async move { electing.run_elections().await }));
@@ -482,11 +504,12 @@ impl Controller {
         let image = self.image();
         let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
         let (id, epoch) = (request.broker_id, request.broker_epoch);
-        if image.brokers().get(id).is_some_and(|broker| broker.epoch == epoch) {
+        if let Some(broker) = image.brokers().get(id).filter(|broker| broker.epoch == epoch) {
             let now = Instant::now();
             let mut sessions = locked(&self.sessions);
             sessions.update_term(Some(term), &image, now);
             sessions.touch(id, epoch, now);
+            sessions.slow_disks.record_report(broker, &request.log_dir_latencies, now);
             sessions.record_progress(id, request.current_metadata_offset.0, self.applied_index());
             sessions.set_full_log_dirs(id, &request.full_log_dirs);
         }
@@ -581,6 +604,9 @@ impl Controller {
             locked(&self.broker_reports).record(request.broker_id, known);
             return Err(ErrorCode::NotController);
         }
+        if self.image().brokers().get(request.broker_id).is_some() {
+            locked(&self.sessions).liveness.record_contact(request.broker_id, Instant::now());
+        }
         // A broker of another quorum must learn that before its heartbeats get it unfenced here.
         let is_voter = |key: &VoterKey| voters.contains(key);
         if known.is_none_or(|known| known.is_empty() || known.iter().any(is_voter)) {
@@ -588,7 +614,8 @@ impl Controller {
         }
         // Confirm leadership before reading, so that an active controller's response includes
         // everything committed earlier.
-        let is_active = self.quorum.confirm_leadership().await.is_some();
+        let is_active = self.quorum.confirm_leadership().await.is_some()
+            && locked(&self.sessions).liveness.may_renew_lease(request.broker_id);
         let leader_info = self.leader_info();
         let mut response = self.polls.respond(&request);
         response.voters = voters;

@@ -20,20 +20,23 @@ pub struct DecisionCounts {
     pub fencings: BTreeMap<FenceReason, u64>,
     /// Unfenced brokers.
     pub unfencings: u64,
+    /// Log directories that were marked as slow.
+    pub slow_log_dirs: u64,
 }
 
 impl Default for DecisionCounts {
     /// Starts every kind and reason at zero, so that none is missing from the metrics.
     fn default() -> Self {
         use ElectionKind::{Eligible, InSync, LastKnownLeader, Unclean};
-        use FenceReason::{Gone, ShutDown, Silent, Unknown, Wish};
+        use FenceReason::{Gone, ShutDown, Silent, Unknown, Unresponsive, Wish};
         let elections = [InSync, Eligible, LastKnownLeader, Unclean];
-        let fencings = [Unknown, Silent, Gone, Wish, ShutDown];
+        let fencings = [Unknown, Silent, Gone, Wish, ShutDown, Unresponsive];
         Self {
             elections: elections.map(|kind| (kind, 0)).into(),
             leaderless: 0,
             fencings: fencings.map(|reason| (reason, 0)).into(),
             unfencings: 0,
+            slow_log_dirs: 0,
         }
     }
 }
@@ -51,6 +54,9 @@ impl DecisionCounter {
         match event {
             Event::Fenced(_, reason) => *counts.fencings.entry(*reason).or_default() += 1,
             Event::Unfenced(_) => counts.unfencings += 1,
+            Event::SlowDirectories { before, after, .. } => {
+                counts.slow_log_dirs += u64::from(after > before);
+            }
             Event::LeaderChanged(change) => match change.to {
                 Some((_, kind)) => *counts.elections.entry(kind).or_default() += 1,
                 None => counts.leaderless += 1,

@@ -180,6 +180,10 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
             let reason = format!("{count} of its log directories failed");
             broker_event("broker-lost-directories", broker, Some(reason))
         }
+        Event::SlowDirectories { broker, before, after } => {
+            let kind = if after > before { "broker-disk-slow" } else { "broker-disk-recovered" };
+            broker_event(kind, broker, Some(format!("slow log directories: {after}")))
+        }
         Event::Unregistered(broker) => broker_event("broker-unregistered", broker, None),
         Event::LeaderChanged(LeaderChange { topic, partition, from, to, leader_epoch, .. }) => {
             let kind = if to.is_some() { "leader-changed" } else { "partition-offline" };
@@ -209,6 +213,9 @@ fn cause(event: &Event, change: &LeaderChange) -> Option<String> {
         }
         Event::LostDirectories(broker, count) if was_leader(broker) => {
             Some(format!("{count} log directories of broker {broker} failed"))
+        }
+        Event::SlowDirectories { broker, after: 1.., .. } if was_leader(broker) => {
+            Some(format!("a log directory of broker {broker} is slow"))
         }
         Event::Registered(broker) if was_leader(broker) => {
             Some(format!("broker {broker} restarted"))

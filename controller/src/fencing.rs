@@ -1,5 +1,6 @@
 //! Fences brokers whose heartbeat session has expired, and tracks whether this node is the active
-//! controller. [`crate::probe`] detects dead broker processes sooner.
+//! controller. [`crate::probe`] detects dead broker processes sooner, and [`crate::failover`]
+//! frozen and unreachable ones.
 
 use std::{
     sync::{Arc, Mutex},

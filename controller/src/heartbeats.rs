@@ -5,9 +5,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use metadata::{ClusterImage, FullLogDirs};
+use metadata::{ClusterImage, FullLogDirs, record::FenceReason};
 use protocol::{BrokerEpoch, BrokerId, DirectoryId};
 use tokio::time::Instant;
+
+use crate::failover::{Liveness, SlowDisks};
 
 /// The number of other brokers that must be silent before the controller suspects its own network.
 /// A single one may just be paused.
@@ -27,6 +29,8 @@ pub(crate) struct Sessions {
     by_broker: BTreeMap<BrokerId, Session>,
     /// The full log directories from each broker's last heartbeat.
     full_log_dirs: FullLogDirs,
+    pub liveness: Liveness,
+    pub slow_disks: SlowDisks,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +68,14 @@ impl Sessions {
             listening_since: None,
             by_broker: BTreeMap::new(),
             full_log_dirs: FullLogDirs::new(),
+            liveness: Liveness::default(),
+            slow_disks: SlowDisks::default(),
         }
+    }
+
+    /// `broker.session.timeout.ms`.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// Updates the term in which this node is the active controller; `None` if it is not. A new
@@ -113,6 +124,7 @@ impl Sessions {
         let deadline = now + self.timeout;
         let session = Session { epoch, deadline, last_heartbeat: Some(now), progress };
         self.by_broker.insert(id, session);
+        self.liveness.record_contact(id, now);
     }
 
     /// Records the metadata index from the heartbeat just received. `own_index` is this
@@ -151,19 +163,20 @@ impl Sessions {
                 .is_some_and(|session| session.last_heartbeat.is_some() && now < session.deadline)
     }
 
-    /// Whether an unfenced broker is in its grace session: its heartbeats went to the previous
-    /// controller, and the first one here may still arrive.
+    /// Whether a broker's process may be running although it sends no heartbeats. Either it is in
+    /// its grace session, and its heartbeats went to the previous controller, or it was fenced as
+    /// unresponsive and its session has not expired yet.
     pub(crate) fn is_in_grace_period(
         &self,
         id: BrokerId,
         image: &ClusterImage,
         now: Instant,
     ) -> bool {
-        let unfenced = image.brokers().get(id).is_some_and(|broker| !broker.fenced);
-        let session = self.by_broker.get(&id);
-        unfenced
-            && session
-                .is_some_and(|session| session.last_heartbeat.is_none() && now < session.deadline)
+        let session = self.by_broker.get(&id).filter(|session| now < session.deadline);
+        image.brokers().get(id).zip(session).is_some_and(|(broker, session)| match broker.fenced {
+            true => broker.fence_reason == FenceReason::Unresponsive,
+            false => session.last_heartbeat.is_none(),
+        })
     }
 
     /// The brokers with a session whose last heartbeat is at least `time` old, or that have sent
@@ -405,6 +418,23 @@ mod tests {
         assert!(!sessions.is_in_grace_period(BROKER, &image(false), start + TIMEOUT));
         sessions.touch(BROKER, EPOCH, start);
         assert!(!sessions.is_in_grace_period(BROKER, &image(false), start));
+    }
+
+    #[test]
+    fn broker_fenced_as_unresponsive_keeps_its_id_for_its_session() {
+        let (mut sessions, start) = (Sessions::new(TIMEOUT), Instant::now());
+        sessions.touch(BROKER, EPOCH, start);
+        let mut image = ClusterImage::default();
+        let record = RegisterBrokerRecord {
+            broker_id: BROKER,
+            broker_epoch: EPOCH,
+            fenced: true,
+            fence_reason: FenceReason::Unresponsive,
+            ..Default::default()
+        };
+        image.replay(&record.into());
+        assert!(sessions.is_in_grace_period(BROKER, &image, start + TIMEOUT / 2));
+        assert!(!sessions.is_in_grace_period(BROKER, &image, start + TIMEOUT));
     }
 
     #[test]

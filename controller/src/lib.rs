@@ -9,6 +9,7 @@ mod downgrades;
 mod election_log;
 mod error;
 pub mod events;
+pub mod failover;
 mod fencing;
 pub mod format;
 mod heartbeats;

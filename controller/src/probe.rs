@@ -4,7 +4,7 @@
 //! A broken heartbeat connection does not prove that the broker has died, so the active controller
 //! connects to the broker's registered listeners. "Connection refused" means that the host is up
 //! and the process is gone, and the broker is fenced immediately. Any other result (success,
-//! timeout, no route) is inconclusive, and the session timeout decides.
+//! timeout, no route) is inconclusive, and [`crate::failover`] or the session timeout decides.
 //!
 //! A dying process closes its sockets one by one, often the listener after the heartbeat
 //! connection. A successful probe connection is therefore held briefly. A live broker keeps it

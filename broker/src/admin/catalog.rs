@@ -138,6 +138,9 @@ metrics! {
         LOG_DIR_CAPACITY: Gauge = "ottla_log_directory_capacity_bytes" { path };
         /// Bytes of batches in the logs of a log directory.
         LOG_DIR_SIZE: Gauge = "ottla_log_directory_size_bytes" { path };
+        /// The shortest duration of a small synced write in a log directory in the last seconds, in
+        /// microseconds. Absent while the detection of slow disks is off, and with a single broker.
+        LOG_DIR_LATENCY: Gauge = "ottla_log_directory_latency_microseconds" { path };
         /// Bytes of batches in this broker's replicas of a topic. Kafka has a series per partition.
         TOPIC_SIZE: Gauge = "kafka_log_log_size" { topic };
         /// The time of each sync of a segment, an index, a checkpoint or a directory, by log directory.
@@ -228,11 +231,15 @@ metrics! {
         /// Times that a partition lost its leader and this controller could elect no other.
         LEADERLESS_PARTITIONS: Counter = "ottla_leaderless_partitions";
         /// Brokers fenced by this controller. `reason` is `gone` (its listener refuses connections),
-        /// `silent` (session timeout), `shut_down` (controlled shutdown), `wish` (at the broker's
-        /// request) or `unknown`.
+        /// `unresponsive` (it responds to no probe), `silent` (session timeout), `shut_down`
+        /// (controlled shutdown), `wish` (at the broker's request) or `unknown`.
         BROKER_FENCINGS: Counter = "ottla_broker_fencings" { reason };
         /// Brokers unfenced by this controller.
         BROKER_UNFENCINGS: Counter = "ottla_broker_unfencings";
+        /// Times that this controller marked a log directory as slow.
+        SLOW_LOG_DIR_DEMOTIONS: Counter = "ottla_slow_log_directory_demotions";
+        /// Log directories in the cluster that are marked as slow, and so get no leaders.
+        SLOW_LOG_DIRS: Gauge = "ottla_slow_log_directories";
     }
 
     "Controllers: the quorum" {

@@ -19,10 +19,12 @@ pub(super) async fn handle(
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let coordinator = coordinator_of(&broker, &context, &request.group_id, Operation::Read);
-    let result = coordinator.and_then(|coordinator| {
+    let result = async {
+        let coordinator = coordinator?;
+        coordinator.confirm_leadership().await?;
         coordinator.serve(|shard, now| shard.groups().heartbeat(&request, now))
-    });
-    result.unwrap_or_else(|error_code| HeartbeatResponse {
+    };
+    result.await.unwrap_or_else(|error_code| HeartbeatResponse {
         error_code: match error_code {
             // While the coordinator loads, members are presumed alive and need not act.
             ErrorCode::CoordinatorLoadInProgress => ErrorCode::None,

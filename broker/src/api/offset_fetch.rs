@@ -50,13 +50,17 @@ pub(super) async fn handle(
     if context.api_version >= GROUPS_FROM {
         // Duplicates are skipped: a result can be a thousand times larger than its group id.
         let mut seen = BTreeSet::new();
-        let groups = request.groups.into_iter().filter(|group| seen.insert(group.group_id.clone()));
-        let groups = groups.map(|group| reader.group(group)).collect();
+        let mut groups = Vec::new();
+        for group in request.groups {
+            if seen.insert(group.group_id.clone()) {
+                groups.push(reader.group(group).await);
+            }
+        }
         return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
     }
     let OffsetFetchRequest { group_id, topics, .. } = request;
     let only = OffsetFetchRequestGroup { group_id, topics, ..Default::default() };
-    let OffsetFetchResponseGroup { topics, error_code, .. } = reader.group(only);
+    let OffsetFetchResponseGroup { topics, error_code, .. } = reader.group(only).await;
     OffsetFetchResponse { topics, error_code, ..OffsetFetchResponse::default() }
 }
 
@@ -76,17 +80,18 @@ struct GroupOffsets {
 }
 
 impl OffsetReader<'_> {
-    fn group(&self, mut requested: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
+    async fn group(&self, mut requested: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         // Duplicate partitions are skipped too: each would carry a copy of the commit's metadata.
         let mut seen = BTreeSet::new();
         for topic in requested.topics.iter_mut().flatten() {
             let (id, name) = (topic.topic_id, topic.name.clone());
             topic.partition_indexes.retain(|index| seen.insert((id, name.clone(), *index)));
         }
-        let found = self.group_offsets(&requested).and_then(|offsets| match &requested.topics {
-            Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &offsets)),
-            None => self.all_offsets(&requested.group_id, &offsets),
-        });
+        let found =
+            self.group_offsets(&requested).await.and_then(|offsets| match &requested.topics {
+                Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &offsets)),
+                None => self.all_offsets(&requested.group_id, &offsets),
+            });
         let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
         let (topics, error_code) = match found {
             Ok(topics) => (topics, ErrorCode::None),
@@ -187,12 +192,13 @@ impl OffsetReader<'_> {
 
     /// The group's offsets, after checking authorization, the coordinator, and the
     /// member's id and epoch.
-    fn group_offsets(
+    async fn group_offsets(
         &self,
         requested: &OffsetFetchRequestGroup,
     ) -> Result<GroupOffsets, ErrorCode> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
+        coordinator.confirm_leadership().await?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
             let unstable = match self.require_stable {

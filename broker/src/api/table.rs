@@ -121,6 +121,7 @@ static APIS: &[Api] = &[
     api!(describe_metadata::handle, Brokers),
     api!(describe_replicas::handle, Brokers),
     api!(quorum::register, Controllers),
+    api!(probe_broker::handle, Brokers).long_polling(),
 ];
 
 impl Api {

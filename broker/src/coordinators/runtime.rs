@@ -7,6 +7,7 @@
 //! A failover therefore replays no log.
 
 mod active;
+mod lease;
 mod log_chunk;
 mod shard;
 mod state_machine;

@@ -16,6 +16,7 @@ use super::metadata_publisher::BrokerMetadataPublisher;
 use crate::{
     admin::hanging_transactions,
     api::Broker,
+    cluster::ControllerSearch,
     replica_manager::log_dirs::LogDirHandle,
     runtime::{Supervisor, blocking},
 };
@@ -59,6 +60,11 @@ pub(super) fn start(
     tasks.extend(broker.replicas.start(&broker.env, &broker.metrics, &broker.shutdown.draining));
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
+    if !config.roles.controller {
+        let (cluster, net) = (Arc::clone(&broker.cluster), Arc::clone(&broker.env.net));
+        let search = ControllerSearch { cluster, net, controllers: config.controllers() };
+        tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
+    }
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);
@@ -67,6 +73,11 @@ pub(super) fn start(
     for dir in broker.replicas.log_dirs.all() {
         tasks.push(tokio::spawn(Arc::clone(dir).sync_loop(broker.shutdown.closing.clone())));
         tasks.push(tokio::spawn(Arc::clone(dir).delete_loop(broker.shutdown.draining.clone())));
+        let probed = (Arc::clone(dir), Arc::clone(config), Arc::clone(&broker.cluster));
+        tasks.push(supervisor.spawn("disk latency probe", move || {
+            let (dir, config, cluster) = probed.clone();
+            dir.probe_latency(config, cluster)
+        }));
         // One task per directory, so that a stalled disk holds up no retention on the others.
         let dir = Arc::clone(dir);
         let retention = move |broker| delete_old_segments(broker, Arc::clone(&dir));

@@ -284,6 +284,7 @@ impl Lifecycle {
             want_shut_down: self.state == State::ShuttingDown,
             offline_log_dirs: self.log_dirs.offline(),
             full_log_dirs: self.log_dirs.full(),
+            log_dir_latencies: self.log_dirs.latencies(),
         };
         let result = self.channel.call(&request, |response| response.error_code).await;
         let response = match result {

@@ -4,6 +4,8 @@
 mod delayed_deletes;
 mod disk_space;
 mod handle;
+mod latency;
+mod latency_probe;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},

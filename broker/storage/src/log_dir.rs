@@ -5,6 +5,7 @@
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
 mod checkpoint;
+mod latency_probe;
 mod stopped;
 
 use std::{

@@ -59,6 +59,7 @@ mod throttles;
 mod topics;
 mod transactional_client;
 mod transactions;
+mod unresponsive;
 mod versions;
 mod voter_changes;
 mod wiped_disks;

@@ -124,7 +124,8 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
         // Ottla's own APIs follow Kafka's ranges.
         assert_eq!(
             ranges,
-            [KAFKA_RANGES, &[(10_005, 0, 0), (10_006, 0, 0), (10_007, 0, 0)]].concat()
+            [KAFKA_RANGES, &[(10_005, 0, 0), (10_006, 0, 0), (10_007, 0, 0), (10_013, 0, 0)]]
+                .concat()
         );
         let has_features = !response.finalized_features.is_empty();
         assert_eq!(has_features, version >= 3);
@@ -188,6 +189,11 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeTopicPartitionsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMetadataRequest::default()).await;
     call_at_every_version(&mut c, DescribeReplicasRequest::default()).await;
+    call_at_every_version(
+        &mut c,
+        controller::failover::probe_broker::ProbeBrokerRequest::default(),
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -112,6 +112,9 @@ api_keys! {
     DescribeReplicas = 10_007,
     /// Ottla's extension, controller listener only: registers a controller with the quorum's leader.
     RaftRegister = 10_009,
+    /// Ottla's extension, broker listeners only: tells the controller whether another broker
+    /// responds.
+    ProbeBroker = 10_013,
 }
 
 impl ApiKey {

@@ -114,6 +114,10 @@ bugs! {
     OffsetCommitAckBeforeReplication,
     /// A coordinator keeps serving after another broker leads its partition.
     CoordinatorDoesNotResign,
+    /// A coordinator's lease lasts a whole broker session, although the broker can be fenced sooner.
+    CoordinatorLeaseLastsSession,
+    /// One broker's report that another is silent suffices to fence it.
+    OneWitnessFencesBroker,
     /// Offsets expire while the group has members.
     OffsetsExpireWithMembers,
     /// A new coordinator serves requests before it has loaded its partition.

@@ -30,10 +30,13 @@ mod new_partitions;
 mod producer_ids;
 mod reassignments;
 mod registration;
+mod slow_log_dirs;
+mod unresponsive;
 
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
+pub use unresponsive::EarlyFencing;
 
 /// The result of deciding a request, like Kafka's `ControllerResult`.
 #[derive(Clone, Debug, PartialEq)]

@@ -141,9 +141,11 @@ impl ClusterImage {
         affected
             .flat_map(|(index, before)| {
                 let may_lead = |id| trigger.may_lead(self.brokers(), before, id);
+                let is_electable =
+                    |id| may_lead(id) && !self.is_too_slow_to_lead(trigger, before, id);
                 let elect = |partition: &Partition| {
                     let isr = without(&partition.isr, trigger.removed_from_isr());
-                    Election::new(partition, &config, &may_lead)
+                    Election::new(partition, &config, &is_electable)
                         .elect_leader(isr, trigger.excluded_from_elr())
                         .into_record(topic.id, index, partition)
                 };

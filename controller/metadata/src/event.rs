@@ -24,6 +24,15 @@ pub enum Event {
     ControlledShutdown(BrokerId),
     /// A broker lost this number of log directories, and the replicas in them.
     LostDirectories(BrokerId, usize),
+    /// The number of a broker's slow log directories changed.
+    SlowDirectories {
+        /// The broker.
+        broker: BrokerId,
+        /// The number before the change.
+        before: usize,
+        /// The number after the change.
+        after: usize,
+    },
     /// A broker was permanently removed.
     Unregistered(BrokerId),
     /// A partition got a new leader or became leaderless.
@@ -64,6 +73,11 @@ impl ClusterImage {
         }
         if record.in_controlled_shutdown == Some(true) && !before.in_controlled_shutdown {
             return Some(Event::ControlledShutdown(id));
+        }
+        if let Some(slow) = record.slow_log_dirs.as_ref().filter(|it| **it != before.slow_log_dirs)
+        {
+            let (before, after) = (before.slow_log_dirs.len(), slow.len());
+            return Some(Event::SlowDirectories { broker: id, before, after });
         }
         let online = record.log_dirs.as_ref()?;
         let lost = before.log_dirs.iter().filter(|dir| !online.contains(dir)).count();

@@ -28,6 +28,7 @@ mod properties;
 mod test_cluster;
 
 pub use cordon::CORDONED_LOG_DIRS;
+pub use decide::EarlyFencing;
 pub use decide::{
     DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
     Settings, UpgradeType,

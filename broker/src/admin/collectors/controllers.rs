@@ -57,6 +57,8 @@ pub(super) fn write(controller: &Controller, page: &mut Exposition) {
     ] {
         page.family(&metric).value(value);
     }
+    let slow_log_dirs = image.brokers().iter().map(|broker| broker.slow_log_dirs.len());
+    page.family(&catalog::SLOW_LOG_DIRS).value(count(slow_log_dirs.sum::<usize>()));
     page.family(&catalog::CONTROLLER_APPLIED_OFFSET).value(controller.applied_index());
     write_quorum(controller, page);
     write_decisions(controller, page);
@@ -88,6 +90,7 @@ fn write_decisions(controller: &Controller, page: &mut Exposition) {
         family.sample(&[fence_label(*reason)], *fenced);
     }
     page.family(&catalog::BROKER_UNFENCINGS).value(counts.unfencings);
+    page.family(&catalog::SLOW_LOG_DIR_DEMOTIONS).value(counts.slow_log_dirs);
 }
 
 fn election_label(kind: ElectionKind) -> &'static str {
@@ -107,5 +110,6 @@ fn fence_label(reason: FenceReason) -> &'static str {
         FenceReason::Gone => "gone",
         FenceReason::Wish => "wish",
         FenceReason::ShutDown => "shut_down",
+        FenceReason::Unresponsive => "unresponsive",
     }
 }

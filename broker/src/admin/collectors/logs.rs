@@ -72,6 +72,12 @@ fn write_directories(broker: &Broker, stats: &LogStats, page: &mut Exposition) {
             capacities.sample(&[&path(dir)], space.total);
         }
     }
+    let mut latencies = page.family(&catalog::LOG_DIR_LATENCY);
+    for dir in dirs {
+        if let Some(latency) = dir.latency_report() {
+            latencies.sample(&[&path(dir)], latency.recent_micros);
+        }
+    }
     let mut syncs = page.family(&catalog::FSYNC_DURATION);
     for dir in dirs {
         syncs.histogram(&[&path(dir)], &dir.sync_times());

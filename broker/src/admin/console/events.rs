@@ -98,6 +98,8 @@ fn text(event: &ClusterEvent) -> String {
         "broker-fenced" => format!("Broker {broker} was fenced"),
         "broker-leaving" => format!("Broker {broker} began a controlled shutdown"),
         "broker-lost-directories" => format!("Broker {broker} lost replicas"),
+        "broker-disk-slow" => format!("A disk of broker {broker} is slow"),
+        "broker-disk-recovered" => format!("A disk of broker {broker} is no longer slow"),
         "broker-unregistered" => format!("Broker {broker} was unregistered"),
         "controller-changed" => format!("Controller {broker} became active"),
         "partition-offline" => "Offline: no eligible leader".to_owned(),

@@ -35,6 +35,19 @@ metadata::config_keys! {
     /// `*.example.com` matches every name below that domain. IP addresses, `localhost`, the
     /// machine's name and the hosts of the node's listeners are always accepted.
     "ottla.console.allowed.hosts": List = "";
+    /// Whether the active controller fences a broker that responds to neither it nor other brokers,
+    /// without waiting for `broker.session.timeout.ms`. Needs `metadata.version` 3.
+    "ottla.unresponsive.broker.detection.enable": Boolean = "true", cluster_wide;
+    /// The time that a broker with an overdue metadata poll has to respond to the probes of the
+    /// controller and other brokers, in milliseconds.
+    "ottla.unresponsive.broker.probe.timeout.ms": Int = "1200", between(1100, 10_000), cluster_wide;
+    /// Whether brokers measure the latency of their log directories, and the active controller moves
+    /// leadership off one that is far slower than usual and than its peers. Needs
+    /// `metadata.version` 3.
+    "ottla.slow.disk.detection.enable": Boolean = "true", cluster_wide;
+    /// The duration of a small synced write, in milliseconds, below which a log directory never
+    /// counts as slow.
+    "ottla.slow.disk.latency.min.ms": Int = "10", at_least(1), cluster_wide;
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
     /// The ids of the broker-only nodes that must be up, and have no data, before the controllers of

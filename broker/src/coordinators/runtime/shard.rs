@@ -24,6 +24,7 @@ use tracing::{error, info, warn};
 use super::{
     Effects, StateMachine, ViewUpdate,
     active::ActiveCoordinator,
+    lease::Lease,
     log_chunk::LogChunk,
     view::{Stamp, View},
     view_stores::ViewStores,
@@ -57,6 +58,7 @@ pub(crate) struct Shard<M: StateMachine> {
     partition: Arc<Partition>,
     config: M::Config,
     context: ShardContext,
+    lease: Lease,
     /// The origin of [`Now::elapsed`].
     started_at: Instant,
     state: Mutex<CoordinatorState<M>>,
@@ -94,7 +96,9 @@ impl<M: StateMachine> Shard<M> {
         config: M::Config,
         context: ShardContext,
     ) -> Arc<Self> {
+        let (controller, session) = (&context.active_controller, context.broker_session_timeout);
         Arc::new(Self {
+            lease: Lease::new(Arc::clone(&partition), Arc::clone(controller), session),
             partition,
             config,
             context,
@@ -123,18 +127,21 @@ impl<M: StateMachine> Shard<M> {
         &self,
         request: impl FnOnce(&mut M, RequestId, Now) -> Result<Effects<M>, store::Error>,
     ) -> Result<M::Response, ErrorCode> {
-        self.check_leadership()?;
+        self.confirm_leadership().await?;
         let response = self.with_active(|coordinator, now| coordinator.submit(now, request))?;
         // The sender is dropped without a response after a store error or a panic.
         response.await.map_err(|_| ErrorCode::NotCoordinator)
     }
 
-    /// Runs a client's request that writes no records.
+    /// Runs a client's request that writes no records. If a member or its offsets depend on the
+    /// response, [`Self::confirm_leadership`] must come first. A listing may be a session old.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
     pub(crate) fn serve<R>(&self, request: impl FnOnce(&mut M, Now) -> R) -> Result<R, ErrorCode> {
-        self.check_leadership()?;
+        if !self.lease.is_confirmed_within_session() {
+            return Err(self.refuse());
+        }
         self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
     }
 
@@ -182,17 +189,32 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
-    /// Requires that the controller or a follower confirmed this leader within the session timeout.
-    /// An isolated leader commits nothing, but would otherwise serve stale reads forever.
-    fn check_leadership(&self) -> Result<(), ErrorCode> {
-        let timeout = self.context.broker_session_timeout;
-        if self.context.active_controller.is_caught_up_within(timeout)
-            || self.partition.was_followed_within(timeout)
-        {
-            return Ok(());
+    /// Requires that this coordinator's [`Lease`] covers a request that arrives now.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(crate) async fn confirm_leadership(&self) -> Result<(), ErrorCode> {
+        let leader_epoch = match &*self.state() {
+            CoordinatorState::Active { coordinator, .. } => coordinator.leader_epoch,
+            CoordinatorState::Loading if self.lease.is_confirmed_within_session() => {
+                return Err(ErrorCode::CoordinatorLoadInProgress);
+            }
+            CoordinatorState::Loading | CoordinatorState::Inactive => {
+                return Err(ErrorCode::NotCoordinator);
+            }
+        };
+        if !self.lease.confirm().await {
+            return Err(self.refuse());
         }
+        // The confirming metadata may have deposed this leader, before the shard's task has noticed.
+        let leads = self.partition.is_leader_in(leader_epoch) || bug!(CoordinatorDoesNotResign);
+        if leads { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
+    }
+
+    /// The error for a request that arrives while the leadership is in doubt.
+    fn refuse(&self) -> ErrorCode {
         self.has_refused.store(true, Ordering::Relaxed);
-        Err(ErrorCode::NotCoordinator)
+        ErrorCode::NotCoordinator
     }
 
     /// The shard's task. It runs until [`Self::stop`], and reopens the view after each error.

@@ -22,6 +22,7 @@ use tracing::{error, info, warn};
 use super::{
     delayed_deletes::DelayedDeletes,
     disk_space::{DiskSpace, DiskSpaceState},
+    latency::DeviceLatency,
 };
 use crate::{
     config::Reserve,
@@ -54,6 +55,7 @@ pub(crate) struct LogDirHandle {
     rolls: Semaphore,
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
+    pub(super) latency: Mutex<DeviceLatency>,
 }
 
 /// Records the duration of each sync.
@@ -76,6 +78,7 @@ impl LogDirHandle {
         Self {
             dir,
             sync_times,
+            latency: Mutex::default(),
             id,
             disk_space: DiskSpace::new(reserve),
             space: Mutex::default(),

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use protocol::{BrokerEpoch, BrokerId, ErrorCode};
+use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch};
 use replica::{ActiveBrokers, Assignment, CommittedIsr, IsrProposal};
 use tracing::debug;
 
@@ -17,6 +17,12 @@ pub(crate) struct Follower {
 }
 
 impl Partition {
+    /// Whether this broker leads the partition in that leader epoch.
+    pub(crate) fn is_leader_in(&self, epoch: LeaderEpoch) -> bool {
+        let state = self.state();
+        state.replica.leader().is_ok() && state.replica.leader_epoch() == epoch
+    }
+
     /// Returns an ISR shrink or expansion to send to the controller, if one is due, and marks it as
     /// pending.
     pub(crate) fn propose_isr(&self, lag_time_max: Duration) -> Option<IsrProposal> {

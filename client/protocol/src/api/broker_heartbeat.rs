@@ -22,6 +22,9 @@ crate::api! {
         /// Ottla's extension: log directories too full to accept produce requests. The controller
         /// moves leadership off them.
         full_log_dirs: Vec<DirectoryId> { 1.., tag 10000 },
+        /// Ottla's extension: the latency of each log directory's device. The controller moves
+        /// leadership off a slow one.
+        log_dir_latencies: Vec<LogDirLatency> { 1.., tag 10160 },
     }
 
     /// The broker's state at the controller.
@@ -32,5 +35,14 @@ crate::api! {
         is_fenced: bool { 0.., default true },
         /// Controlled shutdown is complete: the broker leads no partitions.
         should_shut_down: bool { 0.. },
+    }
+
+    /// The duration of a small synced write in one log directory.
+    struct LogDirLatency {
+        directory: DirectoryId { 0.. },
+        /// The shortest duration in the last seconds, in microseconds.
+        recent_micros: i32 { 0.. },
+        /// The usual duration in the last minutes, in microseconds.
+        baseline_micros: i32 { 0.. },
     }
 }

@@ -123,6 +123,7 @@ pub(super) fn field_names(value: &impl std::fmt::Debug) -> Vec<String> {
 /// Tagged fields that Kafka does not define.
 const OWN_TAGGED_FIELDS: &[&str] = &[
     "full_log_dirs",
+    "log_dir_latencies",
     "is_full",
     "is_atomic",
     "catch_up",

@@ -207,6 +207,8 @@ impl EventView {
             ("broker-fenced", _) => format!("broker {broker} is fenced{reason}"),
             ("broker-leaving", _) => format!("broker {broker} is in controlled shutdown"),
             ("broker-lost-directories", _) => format!("broker {broker} lost replicas{reason}"),
+            ("broker-disk-slow", _) => format!("a disk of broker {broker} is slow"),
+            ("broker-disk-recovered", _) => format!("a disk of broker {broker} is no longer slow"),
             ("broker-unregistered", _) => format!("broker {broker} is unregistered"),
             ("controller-changed", _) => format!("controller {broker} is active{reason}"),
             (_, Some(topic)) => self.leader_description(topic),

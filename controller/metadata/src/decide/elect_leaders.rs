@@ -86,9 +86,9 @@ impl ClusterImage {
         }
     }
 
-    /// Moves leadership back to preferred replicas that are in the ISR and have free disk space,
-    /// for at most [`ELECTIONS_PER_ROUND_MAX`] partitions. The response is the number of partitions
-    /// moved.
+    /// Moves leadership back to preferred replicas that are in the ISR and whose directory is
+    /// neither full nor slow, for at most [`ELECTIONS_PER_ROUND_MAX`] partitions. The response is
+    /// the number of partitions moved.
     pub fn balance_leaders(&self, settings: &Settings, full: &FullLogDirs) -> Decision<usize> {
         let preferred_has_space = |partition: &Partition| {
             partition.replicas.first().is_some_and(|id| has_free_space(partition, *id, full))
@@ -148,6 +148,16 @@ impl ClusterImage {
             return Err(Refusal::new(
                 ErrorCode::ElectionNotNeeded,
                 "Leader election not needed for topic partition.",
+            ));
+        }
+        let is_too_slow =
+            |id: &_| self.is_too_slow_to_lead(&ElectionTrigger::Reevaluate, partition, *id);
+        if election_type == ElectionType::Preferred
+            && partition.replicas.first().is_some_and(is_too_slow)
+        {
+            return Err(Refusal::new(
+                ErrorCode::PreferredLeaderNotAvailable,
+                "The preferred leader's log directory is slow.",
             ));
         }
         self.run_election(topic, partition, election_type, settings)

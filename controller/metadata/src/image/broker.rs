@@ -217,6 +217,11 @@ impl Brokers {
             if level < MetadataVersion::CORDONED_LOG_DIRS && !broker.cordoned_log_dirs.is_empty() {
                 Arc::make_mut(broker).cordoned_log_dirs.clear();
             }
+            if level < MetadataVersion::FAST_FAILOVER
+                && broker.fence_reason == FenceReason::Unresponsive
+            {
+                Arc::make_mut(broker).fence_reason = FenceReason::Silent;
+            }
             if level < MetadataVersion::FAST_FAILOVER && !broker.slow_log_dirs.is_empty() {
                 Arc::make_mut(broker).slow_log_dirs.clear();
             }

@@ -104,11 +104,21 @@ pub enum FenceReason {
     Wish,
     /// The broker completed a controlled shutdown.
     ShutDown,
+    /// The broker responded to neither the controller nor other brokers, and was fenced before its
+    /// session expired. Only from `metadata.version` 3.
+    Unresponsive,
 }
 
 impl FenceReason {
-    const ALL: [Self; 6] =
-        [Self::Unknown, Self::Starting, Self::Silent, Self::Gone, Self::Wish, Self::ShutDown];
+    const ALL: [Self; 7] = [
+        Self::Unknown,
+        Self::Starting,
+        Self::Silent,
+        Self::Gone,
+        Self::Wish,
+        Self::ShutDown,
+        Self::Unresponsive,
+    ];
 }
 
 /// Formats the reason as a clause to follow "fenced: ".
@@ -121,6 +131,7 @@ impl fmt::Display for FenceReason {
             Self::Gone => "its listener refuses connections",
             Self::Wish => "it asked to be",
             Self::ShutDown => "it shut down",
+            Self::Unresponsive => "it stopped responding to the controller and other brokers",
         })
     }
 }

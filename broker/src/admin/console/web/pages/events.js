@@ -17,6 +17,8 @@ const TONES = {
   'broker-fenced': 'critical',
   'broker-leaving': 'warning',
   'broker-lost-directories': 'critical',
+  'broker-disk-slow': 'warning',
+  'broker-disk-recovered': 'good',
   'controller-changed': 'info',
   'partition-offline': 'critical',
 }

@@ -1,0 +1,96 @@
+//! A coordinator's lease on its partition.
+//!
+//! An isolated leader commits nothing, but would serve stale reads forever. A request is therefore
+//! served only if the leadership was confirmed at most [`LEADERSHIP_LEASE`] before it arrived: by the
+//! active controller, or by fetches of all followers in the ISR. The controller fences an
+//! unresponsive broker only after a longer silence.
+//!
+//! On an idle cluster or a slow link, confirmations are less frequent than that. A request then waits
+//! for one, instead of failing.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use controller::failover::LEADERSHIP_LEASE;
+use protocol::bug;
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
+
+use crate::{cluster::ActiveController, replica_manager::partition::Partition};
+
+/// How long a request waits for a confirmation. It covers the election of a new active controller.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// How often a waiting request checks for fetches of the followers.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(super) struct Lease {
+    partition: Arc<Partition>,
+    active_controller: Arc<ActiveController>,
+    session_timeout: Duration,
+    /// The number of waiting requests, and their queue. A request must not overtake an earlier one
+    /// of its connection.
+    waiting: AtomicUsize,
+    queue: Mutex<()>,
+}
+
+/// Counts a request as waiting, until it is served or cancelled.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+impl Lease {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        active_controller: Arc<ActiveController>,
+        session_timeout: Duration,
+    ) -> Self {
+        let (waiting, queue) = (AtomicUsize::new(0), Mutex::new(()));
+        Self { partition, active_controller, session_timeout, waiting, queue }
+    }
+
+    /// Whether the leadership was confirmed within `broker.session.timeout.ms`.
+    pub(super) fn is_confirmed_within_session(&self) -> bool {
+        self.is_confirmed_within(self.session_timeout)
+    }
+
+    fn is_confirmed_within(&self, age: Duration) -> bool {
+        self.active_controller.is_caught_up_within(age) || self.partition.was_followed_within(age)
+    }
+
+    /// Whether the lease covers a request that arrives now. May wait for a confirmation.
+    pub(super) async fn confirm(&self) -> bool {
+        let lease = match bug!(CoordinatorLeaseLastsSession) {
+            true => self.session_timeout,
+            false => LEADERSHIP_LEASE.min(self.session_timeout),
+        };
+        if self.waiting.load(Ordering::SeqCst) == 0 && self.is_confirmed_within(lease) {
+            return true;
+        }
+        let arrived_at = Instant::now();
+        self.waiting.fetch_add(1, Ordering::SeqCst);
+        let _waiting = Waiting(&self.waiting);
+        let _first = self.queue.lock().await;
+        while !self.is_confirmed_within(lease + arrived_at.elapsed()) {
+            // A broker that has been cut off for a whole session sends its clients away at once.
+            if arrived_at.elapsed() >= WAIT_MAX || !self.is_confirmed_within_session() {
+                return false;
+            }
+            let caught_up = self.active_controller.wait_for_catch_up(arrived_at);
+            let _timed_out = timeout(CHECK_INTERVAL, caught_up).await;
+        }
+        true
+    }
+}

@@ -1,0 +1,204 @@
+//! Keeps leadership off log directories whose device is slow.
+//!
+//! The controller decides which directories are slow, and records them in their broker's
+//! registration. A replica there stays in the ISR, and leads only if no other ISR member can.
+
+use protocol::{BrokerEpoch, BrokerId, DirectoryId};
+
+use super::{
+    Decision,
+    elect_leaders::ELECTIONS_PER_ROUND_MAX,
+    full_log_dirs::{FullLogDirs, has_free_space},
+};
+use crate::{
+    ClusterImage, MetadataRecord, MetadataVersion, Partition,
+    election::ElectionTrigger,
+    record::{BrokerRegistrationChangeRecord, PartitionChangeRecord},
+};
+
+impl ClusterImage {
+    /// Replaces a broker's list of slow log directories, and moves leadership off them. The response
+    /// is the number of partitions moved, or `None` if the list stays as it is.
+    pub fn set_slow_log_dirs(
+        &self,
+        id: BrokerId,
+        epoch: BrokerEpoch,
+        mut slow: Vec<DirectoryId>,
+        full: &FullLogDirs,
+    ) -> Decision<Option<usize>> {
+        let Ok(broker) = self.check_broker_epoch(id, epoch) else {
+            return Decision::unchanged(None);
+        };
+        slow.retain(|directory| broker.log_dirs.contains(directory));
+        slow.sort();
+        slow.dedup();
+        if self.metadata_version() < MetadataVersion::FAST_FAILOVER || slow == broker.slow_log_dirs
+        {
+            return Decision::unchanged(None);
+        }
+        let change = MetadataRecord::from(BrokerRegistrationChangeRecord {
+            broker_id: id,
+            broker_epoch: epoch,
+            slow_log_dirs: Some(slow),
+            ..BrokerRegistrationChangeRecord::default()
+        });
+        let mut after = self.clone();
+        after.replay(&change);
+        let Decision { mut records, response } = after.move_leaders_off_slow_dirs(full);
+        records.insert(0, change);
+        Decision { records, response: Some(response) }
+    }
+
+    /// Moves leadership from slow directories to ISR members in directories that are neither slow nor
+    /// full, for a limited number of partitions per call. The response is the number moved.
+    pub fn move_leaders_off_slow_dirs(&self, full: &FullLogDirs) -> Decision<usize> {
+        if self.brokers().iter().all(|broker| broker.slow_log_dirs.is_empty()) {
+            return Decision::unchanged(0);
+        }
+        let partitions = self.topics().iter().flat_map(|topic| {
+            topic.partitions().map(move |(index, partition)| (topic.id, index, partition))
+        });
+        let records: Vec<MetadataRecord> = partitions
+            .filter(|(.., before)| before.leader.is_some_and(|id| self.is_in_slow_dir(before, id)))
+            .filter_map(|(topic_id, partition, before)| {
+                let leader = before.replicas.iter().copied().find(|id| {
+                    self.is_fast_candidate(&ElectionTrigger::Reevaluate, before, *id)
+                        && has_free_space(before, *id, full)
+                })?;
+                let change = PartitionChangeRecord {
+                    topic_id,
+                    partition,
+                    leader: Some(leader),
+                    ..PartitionChangeRecord::default()
+                };
+                Some(change.into())
+            })
+            .take(ELECTIONS_PER_ROUND_MAX)
+            .collect();
+        let response = records.len();
+        Decision { records, response }
+    }
+
+    /// Whether an election passes over replica `id`, because its directory is slow and another ISR
+    /// member can lead. The current leader is replaced only by [`Self::move_leaders_off_slow_dirs`],
+    /// which also knows the full directories.
+    pub(crate) fn is_too_slow_to_lead(
+        &self,
+        trigger: &ElectionTrigger,
+        partition: &Partition,
+        id: BrokerId,
+    ) -> bool {
+        partition.leader != Some(id)
+            && self.is_in_slow_dir(partition, id)
+            && partition.isr.iter().any(|other| self.is_fast_candidate(trigger, partition, *other))
+    }
+
+    /// Whether broker `id` keeps its replica of the partition in a slow directory.
+    #[must_use]
+    pub fn is_in_slow_dir(&self, partition: &Partition, id: BrokerId) -> bool {
+        let Some(broker) = self.brokers().get(id) else { return false };
+        let is_slow = |directory: &DirectoryId| broker.slow_log_dirs.contains(directory);
+        match partition.directory(id).filter(|directory| *directory != DirectoryId::ZERO) {
+            Some(directory) => is_slow(&directory),
+            // The broker has not reported where the replica is.
+            None => !broker.slow_log_dirs.is_empty() && broker.log_dirs.iter().all(is_slow),
+        }
+    }
+
+    fn is_fast_candidate(
+        &self,
+        trigger: &ElectionTrigger,
+        partition: &Partition,
+        id: BrokerId,
+    ) -> bool {
+        partition.isr.contains(&id)
+            && trigger.may_lead(self.brokers(), partition, id)
+            && !self.is_in_slow_dir(partition, id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Event,
+        record::FeatureLevelRecord,
+        test_cluster::{TestCluster, directory, no_full_dirs},
+    };
+
+    fn cluster(replicas: &[i32]) -> TestCluster {
+        let mut cluster = TestCluster::with_brokers(3);
+        cluster.create_on("t", &[replicas]);
+        cluster
+    }
+
+    fn all_dirs(cluster: &TestCluster, id: i32) -> Vec<DirectoryId> {
+        cluster.image.brokers().get(BrokerId(id)).unwrap().log_dirs.clone()
+    }
+
+    fn mark(cluster: &mut TestCluster, id: i32, is_slow: bool) -> Option<usize> {
+        let slow = if is_slow { all_dirs(cluster, id) } else { Vec::new() };
+        let (epoch, full) = (cluster.epoch(id), no_full_dirs(3));
+        let moved =
+            cluster.decide(|image, _| image.set_slow_log_dirs(BrokerId(id), epoch, slow, &full));
+        cluster.check();
+        moved
+    }
+
+    fn balance(cluster: &mut TestCluster) -> usize {
+        cluster.decide(|image, context| image.balance_leaders(context.settings, &no_full_dirs(3)))
+    }
+
+    fn leader(cluster: &TestCluster) -> Option<i32> {
+        cluster.partition("t", 0).leader.map(|leader| leader.0)
+    }
+
+    #[test]
+    fn leadership_leaves_a_slow_directory_and_returns_once_it_has_recovered() {
+        let mut cluster = cluster(&[1, 2, 3]);
+        assert_eq!(mark(&mut cluster, 1, true), Some(1));
+        assert_eq!((leader(&cluster), cluster.partition("t", 0).isr.len()), (Some(2), 3));
+        assert_eq!(mark(&mut cluster, 1, true), None);
+        assert_eq!(balance(&mut cluster), 0);
+        assert_eq!(mark(&mut cluster, 1, false), Some(0));
+        assert_eq!((balance(&mut cluster), leader(&cluster)), (1, Some(1)));
+    }
+
+    #[test]
+    fn failover_passes_over_a_slow_replica_unless_it_is_the_last() {
+        let mut cluster = cluster(&[1, 2, 3]);
+        mark(&mut cluster, 2, true);
+        cluster.fence(1);
+        assert_eq!(leader(&cluster), Some(3));
+        cluster.fence(3);
+        assert_eq!(leader(&cluster), Some(2));
+    }
+
+    #[test]
+    fn leadership_does_not_move_to_a_full_directory() {
+        let mut cluster = cluster(&[1, 2]);
+        let mut full = no_full_dirs(3);
+        full.insert(BrokerId(2), all_dirs(&cluster, 2));
+        let (epoch, slow) = (cluster.epoch(1), all_dirs(&cluster, 1));
+        cluster.decide(|image, _| image.set_slow_log_dirs(BrokerId(1), epoch, slow, &full));
+        assert_eq!(leader(&cluster), Some(1));
+        cluster.decide(|image, _| image.move_leaders_off_slow_dirs(&no_full_dirs(3)));
+        assert_eq!(leader(&cluster), Some(2));
+    }
+
+    #[test]
+    fn unknown_directory_stale_epoch_and_level_2_change_nothing() {
+        let mut cluster = cluster(&[1, 2]);
+        let (epoch, full) = (cluster.epoch(1), no_full_dirs(3));
+        let set = |epoch, slow| cluster.image.set_slow_log_dirs(BrokerId(1), epoch, slow, &full);
+        assert_eq!(set(epoch, vec![directory(2, 1)]).records, []);
+        assert_eq!(set(BrokerEpoch(epoch.0 + 1), all_dirs(&cluster, 1)).records, []);
+        let marked = set(epoch, vec![directory(1, 1)]).records;
+        let event = Event::SlowDirectories { broker: BrokerId(1), before: 0, after: 1 };
+        assert_eq!(cluster.image.event(&marked[0]), Some(event));
+
+        let name = MetadataVersion::FEATURE.to_owned();
+        cluster.commit(vec![FeatureLevelRecord { name, level: 2 }.into()]);
+        assert_eq!(mark(&mut cluster, 1, true), None);
+    }
+}

@@ -1,0 +1,124 @@
+//! ProbeBroker, the Ottla-specific API through which the active controller learns whether a broker
+//! responds to another.
+//!
+//! A request whose target is its receiver gets an immediate response. That is the controller's own
+//! probe.
+
+use std::time::Duration;
+
+use client::{Connection, ConnectionOptions, net::Net};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use metadata::record::BrokerEndpoint;
+use protocol::{BrokerId, ErrorCode};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The upper limit on a request's `timeout_ms`.
+pub const TIMEOUT_MAX: Duration = Duration::from_secs(10);
+
+/// The pause before another attempt, after one that failed at once.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// A probe waits in steps of this length, so that it notices when its own process is not running.
+const STEP: Duration = Duration::from_millis(100);
+
+/// A step that takes longer than this voids the probe: the response may be waiting unread.
+const STEP_TIME_MAX: Duration = Duration::from_millis(500);
+
+protocol::api! {
+    key ProbeBroker, versions 0..=0, flexible 0..;
+
+    /// Requests that a broker probes another.
+    request ProbeBrokerRequest {
+        cluster_id: String { 0.. },
+        /// The broker that this request is meant for. Its advertised address may lead to another.
+        receiver_id: BrokerId { 0.. },
+        /// The broker to probe, at its registered inter-broker listener.
+        target_id: BrokerId { 0.. },
+        /// How long the target has to respond, in milliseconds.
+        timeout_ms: i32 { 0.. },
+    }
+
+    /// The result of the probe.
+    response ProbeBrokerResponse {
+        /// An error means that the receiver makes no statement about the target.
+        error_code: ErrorCode { 0.. },
+        has_responded: bool { 0.. },
+    }
+}
+
+/// Whether the broker at `endpoint` answers an ApiVersions request within `limit`. `None` if it does
+/// not, but this process was paused or starved meanwhile.
+pub async fn responds_within(
+    net: &dyn Net,
+    endpoint: &BrokerEndpoint,
+    limit: Duration,
+) -> Option<bool> {
+    let options = options(limit);
+    let responding = async {
+        while Connection::open(net, &endpoint.host, endpoint.port, &options).await.is_err() {
+            sleep(RETRY_BACKOFF).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = responding => Some(true),
+        was_running = sleep_and_check_running(limit) => was_running.then_some(false),
+    }
+}
+
+/// Sleeps for `time`. Returns false, possibly sooner, if this process stopped running in between.
+pub(super) async fn sleep_and_check_running(time: Duration) -> bool {
+    let started_at = Instant::now();
+    while started_at.elapsed() < time {
+        let step_started_at = Instant::now();
+        sleep(STEP.min(time.saturating_sub(started_at.elapsed()))).await;
+        if step_started_at.elapsed() > STEP_TIME_MAX {
+            return false;
+        }
+    }
+    true
+}
+
+/// Sends the request to all of the receiver's endpoints, since the controller may reach only some.
+/// Returns the first `has_responded`, or `None` if there is none within `limit`.
+pub(super) async fn call(
+    net: &dyn Net,
+    endpoints: &[BrokerEndpoint],
+    request: &ProbeBrokerRequest,
+    limit: Duration,
+) -> Option<bool> {
+    let options = options(limit);
+    let mut calls = FuturesUnordered::new();
+    for endpoint in endpoints {
+        calls.push(call_endpoint(net, endpoint, request, &options));
+    }
+    let first = async {
+        while let Some(result) = calls.next().await {
+            if result.is_some() {
+                return result;
+            }
+        }
+        None
+    };
+    timeout(limit, first).await.ok().flatten()
+}
+
+async fn call_endpoint(
+    net: &dyn Net,
+    endpoint: &BrokerEndpoint,
+    request: &ProbeBrokerRequest,
+    options: &ConnectionOptions,
+) -> Option<bool> {
+    let connection = Connection::open(net, &endpoint.host, endpoint.port, options).await.ok()?;
+    let response = connection.call(request).await.ok()?;
+    response.error_code.is_none().then_some(response.has_responded)
+}
+
+fn options(limit: Duration) -> ConnectionOptions {
+    ConnectionOptions {
+        client_id: Some("ottla-probe".to_owned()),
+        connect_timeout: limit,
+        request_timeout: limit,
+        ..ConnectionOptions::default()
+    }
+}
