@@ -138,6 +138,8 @@ planted_bugs! {
     assign_before_revocation,
     offset_commit_ack_before_replication,
     coordinator_does_not_resign,
+    coordinator_lease_lasts_session,
+    one_witness_fences_broker,
     offsets_expire_with_members,
     coordinator_serves_before_load,
     static_member_not_fenced,

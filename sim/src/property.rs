@@ -138,6 +138,10 @@ properties! {
     RETRIES_SUCCEED: "retries-succeed" = "V5",
     /// The logs of deleted topics are removed from all brokers.
     DELETION_COMPLETES: "deletion-completes" = "V6",
+    /// An unresponsive broker, or one with a slow disk, loses its leaderships within the documented time.
+    TIMELY_FAILOVER: "timely-failover" = "timely-failover",
+    /// A broker that responds, on a disk as fast as its peers', keeps its leaderships.
+    NO_FALSE_FAILOVER: "no-false-failover" = "no-false-failover",
 
     // Results of workloads
     /// Acknowledged records are in the final log, once and in order.

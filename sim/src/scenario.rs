@@ -9,6 +9,7 @@ mod damaged_store;
 mod deleted_records;
 mod epochs;
 mod failover;
+mod failure_detection;
 mod follower_reads;
 mod full_disk;
 mod group_fixture;
@@ -87,6 +88,17 @@ scenarios! {
         power_loss::synced_records_survive_cluster_power_loss,
         power_loss::cluster_power_loss_loses_only_unsynced_tail,
         upgrade::metadata_version_upgrade_and_downgrade,
+    }
+    FAILURE_DETECTION_ON_COMBINED_NODES on (failure_detection::combined_nodes) {
+        failure_detection::unresponsive_broker_is_replaced_within_3_s,
+        failure_detection::slow_disk_loses_its_leaders_until_it_recovers,
+    }
+    FAILURE_DETECTION on (failure_detection::separate_controllers) {
+        failure_detection::one_broken_link_deposes_no_leader,
+        failure_detection::loaded_cluster_moves_no_leader,
+        failure_detection::early_fencing_needs_metadata_version_3,
+        failure_detection::coordinator_lease_ends_before_early_fencing,
+        failure_detection::stalled_disk_loses_its_leaders_within_10_s,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
@@ -252,6 +264,8 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     COMBINED_NODES,
     SEPARATE_CONTROLLERS,
     FULL_FOLLOWER,
+    FAILURE_DETECTION_ON_COMBINED_NODES,
+    FAILURE_DETECTION,
     GROUPS_ON_COMBINED_NODES,
     GROUPS_WITH_SEPARATE_CONTROLLERS,
     OFFSETS_LOG,

@@ -1,0 +1,18 @@
+//! A coordinator's lease still assumes the full broker session.
+//!
+//! The controller fences an isolated broker within seconds, and its successor accepts offset commits.
+//! The old coordinator trusts its last confirmation for a whole session, and keeps returning the older
+//! offsets. A lease must end before the earliest time at which its holder can be replaced.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::ONE_COORDINATOR;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::CoordinatorLeaseLastsSession,
+    title: "A coordinator's lease outlasts its early fencing",
+    tier: Tier::Canary,
+    hunting_ground: "coordinator_lease_ends_before_early_fencing",
+    properties: &[ONE_COORDINATOR],
+};
