@@ -8,6 +8,7 @@
 
 mod cluster_id;
 mod console;
+pub(crate) mod cordon;
 mod defaults;
 mod describe;
 mod endpoints;
@@ -462,5 +463,13 @@ fn log_dirs(settings: &mut Settings) -> Result<Vec<PathBuf>, ConfigError> {
             settings.describe(key)
         )));
     }
+    cordon::check(&settings.list(metadata::CORDONED_LOG_DIRS).join(","), &dirs).map_err(
+        |reason| {
+            ConfigError::Rule(format!(
+                "{}: {reason}",
+                settings.describe(metadata::CORDONED_LOG_DIRS)
+            ))
+        },
+    )?;
     Ok(dirs)
 }

@@ -88,7 +88,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Starts the log cleaners, which end with `shutdown`, and the tasks that talk to the controller,
+    /// Starts the log cleaners and the mover, which end with `shutdown`, and the tasks that talk to the controller,
     /// which the supervisor ends. The logs may be closed once all returned handles have completed.
     pub(crate) fn start(
         &self,
@@ -102,6 +102,7 @@ impl ReplicaManager {
             self.alter_partition.start(supervisor, config, cluster, partitions),
             tokio::spawn(Arc::clone(&self.fetchers).join_at_shutdown()),
             self.directory_assignments.start(supervisor, cluster),
+            tokio::spawn(log_dirs::LogMover::new(self, shutdown).run()),
         ]);
         tasks
     }

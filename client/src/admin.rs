@@ -10,6 +10,7 @@ mod elections;
 mod features;
 mod groups;
 mod hanging;
+mod log_dirs;
 mod offsets;
 mod partitions;
 mod producers;

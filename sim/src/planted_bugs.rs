@@ -128,6 +128,8 @@ planted_bugs! {
     recovery_point_ahead_of_sync,
     index_not_truncated,
     follower_skips_crc_check,
+    switch_before_copy_is_synced,
+    switch_skips_last_appends,
     retention_above_high_watermark,
     compaction_above_high_watermark,
     compaction_drops_epoch,

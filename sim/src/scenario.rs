@@ -17,6 +17,7 @@ mod group_members;
 mod groups;
 mod interim_leader;
 mod late_requests;
+mod log_dir_moves;
 mod min_isr;
 mod new_topics;
 mod offsets_log;
@@ -102,6 +103,10 @@ scenarios! {
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
+    }
+    LOG_DIR_MOVES on (log_dir_moves::three_brokers_with_two_log_dirs) {
+        log_dir_moves::moved_logs_survive_cluster_power_loss,
+        log_dir_moves::interrupted_log_move_leaves_one_log,
     }
     SEPARATE_CONTROLLERS on (three_brokers) {
         acks_one::acks_1_loss_begins_at_next_leader_epoch,
@@ -264,6 +269,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     COMBINED_NODES,
     SEPARATE_CONTROLLERS,
     FULL_FOLLOWER,
+    LOG_DIR_MOVES,
     FAILURE_DETECTION_ON_COMBINED_NODES,
     FAILURE_DETECTION,
     GROUPS_ON_COMBINED_NODES,

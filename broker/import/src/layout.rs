@@ -238,7 +238,7 @@ fn registration(node: &Node) -> RegisterBrokerRecord {
 fn place(cluster: &Cluster, topics: &mut [Topic]) {
     let mut image = ClusterImage::default();
     cluster.brokers().for_each(|node| image.replay(&registration(node).into()));
-    let mut placer = ReplicaPlacer::new(image.brokers(), image.topics());
+    let mut placer = ReplicaPlacer::new(&image);
     let mut loads: BTreeMap<_, _> = cluster
         .brokers()
         .map(|node| (node.id, vec![(0_u64, 0_usize); node.log_dirs.len()]))

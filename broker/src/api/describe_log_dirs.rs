@@ -1,5 +1,5 @@
 //! DescribeLogDirs: this broker's log directories, with their free space and the size of each
-//! replica.
+//! replica. A replica that is moving is also listed in its target directory, as a future replica.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,19 +52,33 @@ fn logs_by_dir(
     requested: Option<&BTreeSet<(TopicName, PartitionIndex)>>,
 ) -> BTreeMap<Box<Path>, Logs> {
     let mut by_dir: BTreeMap<_, Logs> = BTreeMap::new();
+    // Read before the directories, so that a replica that switches meanwhile does not look cancelled.
+    let moves = broker.replicas.log_dirs.moves.all();
     for partition in broker.replicas.partitions.all() {
         let (topic, index) = (partition.topic(), partition.name().partition);
         if requested.is_some_and(|requested| !requested.contains(&(topic.clone(), index))) {
             continue;
         }
         let size = i64::try_from(partition.size_in_bytes()).unwrap_or(i64::MAX);
-        let logs = by_dir.entry(partition.log_dir().path().into()).or_default();
+        let dir = partition.log_dir();
+        let logs = by_dir.entry(dir.path().into()).or_default();
         logs.entry(topic.clone()).or_default().push(DescribeLogDirsPartition {
             partition_index: index,
             partition_size: size,
             offset_lag: i64::try_from(partition.status().lag()).unwrap_or(i64::MAX),
             is_future_key: false,
         });
+        let Some(future) = moves.get(&partition.key()) else { continue };
+        let target = future.target.map(|target| &broker.replicas.log_dirs.all()[target]);
+        if let Some(target) = target.filter(|target| !Arc::ptr_eq(target, dir)) {
+            let logs = by_dir.entry(target.path().into()).or_default();
+            logs.entry(topic.clone()).or_default().push(DescribeLogDirsPartition {
+                partition_index: index,
+                partition_size: i64::try_from(future.copied_bytes).unwrap_or(i64::MAX),
+                offset_lag: partition.copy_lag(future.copied_end),
+                is_future_key: true,
+            });
+        }
     }
     by_dir
 }
@@ -85,6 +99,7 @@ fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> Describ
         topics: topics.collect(),
         total_bytes: bytes(dir.space().map(|space| space.total)),
         usable_bytes: bytes(dir.space().map(|space| space.free)),
+        is_cordoned: dir.is_cordoned(),
         is_full: dir.disk_space_state() < DiskSpaceState::Normal,
     }
 }

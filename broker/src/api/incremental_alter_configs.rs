@@ -28,7 +28,12 @@ pub(super) async fn handle(
 ) -> IncrementalAlterConfigsResponse {
     let is_logger = |it: &mut AlterConfigsResource| it.resource_type == RESOURCE_BROKER_LOGGER;
     let loggers: Vec<_> = request.resources.extract_if(.., is_logger).collect();
-    let local = broker_loggers::alter(&broker, &context, &loggers, request.validate_only);
+    let mut local = broker_loggers::alter(&broker, &context, &loggers, request.validate_only);
+    local.extend(super::cordon_check::refuse_unknown_paths(
+        &broker,
+        &context,
+        &mut request.resources,
+    ));
     if request.resources.is_empty() && !local.is_empty() {
         return IncrementalAlterConfigsRequest::response(local);
     }

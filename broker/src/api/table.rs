@@ -85,6 +85,7 @@ static APIS: &[Api] = &[
     api!(txn_offset_commit::handle, Brokers),
     api!(describe_configs::handle, Both),
     api!(alter_configs::handle, Both).forwardable(),
+    api!(alter_replica_log_dirs::handle, Brokers),
     api!(describe_log_dirs::handle, Brokers),
     api!(create_partitions::handle, Both).forwardable(),
     api!(delete_groups::handle, Brokers),

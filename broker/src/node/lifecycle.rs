@@ -283,6 +283,7 @@ impl Lifecycle {
             want_fence: false,
             want_shut_down: self.state == State::ShuttingDown,
             offline_log_dirs: self.log_dirs.offline(),
+            cordoned_log_dirs: self.log_dirs.cordoned(),
             full_log_dirs: self.log_dirs.full(),
             log_dir_latencies: self.log_dirs.latencies(),
         };

@@ -46,6 +46,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
     async fn publish(&self, image: Arc<ClusterImage>, index: i64) {
         let Broker { replicas, groups, cluster, env, .. } = &*self.broker;
         let _changing = self.changing.lock().await;
+        replicas.log_dirs.update_cordons(&image);
         let delta = replicas.apply_delta(&image).await;
         self.update_coordinators();
         let deleted: Vec<_> =

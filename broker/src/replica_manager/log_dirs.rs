@@ -1,11 +1,17 @@
-//! The log manager: places partitions in this broker's log directories, and opens, deletes and
-//! closes their logs. Kafka's `LogManager`.
+//! The log manager: places partitions in this broker's log directories, and opens, moves, deletes
+//! and closes their logs. Kafka's `LogManager`.
 
+mod copy_throttle;
+mod cordons;
+mod current;
 mod delayed_deletes;
 mod disk_space;
 mod handle;
 mod latency;
 mod latency_probe;
+mod move_requests;
+mod mover;
+mod moves;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -21,19 +27,24 @@ use protocol::{
     records::{BatchHeader, EndTransactionMarker},
 };
 use replica::{ProducerStates, Replica};
-use storage::{AbortedTxn, Log, LogDir, Removal, Replay};
+use storage::{AbortedTxn, FoundLogs, Log, LogDir, MoveDir, Removal, Replay};
 use tokio::{sync::Semaphore, task::JoinHandle};
 use tracing::{error, warn};
 
 use crate::{
     config::BrokerConfig,
     metrics::Metrics,
-    replica_manager::partition::{self, Partition, PartitionState, ReplicaObserver},
+    replica_manager::{
+        Key,
+        partition::{self, Partition, PartitionState, ReplicaObserver},
+    },
     runtime::{Env, blocking, observer::ReplicaId},
 };
 
+pub(crate) use current::CurrentLogDir;
 pub(crate) use disk_space::DiskSpaceState;
 pub(crate) use handle::LogDirHandle;
+pub(super) use mover::LogMover;
 
 /// The most logs that one job on the blocking pool opens.
 const LOGS_PER_JOB_MAX: usize = 32;
@@ -76,6 +87,14 @@ pub(crate) struct LogManager {
     /// Second logs of partitions that also have one in another directory. They arise when a
     /// directory was missing for a while.
     duplicates: Mutex<Vec<(TopicPartition, usize)>>,
+    pub(crate) moves: moves::Moves,
+    /// The directories of the moves that the previous process has left unfinished.
+    interrupted: Vec<MoveDir>,
+    /// The replicas whose log may have moved to a directory that could not be opened.
+    in_doubt: BTreeSet<Key>,
+    /// Whether a log is gone that the controller may still expect in the directory that it left.
+    has_lost_moved_log: bool,
+    cordon: Mutex<Option<cordons::AppliedCordon>>,
     /// The tasks that remove the files of deleted logs. `removal_lock` lets one run at a time.
     removals: Mutex<Vec<JoinHandle<()>>>,
     removal_lock: Arc<tokio::sync::Mutex<()>>,
@@ -91,16 +110,24 @@ impl LogManager {
         metrics: Arc<Metrics>,
     ) -> Result<Self, storage::Error> {
         let (mut locations, mut duplicates) = (BTreeMap::new(), Vec::new());
+        let opened: Vec<_> = dirs.iter().map(|(dir, _)| Arc::clone(dir)).collect();
+        let found = FoundLogs::recover(&opened, !has_unopened_dirs, &|| env.entropy.uuid())?;
+        for (dir_index, partition) in found.logs {
+            match locations.entry(partition) {
+                Entry::Vacant(entry) => drop(entry.insert(dir_index)),
+                Entry::Occupied(entry) => duplicates.push((entry.key().clone(), dir_index)),
+            }
+        }
+        for path in &found.orphaned {
+            warn!(
+                path = %path.display(),
+                "a moved log is missing from its new directory; kept its former copy as stray"
+            );
+        }
         let mut handles = Vec::new();
-        for (dir_index, (dir, id)) in dirs.into_iter().enumerate() {
+        for (dir, id) in dirs {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
-            }
-            for partition in dir.partitions()? {
-                match locations.entry(partition) {
-                    Entry::Vacant(entry) => drop(entry.insert(dir_index)),
-                    Entry::Occupied(entry) => duplicates.push((entry.key().clone(), dir_index)),
-                }
             }
             let handle = LogDirHandle::new(dir, id, config.log_dir_reserve());
             handle.check_disk_space();
@@ -114,6 +141,11 @@ impl LogManager {
             has_unopened_dirs,
             locations: Mutex::new(locations),
             duplicates: Mutex::new(duplicates),
+            moves: moves::Moves::default(),
+            interrupted: found.move_dirs,
+            in_doubt: found.in_doubt,
+            has_lost_moved_log: !found.orphaned.is_empty(),
+            cordon: Mutex::default(),
             removals: Mutex::default(),
             removal_lock: Arc::default(),
         })
@@ -156,6 +188,10 @@ impl LogManager {
 
     /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
     pub(crate) fn previous_broker_epoch(&self) -> BrokerEpoch {
+        if self.has_lost_moved_log {
+            // The replica restarts empty, and must not stay in the ELR.
+            return BrokerEpoch(-1);
+        }
         let epochs: Option<Vec<_>> =
             self.dirs.iter().map(|handle| handle.dir.previous_broker_epoch()).collect();
         // Markers with different epochs mean that the broker as a whole did not shut down cleanly.
@@ -254,7 +290,17 @@ impl LogManager {
         created: &mut BTreeSet<usize>,
     ) -> Result<Arc<Partition>, storage::Error> {
         let now = self.env.clock.now();
-        let (dir_index, mut exists) = self.locate_or_assign(&request.name);
+        let key = (request.topic_id, request.name.partition);
+        if self.in_doubt.contains(&key) {
+            let is_open =
+                |path: &&std::path::PathBuf| self.dirs.iter().any(|it| it.path() == *path);
+            let path = self.config.log_dirs.iter().find(|path| !is_open(path));
+            let reason = "it may hold this log, which was moving between directories".to_owned();
+            let path = path.cloned().unwrap_or_default();
+            return Err(storage::Error::LogDirOffline { path, reason });
+        }
+        let (dir_index, mut exists) =
+            self.locate_or_assign(&request.name, self.moves.preferred(key));
         let handle = &self.dirs[dir_index];
         handle.begin_writing().inspect_err(|_| {
             // No log was created, so a retry may choose another directory.
@@ -305,7 +351,8 @@ impl LogManager {
             PartitionState::new(replica, log, Arc::clone(&request.config), jitter_seed, observer);
         let metrics = Arc::clone(&self.metrics);
         let name = request.name.clone();
-        Ok(Partition::new(name, Arc::clone(handle), state, metrics, is_new))
+        self.moves.forget_preferred(key);
+        Ok(Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new))
     }
 
     fn open_replica(
@@ -375,8 +422,12 @@ impl LogManager {
     }
 
     /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
-    /// a new log.
-    fn locate_or_assign(&self, partition: &TopicPartition) -> (usize, bool) {
+    /// a new log: the `preferred` one of AlterReplicaLogDirs, or else that with the fewest logs.
+    fn locate_or_assign(
+        &self,
+        partition: &TopicPartition,
+        preferred: Option<usize>,
+    ) -> (usize, bool) {
         let mut locations = self.locations();
         if let Some(dir_index) = locations.get(partition) {
             return (*dir_index, true);
@@ -386,9 +437,17 @@ impl LogManager {
             counts[*dir_index] += 1;
         }
         let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
-        // A directory that refuses produce requests is the last choice.
+        // A directory that refuses produce requests is a late choice. A cordoned one is the last: the
+        // controller may have placed the replica before it learned of the cordon.
         let is_full = |index: usize| self.dirs[index].disk_space_state() < DiskSpaceState::Normal;
-        let dir_index = online.min_by_key(|index| (is_full(*index), counts[*index]));
+        let dir_index = online.min_by_key(|&index| {
+            (
+                self.dirs[index].is_cordoned(),
+                is_full(index),
+                preferred != Some(index),
+                counts[index],
+            )
+        });
         let dir_index = dir_index.unwrap_or(0);
         locations.insert(partition.clone(), dir_index);
         (dir_index, false)
@@ -397,6 +456,7 @@ impl LogManager {
     /// Deletes the logs of partitions in parallel. Their files are removed in the background.
     pub(crate) async fn delete_all(&self, partitions: Vec<Arc<Partition>>) {
         let deletions = partitions.into_iter().map(|partition| async move {
+            self.moves.redirect(partition.key(), None);
             partition.log_dir().cancel_sync(partition.name());
             let removal = partition.delete(self.env.entropy.uuid()).await;
             (partition, removal)

@@ -16,6 +16,7 @@ mod fetched_batches;
 mod follower;
 mod leader;
 mod maintenance;
+mod moving;
 mod observer;
 mod produced_batch;
 mod queued_appends;
@@ -58,6 +59,7 @@ pub(crate) use fetch_waiter::FetchWaiter;
 use fetched_batches::FetchedBatches;
 pub(crate) use follower::{FetchBlocked, FetchOutcome, FollowerFetch};
 pub(crate) use leader::Follower;
+pub(crate) use moving::Switch;
 pub(crate) use observer::ReplicaObserver;
 use produced_batch::ProducedBatch;
 pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
@@ -71,7 +73,7 @@ pub(crate) use usage::ReplicaUsage;
 use crate::{
     metrics::{Metrics, Traffic},
     replica_manager::{
-        log_dirs::{DiskSpaceState, LogDirHandle},
+        log_dirs::{CurrentLogDir, DiskSpaceState, LogDirHandle},
         storage_error::error_code_for,
     },
 };
@@ -82,11 +84,12 @@ pub(crate) struct Partition {
     name: TopicPartition,
     is_new: bool,
     topic_id: TopicId,
-    log_dir: Arc<LogDirHandle>,
+    log_dir: CurrentLogDir,
     state: Mutex<PartitionState>,
-    /// Held during a sync, retention, a step of compaction, a truncation, closing and deletion.
+    /// Held during a sync, retention, a step of compaction, a truncation, a switch of log
+    /// directory, closing and deletion.
     maintenance_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Held while appends must wait: during a roll, a truncation, closing and deletion.
+    /// Held while appends must wait: during a roll, a truncation, a switch, closing and deletion.
     roll_lock: tokio::sync::Mutex<()>,
     /// Whether a task waits for `maintenance_lock` in order to sync.
     is_sync_waiting: AtomicBool,
@@ -146,7 +149,7 @@ pub(crate) struct AppendResult {
 impl Partition {
     pub(crate) fn new(
         name: TopicPartition,
-        log_dir: Arc<LogDirHandle>,
+        log_dir: CurrentLogDir,
         state: PartitionState,
         metrics: Arc<Metrics>,
         is_new: bool,
@@ -183,6 +186,7 @@ impl Partition {
         &self.name.topic
     }
 
+    /// The directory that holds the log now. A move changes it.
     pub(crate) fn log_dir(&self) -> &Arc<LogDirHandle> {
         &self.log_dir
     }
@@ -388,6 +392,10 @@ impl Partition {
         state: &mut PartitionState,
         error: &storage::Error,
     ) -> ErrorCode {
+        if self.has_moved_from(state, error) {
+            // The client retries, and then reads from the new directory.
+            return ErrorCode::NotLeaderOrFollower;
+        }
         error!(partition = %self.name, error = %error, "storage failed");
         if self.log_dir.is_offline() {
             state.take_offline();

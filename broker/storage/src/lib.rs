@@ -32,10 +32,10 @@ pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use leader_epoch_cache::EpochEntry;
 pub use log::{
-    AgeLookup, CleanerBacklog, DeletionJob, FirstBatch, Log, RollJob, Slice, SwapJob, SyncJob,
-    TimestampOffset, TimestampSearch,
+    AgeLookup, CleanerBacklog, CopyProgress, CopySource, DeletionJob, FirstBatch, Log, LogCopy,
+    RollJob, Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
 };
-pub use log_dir::{LogDir, Removal, StoppedLog, StoppedLogDir};
+pub use log_dir::{FoundLogs, LogDir, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir};
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
 pub use replay::{Replay, read_marker};

@@ -6,6 +6,7 @@
 
 mod append;
 mod cleaning;
+mod copy;
 mod offset_validator;
 mod producer_replay;
 mod read;
@@ -36,6 +37,7 @@ use crate::{
 };
 
 pub use cleaning::{CleanerBacklog, SwapJob};
+pub use copy::{CopyProgress, CopySource, LogCopy, SwitchFailure};
 pub use read::{FirstBatch, Slice};
 pub use retention::DeletionJob;
 pub use roll::RollJob;
@@ -70,7 +72,7 @@ pub struct Log {
     truncation_count: Arc<AtomicU64>,
     /// Whether a truncation has started to remove records and has not completed.
     is_partially_truncated: bool,
-    /// Whether a [`RollJob`] is in progress.
+    /// Whether a [`RollJob`], or the switch to a [`LogCopy`], is in progress.
     is_rolling: bool,
     /// Whether a working copy is being truncated, so that the files may not match this log.
     is_truncating: bool,

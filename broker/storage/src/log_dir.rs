@@ -6,6 +6,7 @@
 
 mod checkpoint;
 mod latency_probe;
+mod moves;
 mod stopped;
 
 use std::{
@@ -35,6 +36,8 @@ use crate::{
     partition_metadata,
 };
 use checkpoint::Checkpoint;
+pub(crate) use moves::CheckpointedOffsets;
+pub use moves::{FoundLogs, MoveDir, MoveRole};
 pub use stopped::{StoppedLog, StoppedLogDir};
 
 pub(crate) const LOCK: &str = ".lock";
@@ -220,9 +223,7 @@ impl LogDir {
     ) -> Result<Log, Error> {
         self.before_write()?;
         let path = self.log_path(partition);
-        if self.has_log(partition)? {
-            return Err(Error::Io { path, source: ErrorKind::AlreadyExists.into() });
-        }
+        self.ensure_no_log(partition)?;
         // Remove the checkpoint entries of an earlier log with the same name.
         for checkpoint in self.checkpoints() {
             self.check(checkpoint.path(), checkpoint.remove(&*self.disk, partition))?;
@@ -322,7 +323,7 @@ impl LogDir {
             synced => self.check_sync(&self.path, synced)?,
         }
         // In memory only: `create_log_unsynced` rewrites the files before the name is reused.
-        self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
+        self.forget_log(partition);
         Ok(())
     }
 

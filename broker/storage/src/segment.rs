@@ -40,10 +40,21 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(Offset, &str)> {
     well_formed.then(|| digits.parse().ok()).flatten().map(|base| (Offset(base), extension))
 }
 
+/// Identifies the batches of a segment. While it stays the same, the `.log` file only grows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ContentId(Arc<()>);
+
+impl PartialEq for ContentId {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
 /// A segment. A clone shares its files, so that a job can work on them outside the partition lock.
 #[derive(Clone, Debug)]
 pub(crate) struct Segment {
     pub(crate) base_offset: Offset,
+    pub(crate) content: ContentId,
     pub(crate) log: Arc<SegmentFile>,
     pub(crate) offset_index: OffsetIndex,
     pub(crate) time_index: TimeIndex,
@@ -91,6 +102,7 @@ impl Segment {
         let txn_index = SegmentFile::readable(dir, path.join(name(txn_index::EXTENSION)));
         Self {
             base_offset: base,
+            content: ContentId::default(),
             log: file(LOG),
             offset_index: OffsetIndex::empty(file(INDEX), base),
             time_index: TimeIndex::empty(file(TIME_INDEX), base),
@@ -379,6 +391,16 @@ impl Segment {
         self.has_files = false;
     }
 
+    /// Switches to copies of the files in the partition directory `path` of `dir`. Opens none.
+    pub(crate) fn relocate(&mut self, dir: &Arc<LogDir>, path: &Path) {
+        // A segment that the cleaner has written beside the former files must not be swapped in.
+        self.content = ContentId::default();
+        self.log = self.log.relocated(dir, path);
+        self.offset_index.replace_handle(self.offset_index.file().relocated(dir, path));
+        self.time_index.replace_handle(self.time_index.file().relocated(dir, path));
+        self.txn_index.replace_handle(self.txn_index.file().relocated(dir, path));
+    }
+
     /// The largest timestamp and the last offset of its batch; -1 if no record has a timestamp. The
     /// first call on a closed segment reads the time index.
     pub(crate) fn max_timestamp(&self) -> Result<TimeEntry, Error> {
@@ -519,6 +541,7 @@ impl Segment {
     /// Truncates the `.log` file and the indexes, durably. Old bytes that reappeared after a crash
     /// would be mistaken for later appends.
     pub(crate) fn truncate_to(&mut self, position: u64, offset: Offset) -> Result<(), Error> {
+        self.content = ContentId::default();
         self.log.truncate(position)?;
         self.log.sync()?;
         self.size = position;

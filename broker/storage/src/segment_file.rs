@@ -57,6 +57,12 @@ impl SegmentFile {
         Self::new(&self.dir, self.path.clone(), mode)
     }
 
+    /// An unopened handle to the file of the same name in the partition directory `path` of `dir`.
+    pub(crate) fn relocated(&self, dir: &Arc<LogDir>, path: &Path) -> Arc<Self> {
+        let name = self.path.file_name().expect("a segment's file has a name");
+        Self::new(dir, path.join(name), self.mode)
+    }
+
     /// Creates an empty temporary file that will replace this one.
     pub(crate) fn temporary(&self) -> Result<Arc<Self>, Error> {
         let mut path = self.path.clone().into_os_string();

@@ -178,6 +178,11 @@ impl TxnIndex {
         self.file = self.file.reopened(Mode::Read);
     }
 
+    /// Replaces the handle with a read-only one to a copy of the file.
+    pub(crate) fn replace_handle(&mut self, file: Arc<SegmentFile>) {
+        self.file = file;
+    }
+
     pub(crate) fn file(&self) -> &Arc<SegmentFile> {
         &self.file
     }

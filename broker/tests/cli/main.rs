@@ -24,6 +24,7 @@ mod explain;
 mod groups;
 mod help;
 mod import;
+mod log_dirs;
 mod logging;
 mod man_pages;
 mod metadata_tree;

@@ -27,7 +27,7 @@ async fn describe(
 async fn every_log_directory_is_described_with_partition_sizes() {
     let (node, _topic) = with_two_directories().await;
     let mut client = node.connect().await;
-    for version in 1..=4 {
+    for version in 1..=5 {
         let dirs = describe(&mut client, version, None).await;
         assert_eq!(dirs.len(), 2);
         for dir in dirs {

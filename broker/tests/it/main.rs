@@ -36,6 +36,7 @@ mod full_disk;
 mod groups;
 mod health;
 mod list_offsets;
+mod log_dir_moves;
 mod log_dirs;
 mod log_noise;
 mod metadata;

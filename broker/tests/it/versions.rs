@@ -8,6 +8,7 @@ use protocol::{
         add_raft_voter::AddRaftVoterRequest,
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
+        alter_replica_log_dirs::AlterReplicaLogDirsRequest,
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
@@ -158,6 +159,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DeleteTopicsRequest::default()).await;
     call_at_every_version(&mut c, DeleteRecordsRequest::default()).await;
     call_at_every_version(&mut c, DescribeConfigsRequest::default()).await;
+    call_at_every_version(&mut c, AlterReplicaLogDirsRequest::default()).await;
     call_at_every_version(&mut c, DescribeLogDirsRequest::default()).await;
     call_at_every_version(&mut c, AlterConfigsRequest::default()).await;
     call_at_every_version(&mut c, IncrementalAlterConfigsRequest::default()).await;

@@ -94,6 +94,10 @@ bugs! {
     IndexNotTruncated,
     /// A follower does not check the CRC of replicated batches.
     FollowerSkipsCrcCheck,
+    /// A log switches to its copy in another log directory before that copy is synced.
+    SwitchBeforeCopyIsSynced,
+    /// The switch to another log directory omits the batches appended since the last copy step.
+    SwitchSkipsLastAppends,
     /// Retention deletes records that are not yet replicated.
     RetentionAboveHighWatermark,
     /// Compaction takes records that are not yet replicated into account.

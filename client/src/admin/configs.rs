@@ -268,7 +268,7 @@ impl Admin {
     }
 
     /// A connection to `broker`, or to any broker for `None`.
-    async fn connection_to(
+    pub(super) async fn connection_to(
         &self,
         pool: &Pool,
         broker: Option<BrokerId>,

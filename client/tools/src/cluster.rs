@@ -4,6 +4,7 @@ mod can_stop;
 mod current;
 mod events;
 mod liveness;
+mod log_dirs;
 mod metadata;
 mod quorum;
 mod source;
@@ -58,6 +59,8 @@ enum Action {
     Quorum(quorum::Quorum),
     /// Check that a node can stop without losing the quorum or going below a minimum ISR.
     CanStop(can_stop::CanStop),
+    /// Show the log directories with their sizes and free space, or move replicas between them.
+    LogDirs(log_dirs::LogDirs),
     /// Browse the metadata as a tree, live or from the disk of a stopped controller.
     Metadata(metadata::Metadata),
     /// Unregister brokers that were removed permanently.
@@ -110,6 +113,7 @@ impl Cluster {
             Some(Action::Upgrade(upgrade)) => {
                 upgrade.connect.clone().within(upgrade.run(context)).await
             }
+            Some(Action::LogDirs(log_dirs)) => Box::pin(log_dirs.run(context)).await,
             Some(Action::Metadata(metadata)) => Box::pin(metadata.run(context)).await,
             Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,

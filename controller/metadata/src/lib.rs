@@ -27,7 +27,7 @@ mod properties;
 #[cfg(test)]
 mod test_cluster;
 
-pub use cordon::CORDONED_LOG_DIRS;
+pub use cordon::{CORDONED_LOG_DIRS, Cordon};
 pub use decide::EarlyFencing;
 pub use decide::{
     DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,

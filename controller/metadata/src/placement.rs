@@ -11,13 +11,13 @@
 //! Racks without a replica are chosen first. As in Kafka, that includes racks whose brokers are all
 //! unavailable, because a placement is permanent. Otherwise unavailable brokers are chosen last,
 //! and never as leader. Brokers that completed a controlled shutdown come last of all, since some
-//! never return.
+//! never return. A broker whose log directories are all cordoned is never chosen.
 
 use std::collections::BTreeMap;
 
 use protocol::{BrokerId, ErrorCode};
 
-use crate::{Brokers, Refusal, Topics};
+use crate::{ClusterImage, Refusal};
 
 /// Places replicas on the registered brokers. Within each list, racks alternate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub struct ReplicaPlacer {
     unavailable: Vec<Candidate>,
     /// Brokers that completed a controlled shutdown.
     shut_down: Vec<Candidate>,
+    /// Brokers that take no new replicas. They are in none of the other lists.
+    cordoned: Vec<BrokerId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,16 +40,21 @@ struct Candidate {
 }
 
 impl ReplicaPlacer {
-    /// Creates a placer for these brokers, counting the preferred leaders of the existing topics.
+    /// Creates a placer for the image's brokers, counting the preferred leaders of its topics.
     #[must_use]
-    pub fn new(brokers: &Brokers, topics: &Topics) -> Self {
+    pub fn new(image: &ClusterImage) -> Self {
         let mut preferred: BTreeMap<BrokerId, usize> = BTreeMap::new();
-        let partitions = topics.iter().flat_map(|topic| topic.partitions());
+        let partitions = image.topics().iter().flat_map(|topic| topic.partitions());
         for first in partitions.filter_map(|(_, partition)| partition.replicas.first()) {
             *preferred.entry(*first).or_default() += 1;
         }
         let (mut active, mut unavailable, mut shut_down) = (Vec::new(), Vec::new(), Vec::new());
-        for broker in brokers.iter() {
+        let mut cordoned = Vec::new();
+        for broker in image.brokers().iter() {
+            if image.is_cordoned(broker.id) {
+                cordoned.push(broker.id);
+                continue;
+            }
             let list = match (broker.fenced, broker.in_controlled_shutdown) {
                 (false, false) => &mut active,
                 (true, true) => &mut shut_down,
@@ -64,6 +71,7 @@ impl ReplicaPlacer {
             active: interleave_racks(active),
             unavailable: interleave_racks(unavailable),
             shut_down: interleave_racks(shut_down),
+            cordoned,
         }
     }
 
@@ -97,18 +105,28 @@ impl ReplicaPlacer {
     /// Checks that a partition with this replication factor can be placed.
     ///
     /// # Errors
-    /// `INVALID_REPLICATION_FACTOR` if too few brokers are registered, or none is active.
+    /// `INVALID_REPLICATION_FACTOR` if too few brokers take new replicas, or none of them is active.
     pub fn check(&self, replication_factor: usize) -> Result<(), Refusal> {
         let brokers = self.active.len() + self.unavailable.len() + self.shut_down.len();
-        let reason = if self.active.is_empty() {
-            "All brokers are currently fenced.".to_owned()
-        } else if replication_factor > brokers {
-            format!(
-                "The target replication factor of {replication_factor} cannot be reached because \
-                 only {brokers} broker(s) are registered."
-            )
-        } else {
+        if !self.active.is_empty() && replication_factor <= brokers {
             return Ok(());
+        }
+        let cordoned: Vec<_> = self.cordoned.iter().map(BrokerId::to_string).collect();
+        let unreachable =
+            format!("The target replication factor of {replication_factor} cannot be reached");
+        let reason = match (self.active.is_empty(), cordoned.join(", ").as_str()) {
+            (true, "") => "All brokers are currently fenced.".to_owned(),
+            (true, ids) => format!(
+                "All brokers are currently fenced, or have all their log directories cordoned \
+                 (cordoned: {ids})."
+            ),
+            (false, "") => {
+                format!("{unreachable} because only {brokers} broker(s) are registered.")
+            }
+            (false, ids) => format!(
+                "{unreachable} because only {brokers} broker(s) take new replicas: all log \
+                 directories of broker(s) {ids} are cordoned."
+            ),
         };
         Err(Refusal::new(
             ErrorCode::InvalidReplicationFactor,

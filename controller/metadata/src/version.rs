@@ -21,6 +21,8 @@ impl MetadataVersion {
     pub const REASSIGNMENT: Self = Self(3);
     /// The first level at which a registration lists cordoned log directories (KIP-1066).
     pub const CORDONED_LOG_DIRS: Self = Self(3);
+    /// The first level at which a broker moves replicas between its log directories (KIP-113).
+    pub const LOG_DIR_MOVES: Self = Self(3);
     /// The first level at which a silent or slow broker loses its leaderships before its session
     /// expires.
     pub const FAST_FAILOVER: Self = Self(3);

@@ -52,9 +52,14 @@ impl DiskFiles {
 
     /// All partition directories with this name. A log directory that was offline during a topic's
     /// deletion still has the old one, while another may have that of the recreated topic.
+    ///
+    /// The copy of a moving log comes last: it is the log only once its source is renamed.
     fn directories_named(&self, directory: &str) -> impl Iterator<Item = PathBuf> {
-        let paths = self.log_dirs.iter().map(move |log_dir| log_dir.join(directory));
-        paths.filter(|path| self.disk.look_at_names(path, |_| ()).is_some())
+        let paths = self.log_dirs.iter().map(|log_dir| log_dir.join(directory));
+        let mut paths: Vec<_> =
+            paths.filter(|path| self.disk.look_at_names(path, |_| ()).is_some()).collect();
+        paths.sort_by_key(|path| self.disk.look_at(&path.join(UNCONFIRMED_COPY)).is_some());
+        paths.into_iter()
     }
 
     fn belongs_to(&self, topic: TopicId, path: &Path) -> bool {
@@ -141,6 +146,7 @@ impl DiskLog {
 const LOG: &str = ".log";
 const INDEX: &str = ".index";
 const METADATA: &str = "partition.metadata";
+const UNCONFIRMED_COPY: &str = "unconfirmed-copy";
 const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// The base offset in the name of a segment's file.

@@ -123,5 +123,8 @@ metadata::config_keys! {
     /// The interval between checks for expired producer ids, in milliseconds.
     "producer.id.expiration.check.interval.ms": Int = "600000", at_least(1), low, internal;
     /// The log directories that get no new partitions, or `*` for all (KIP-1066).
-    "cordoned.log.dirs": List = "", per_broker, ignored("log directories can't be cordoned yet");
+    "cordoned.log.dirs": List = "", per_broker;
+    /// The limit on the combined rate of a broker's moves between log directories, in bytes per second.
+    "replica.alter.log.dirs.io.max.bytes.per.second": Long = "9223372036854775807",
+        at_least(0), cluster_wide;
 }

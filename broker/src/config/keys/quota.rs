@@ -16,10 +16,11 @@ metadata::config_keys! {
     /// The length of a sample for replication quotas, in seconds.
     "replication.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(TOKEN_BUCKET);
     /// The number of samples retained for the quota on moving replicas between log directories.
-    "alter.log.dirs.replication.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
+    "alter.log.dirs.replication.quota.window.num": Int = "11",
+        at_least(1), low, ignored("the limit applies to each step of a copy");
     /// The length of a sample for the quota on moving replicas between log directories, in seconds.
     "alter.log.dirs.replication.quota.window.size.seconds": Int = "1",
-        at_least(1), low, ignored(NO_QUOTAS);
+        at_least(1), low, ignored("the limit applies to each step of a copy");
     /// The number of samples retained for controller mutation quotas.
     "controller.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
     /// The length of a sample for controller mutation quotas, in seconds.

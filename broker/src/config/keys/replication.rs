@@ -33,9 +33,8 @@ metadata::config_keys! {
     /// The number of fetcher threads for each leader.
     "num.replica.fetchers": Int = "1",
         at_least(1), high, cluster_wide, ignored("a broker uses one fetch session for each leader");
-    /// The number of threads that move replicas between log directories.
-    "num.replica.alter.log.dirs.threads": Int = null,
-        high, ignored("replicas can't be moved between log directories yet");
+    /// The number of replicas that move between log directories at a time. Unset: one per directory.
+    "num.replica.alter.log.dirs.threads": Int = null, high;
     /// The interval between high watermark checkpoints, in milliseconds.
     "replica.high.watermark.checkpoint.interval.ms": Long = "5000", high;
     /// The choice of the replica that a consumer reads from: the leader by default, or one in the

@@ -231,19 +231,30 @@ impl<M: StateMachine> Shard<M> {
 
     async fn run_with_view(self: &Arc<Self>, stores: &ViewStores) -> Result<(), ShardError> {
         let (topic, index) = self.partition.key();
-        let view = Arc::new(View::new(stores.open(self.partition.log_dir().path())?, topic, index));
-        let result = self.follow_log(&view).await;
+        let log_dir = self.partition.log_dir().path();
+        let view = Arc::new(View::new(stores.open(log_dir)?, topic, index));
+        let result = self.follow_log(&view, log_dir).await;
         if let Err(ShardError::Store(error)) = &result {
             view.report_failure(error);
         }
         result
     }
 
-    async fn follow_log(self: &Arc<Self>, view: &Arc<View>) -> Result<(), ShardError> {
+    async fn follow_log(
+        self: &Arc<Self>,
+        view: &Arc<View>,
+        log_dir: &std::path::Path,
+    ) -> Result<(), ShardError> {
         let mut applied = view.stamp()?;
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(1);
             let log = self.partition.commit_state(&waiter, (applied.leader_epoch, applied.offset));
+            if self.partition.log_dir().path() != log_dir {
+                // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
+                self.transition(CoordinatorState::Inactive);
+                view.reset(Offset(0))?;
+                break;
+            }
             // Records that retention deleted before they were applied also invalidate the view.
             if !log.is_same_log || applied.offset < log.log_start_offset {
                 if applied.offset > Offset(0) {

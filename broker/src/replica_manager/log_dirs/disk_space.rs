@@ -69,6 +69,12 @@ impl DiskSpace {
         self.state_for(self.free.load(Ordering::Relaxed))
     }
 
+    /// The state after `bytes` more are written.
+    pub(super) fn state_after(&self, bytes: u64) -> DiskSpaceState {
+        let free = self.free.load(Ordering::Relaxed).checked_sub(bytes);
+        free.map_or(DiskSpaceState::Full, |free| self.state_for(free))
+    }
+
     /// The state for `free` bytes of free space.
     pub(super) fn state_for(&self, free: u64) -> DiskSpaceState {
         let reaches = |threshold: u64, was_below: &AtomicBool| {

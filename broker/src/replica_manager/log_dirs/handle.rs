@@ -4,7 +4,10 @@ use std::{
     collections::BTreeMap,
     io,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -46,6 +49,7 @@ const ROLLS_MAX: usize = 32;
 pub(crate) struct LogDirHandle {
     pub(super) dir: Arc<LogDir>,
     pub(super) id: DirectoryId,
+    is_cordoned: AtomicBool,
     disk_space: DiskSpace,
     space: Mutex<Option<Space>>,
     /// The partitions that requested a sync, each at most once.
@@ -80,6 +84,7 @@ impl LogDirHandle {
             sync_times,
             latency: Mutex::default(),
             id,
+            is_cordoned: AtomicBool::new(false),
             disk_space: DiskSpace::new(reserve),
             space: Mutex::default(),
             sync_queue: Mutex::default(),
@@ -110,6 +115,21 @@ impl LogDirHandle {
     /// The reason why the directory is offline.
     pub(crate) fn failure(&self) -> Option<&str> {
         self.dir.failure()
+    }
+
+    /// Whether the directory takes no new replicas (`cordoned.log.dirs`).
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.is_cordoned.load(Ordering::Relaxed)
+    }
+
+    /// Returns the previous value.
+    pub(super) fn set_cordoned(&self, is_cordoned: bool) -> bool {
+        self.is_cordoned.swap(is_cordoned, Ordering::Relaxed)
+    }
+
+    /// Whether the directory would still accept produce requests with `bytes` more in it.
+    pub(super) fn has_space_for(&self, bytes: u64) -> bool {
+        self.disk_space.state_after(bytes) == DiskSpaceState::Normal
     }
 
     /// The state of the free space, which determines the writes that are allowed.

@@ -25,8 +25,11 @@ pub(crate) enum CleaningStep {
 impl Partition {
     /// The range to compact, if compaction is due.
     pub(crate) async fn log_to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
-        if !self.state().config.cleanup_policy.compact {
-            return None;
+        {
+            let state = self.state();
+            if !state.config.cleanup_policy.compact || state.is_compaction_paused {
+                return None;
+            }
         }
         self.run_to_completion(async move |partition: Arc<Self>| {
             let _maintenance = partition.maintenance_lock.lock().await;
@@ -66,8 +69,11 @@ impl Partition {
             };
             let start = move || {
                 let Some(producers) = producers else { return Ok(CleaningStep::Finished) };
-                let cleaner = Cleaner::start(log, &producers, memory_bytes, hash_key)?;
-                Ok(CleaningStep::InProgress(Box::new(cleaner), 0))
+                match Cleaner::start(log, &producers, memory_bytes, hash_key) {
+                    // The log has moved to another log directory since it was selected.
+                    Err(error) if error.is_not_found() => Ok(CleaningStep::Finished),
+                    started => Ok(CleaningStep::InProgress(Box::new(started?), 0)),
+                }
             };
             partition.on_pool(start).await
         });

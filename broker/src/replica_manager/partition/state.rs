@@ -58,6 +58,10 @@ pub(crate) struct PartitionState {
     jitter_seed: u64,
     /// The log end offset at the last check for expired producers.
     pub(super) producers_expired_at: Offset,
+    /// Whether the log is being copied to another log directory.
+    pub(super) is_compaction_paused: bool,
+    /// Whether the log is switching to that copy, which renames its directory.
+    pub(super) is_switching: bool,
     /// Whether the log was closed or deleted. Its file names may then belong to another log.
     is_retired: bool,
 }
@@ -98,6 +102,8 @@ impl PartitionState {
             unsynced_since: None,
             jitter_seed,
             producers_expired_at: Offset(0),
+            is_compaction_paused: false,
+            is_switching: false,
             is_retired: false,
         }
     }

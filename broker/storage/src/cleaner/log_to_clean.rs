@@ -6,8 +6,11 @@ use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 use protocol::{Offset, Timestamp};
 
 use crate::{
-    AbortedLookup, Error, LogConfig, LogDir, leader_epoch_cache::LeaderEpochCache,
-    log::TruncationWatch, segment::Segment, segment_file::SegmentFile,
+    AbortedLookup, Error, LogConfig, LogDir,
+    leader_epoch_cache::LeaderEpochCache,
+    log::TruncationWatch,
+    segment::{ContentId, Segment},
+    segment_file::SegmentFile,
 };
 
 /// A snapshot of a log that has dirty, cleanable segments.
@@ -34,6 +37,7 @@ pub(crate) struct SourceSegment {
     pub(crate) base_offset: Offset,
     /// The next segment's base offset.
     pub(crate) end_offset: Offset,
+    pub(crate) content: ContentId,
     pub(crate) log: Arc<SegmentFile>,
     pub(crate) size: u64,
 }

@@ -133,6 +133,7 @@ impl Log {
             segments.push(SourceSegment {
                 base_offset: segment.base_offset,
                 end_offset,
+                content: segment.content.clone(),
                 log: segment.log.clone(),
                 size: segment.size,
             });
@@ -195,7 +196,7 @@ impl Log {
     }
 
     /// Starts to replace the originals of a cleaned segment. Existing slices of them stay readable.
-    /// `None` if the log was truncated meanwhile, the originals were deleted or cleaned, or the log
+    /// `None` if the log was truncated meanwhile, the originals were deleted, cleaned or moved, or the log
     /// is no longer compacted.
     #[must_use]
     pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
@@ -249,8 +250,8 @@ impl Log {
     /// have finished first, and merged more segments into a file of the same name.
     fn has_originals(&self, cleaned: &CleanedSegment) -> bool {
         let current = self.segments.range(cleaned.base_offset..cleaned.end_offset);
-        let current =
-            current.map(|(at, segment)| (*at, segment.size)).filter(|(_, size)| *size > 0);
-        current.eq(cleaned.originals.iter().map(|original| (original.base_offset, original.size)))
+        let current = current.map(|(_, segment)| segment).filter(|segment| segment.size > 0);
+        let originals = cleaned.originals.iter().map(|original| &original.content);
+        current.map(|segment| &segment.content).eq(originals)
     }
 }

@@ -4,11 +4,12 @@
 //! | version | change |
 //! |---|---|
 //! | 1 | offline log directories (KIP-858) |
+//! | 2 | cordoned log directories (KIP-1066) |
 
 use crate::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset};
 
 crate::api! {
-    key BrokerHeartbeat, versions 0..=1, flexible 0..;
+    key BrokerHeartbeat, versions 0..=2, flexible 0..;
 
     /// A broker's periodic heartbeat.
     request BrokerHeartbeatRequest {
@@ -19,6 +20,9 @@ crate::api! {
         want_fence: bool { 0.. },
         want_shut_down: bool { 0.. },
         offline_log_dirs: Vec<DirectoryId> { 1.., tag 0 },
+        /// The log directories that take no new replicas. Null until the broker has read its
+        /// dynamic configuration.
+        cordoned_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 1 },
         /// Ottla's extension: log directories too full to accept produce requests. The controller
         /// moves leadership off them.
         full_log_dirs: Vec<DirectoryId> { 1.., tag 10000 },

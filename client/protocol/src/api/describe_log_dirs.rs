@@ -6,11 +6,12 @@
 //! | 2 | flexible |
 //! | 3 | a top-level error code |
 //! | 4 | total and usable bytes of the volume (KIP-827) |
+//! | 5 | whether a directory is cordoned (KIP-1066) |
 
 use crate::{ErrorCode, PartitionIndex, TopicName};
 
 crate::api! {
-    key DescribeLogDirs, versions 1..=4, flexible 2..;
+    key DescribeLogDirs, versions 1..=5, flexible 2..;
 
     /// The partitions to describe.
     request DescribeLogDirsRequest {
@@ -37,6 +38,8 @@ crate::api! {
         /// The size of the volume; -1 = unknown.
         total_bytes: i64 { 4.., default -1 },
         usable_bytes: i64 { 4.., default -1 },
+        /// Whether the directory takes no new replicas.
+        is_cordoned: bool { 5.. },
         /// Ottla's extension: free space is below `ottla.log.dir.free.bytes.min`, so produce requests are refused.
         is_full: bool { 4.., tag 10000 },
     }
@@ -50,7 +53,8 @@ crate::api! {
         partition_index: PartitionIndex { 1.. },
         /// The size of the log, in bytes.
         partition_size: i64 { 1.. },
-        /// The distance from the log end offset up to the high watermark, or 0.
+        /// The distance from the log end offset up to the high watermark, or 0. For a future
+        /// replica, the distance up to the current replica's log end offset.
         offset_lag: i64 { 1.. },
         /// Whether this is a future replica that is being moved to this directory.
         is_future_key: bool { 1.. },

@@ -83,6 +83,8 @@ where
         ApiKey::OffsetFetch if version <= 7 => names.retain(|name| name != "topic_id"),
         // The oracle predates these fields, and the new name of one.
         ApiKey::WriteTxnMarkers => names.retain(|name| name != "transaction_version"),
+        ApiKey::DescribeLogDirs => names.retain(|name| name != "is_cordoned"),
+        ApiKey::BrokerHeartbeat => names.retain(|name| name != "cordoned_log_dirs"),
         ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
         ApiKey::TxnOffsetCommit => {
             names.retain(|name| name != "topic_id");
@@ -126,6 +128,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "log_dir_latencies",
     "is_full",
     "is_atomic",
+    "refusal_reason",
     "catch_up",
     "is_stale",
     "produced_bytes",
@@ -161,6 +164,11 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Topics by id (KIP-1319).
         ("TxnOffsetCommitRequest", 6),
         ("TxnOffsetCommitResponse", 6),
+        // Cordoned log directories (KIP-1066).
+        ("DescribeLogDirsRequest", 5),
+        ("DescribeLogDirsResponse", 5),
+        ("BrokerHeartbeatRequest", 2),
+        ("BrokerHeartbeatResponse", 2),
         // `ack_when_committed` (KIP-1186).
         ("AddRaftVoterRequest", 1),
         ("AddRaftVoterResponse", 1),

@@ -378,6 +378,11 @@ fn check_broker_key(
         }
         Update::PerBroker | Update::ClusterWide => {}
     }
+    if key == crate::CORDONED_LOG_DIRS
+        && let Err(reason) = crate::Cordon::parse(value)
+    {
+        return invalid(format!("Invalid value for {key}: {reason}."));
+    }
     def.parse(value)?;
     Ok(())
 }

@@ -29,7 +29,7 @@ impl ClusterImage {
             *requested.entry(&topic.name).or_default() += 1;
         }
         let mut budget = PARTITIONS_PER_REQUEST_MAX;
-        let mut placer = ReplicaPlacer::new(self.brokers(), self.topics());
+        let mut placer = ReplicaPlacer::new(self);
         let mut decision = Decision::unchanged(CreatePartitionsResponse::default());
         for topic in &request.topics {
             // A duplicated topic name gets a single result.

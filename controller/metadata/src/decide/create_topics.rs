@@ -38,7 +38,7 @@ impl ClusterImage {
         }
         let mut creator = TopicCreator {
             image: self,
-            placer: ReplicaPlacer::new(self.brokers(), self.topics()),
+            placer: ReplicaPlacer::new(self),
             by_collision_key: self.names_by_collision_key(),
             partitions_left: PARTITIONS_PER_REQUEST_MAX,
             ids: BTreeSet::new(),

@@ -1,4 +1,4 @@
-//! BrokerHeartbeat: fencing, unfencing, controlled shutdown and log directory failures.
+//! BrokerHeartbeat: fencing, unfencing, controlled shutdown, and failed and cordoned log directories.
 
 use protocol::{
     BrokerEpoch, BrokerId, DirectoryId,
@@ -19,6 +19,24 @@ impl ClusterImage {
     /// The caller tracks heartbeat times, and calls [`ClusterImage::fence_broker`] when a session
     /// expires.
     pub fn heartbeat(
+        &self,
+        request: &BrokerHeartbeatRequest,
+        settings: &Settings,
+    ) -> Decision<BrokerHeartbeatResponse> {
+        let mut decision = self.change_broker_state(request, settings);
+        // Recorded together with the unfencing, so that no replica is placed in between.
+        if let Ok(broker) = self.check_broker_epoch(request.broker_id, request.broker_epoch)
+            && let Some(reported) = &request.cordoned_log_dirs
+            && let cordoned_log_dirs @ Some(_) = self.changed_cordon(broker, reported)
+        {
+            let change =
+                BrokerRegistrationChangeRecord { cordoned_log_dirs, ..registration_change(broker) };
+            decision.records.push(change.into());
+        }
+        decision
+    }
+
+    fn change_broker_state(
         &self,
         request: &BrokerHeartbeatRequest,
         settings: &Settings,

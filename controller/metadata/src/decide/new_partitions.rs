@@ -83,6 +83,15 @@ impl ClusterImage {
                 format!("A topic can't have more than {PARTITIONS_PER_TOPIC_MAX} partitions."),
             ));
         }
+        if let Some(id) = replicas.iter().find(|id| self.is_cordoned(**id)) {
+            return Err(Refusal::new(
+                ErrorCode::InvalidReplicaAssignment,
+                format!(
+                    "The manual partition assignment includes broker {id}, but all its log \
+                     directories are cordoned."
+                ),
+            ));
+        }
         let isr: Vec<_> =
             replicas.iter().copied().filter(|id| self.brokers().is_active(*id)).collect();
         let Some(leader) = isr.first().copied() else {

@@ -63,6 +63,9 @@ impl ClusterImage {
         }
         let broker_epoch = record.broker_epoch;
         if let Some(existing) = existing {
+            // A fenced broker can receive replicas, so its cordon lasts until it reports another.
+            record.cordoned_log_dirs.clone_from(&existing.cordoned_log_dirs);
+            record.cordoned_log_dirs.retain(|dir| request.log_dirs.contains(dir));
             let mut triggers = vec![ElectionTrigger::DirectoriesLost(
                 existing.id,
                 lost_directories(existing, request),

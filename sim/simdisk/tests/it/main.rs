@@ -8,4 +8,5 @@ mod crashes;
 mod disk;
 mod faults;
 mod model;
+mod moves;
 mod read_committed;

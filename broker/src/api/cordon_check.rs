@@ -1,0 +1,54 @@
+//! Checks the paths in a new value of this broker's `cordoned.log.dirs`. The controller cannot,
+//! because it knows log directories only by id.
+
+use ::metadata::{CORDONED_LOG_DIRS, ResourceType};
+use protocol::{
+    ErrorCode,
+    api::incremental_alter_configs::{
+        APPEND, AlterConfigsResource, AlterConfigsResourceResponse, SET,
+    },
+};
+
+use crate::{
+    api::{Broker, RequestContext},
+    config::cordon,
+    security::{Operation, Resource},
+};
+
+/// Takes the resources that would cordon an unknown directory of this broker out of a request, and
+/// returns their results.
+pub(super) fn refuse_unknown_paths(
+    broker: &Broker,
+    context: &RequestContext,
+    resources: &mut Vec<AlterConfigsResource>,
+) -> Vec<AlterConfigsResourceResponse> {
+    let (own_name, mut refused) = (broker.id().to_string(), Vec::new());
+    resources.retain(|resource| {
+        let is_own = resource.resource_type == ResourceType::Broker.code()
+            && resource.resource_name == own_name
+            && broker.config.roles.broker;
+        let Some(reason) = is_own.then(|| invalid_entry(broker, resource)).flatten() else {
+            return true;
+        };
+        // The reason lists the directories. The controller refuses an unauthorized request.
+        if !broker.authorize(context, Operation::AlterConfigs, Resource::Cluster) {
+            return true;
+        }
+        refused.push(AlterConfigsResourceResponse {
+            error_code: ErrorCode::InvalidConfig,
+            error_message: Some(format!("Invalid value for {CORDONED_LOG_DIRS}: {reason}.")),
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+        });
+        false
+    });
+    refused
+}
+
+fn invalid_entry(broker: &Broker, resource: &AlterConfigsResource) -> Option<String> {
+    let changes = resource.configs.iter().filter(|change| {
+        change.name == CORDONED_LOG_DIRS && [SET, APPEND].contains(&change.config_operation)
+    });
+    let mut values = changes.filter_map(|change| change.value.as_deref());
+    values.find_map(|value| cordon::check(value, &broker.config.log_dirs).err())
+}
