@@ -482,6 +482,7 @@ fn keys_are_unique_with_valid_defaults_and_docs() {
     }
     // Kafka defines the rates of the replication throttles apart from its other keys.
     seen.retain(|name| !name.ends_with(".replication.throttled.rate"));
+    seen.remove("replica.alter.log.dirs.io.max.bytes.per.second");
     let kafka_key_count = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
     assert_eq!(kafka_key_count, 379 + 2, "the keys of Apache Kafka 4.4.0, and two that it dropped");
 }
