@@ -358,9 +358,14 @@ impl Segment {
         self.synced_size == Some(self.size)
     }
 
+    /// Whether the `.log` file and the indexes are complete and durable.
+    pub(crate) fn is_durable(&self) -> bool {
+        self.is_synced() && self.indexes_synced
+    }
+
     /// Closes the files of a closed, durable segment that were not read since the last call.
     pub(crate) fn close_idle_files(&mut self) {
-        if !self.is_synced() || !self.indexes_synced {
+        if !self.is_durable() {
             return;
         }
         // Check each file separately: a timestamp lookup may read only the index.

@@ -204,7 +204,7 @@ impl LogMover {
         target: usize,
     ) -> Result<Duration, Dropped> {
         let (key, handle) = (partition.key(), &self.log_dirs.dirs[target]);
-        self.check(partition, target)?;
+        self.check(partition, target, 0)?;
         let mut copy = {
             let _job = self.directory_jobs.acquire().await;
             let (dir, name) = (Arc::clone(&handle.dir), request.name.clone());
@@ -220,8 +220,17 @@ impl LogMover {
             let progress = copy.progress(&source);
             let copied_end = end.plus(-i64::try_from(progress.offset_lag).unwrap_or(end.0));
             self.log_dirs.moves.report(key, request, progress.copied_bytes, copied_end);
+            // The copy gives way before the target has to refuse produce requests.
+            self.check(partition, target, progress.remaining_bytes.min(bytes_max))?;
             let is_caught_up = progress.is_within(bytes_max);
             if is_caught_up && copy.unsynced_bytes() <= bytes_max {
+                // Until the controller has the new directory, a failure of the old one would take
+                // the replica offline. So the switch waits for a controller.
+                let session = self.log_dirs.config.broker_session_timeout;
+                if !self.cluster.active_controller.is_caught_up_within(session) {
+                    self.unless_interrupted(request, sleep(ONLINE_CHECK_INTERVAL)).await;
+                    continue;
+                }
                 let relocate =
                     || _ = self.log_dirs.locations().insert(request.name.clone(), target);
                 match partition.switch_log_dir(copy, target, bytes_max, relocate).await {
@@ -269,7 +278,7 @@ impl LogMover {
             if self.is_interrupted(request) {
                 return Err(Dropped::Interrupted);
             }
-            self.check(partition, target)?;
+            self.check(partition, target, 0)?;
             let rate = self.rate();
             let delay = self.throttle().delay(rate, Instant::now());
             let Some(delay) = delay else { return Ok(step_bytes(rate)) };
@@ -277,13 +286,13 @@ impl LogMover {
         }
     }
 
-    /// Checks that a move may go on.
-    fn check(&self, partition: &Partition, target: usize) -> Result<(), Dropped> {
+    /// Checks that a move may go on, and write `bytes` more.
+    fn check(&self, partition: &Partition, target: usize, bytes: u64) -> Result<(), Dropped> {
         if !partition.is_online() {
             return Err(REPLICA_OFFLINE);
         }
         let image = self.cluster.metadata.image();
-        check_target(&image, &self.log_dirs.dirs[target], 0).map_err(Dropped::Refused)
+        check_target(&image, &self.log_dirs.dirs[target], bytes).map_err(Dropped::Refused)
     }
 
     /// The dynamic rate, or else the static one.

@@ -334,7 +334,7 @@ impl Log {
                 content: segment.content.clone(),
                 size: segment.size,
                 offsets: u64::try_from(offsets).unwrap_or(0),
-                is_final: *base_offset != active && segment.is_synced() && segment.indexes_synced,
+                is_final: *base_offset != active && segment.is_durable(),
             };
             (*base_offset, state)
         });
@@ -373,15 +373,19 @@ impl Log {
     fn relocated(&self, dir: &Arc<LogDir>) -> Result<Self, Error> {
         let mut log = self.working_copy();
         (log.dir, log.path) = (Arc::clone(dir), dir.log_path(&self.topic_partition));
-        for segment in log.segments.values_mut() {
+        let active = self.active().base_offset;
+        for (base_offset, segment) in &mut log.segments {
             segment.relocate(dir, &log.path);
+            // No writable handle may stay unopened: an append must not open a file under the
+            // partition lock, and a late reader would create one that retention has deleted.
+            if *base_offset != active && segment.is_durable() {
+                segment.close_files();
+            } else if segment.has_files {
+                segment.open_files()?;
+            }
         }
         log.snapshots_unsynced.clear();
         log.dir_changes = DirChanges::default();
-        // An append runs under the partition lock, and must not open a file.
-        if log.active().has_files {
-            log.active().open_files()?;
-        }
         Ok(log)
     }
 }
