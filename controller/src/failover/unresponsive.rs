@@ -78,13 +78,6 @@ impl Liveness {
         self.by_broker.get(&id).is_none_or(|broker| !broker.is_being_fenced)
     }
 
-    /// Forgets the probes of an earlier term, which were cancelled.
-    pub(super) fn start_term(&mut self) {
-        for broker in self.by_broker.values_mut() {
-            (broker.is_being_probed, broker.is_being_fenced) = (false, false);
-        }
-    }
-
     fn is_overdue(&self, id: BrokerId, now: Instant) -> bool {
         let last_contact = self.by_broker.get(&id).and_then(|broker| broker.last_contact);
         last_contact.is_none_or(|at| now >= at + SUSPECT_AFTER)

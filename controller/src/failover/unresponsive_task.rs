@@ -59,29 +59,14 @@ struct Round {
 impl UnresponsiveBrokerDetector {
     pub(crate) async fn run(self) {
         let _panic_guard = self.quorum.panic_guard("the detection of unresponsive brokers");
-        while self.quorum.wait_for_leadership().await.is_ok() {
-            if let Some(term) = self.quorum.leading_term() {
-                self.run_while_active(term).await;
-            }
-        }
-    }
-
-    async fn run_while_active(&self, term: u64) {
-        locked(&self.sessions).liveness.start_term();
-        // At most one for each registered broker.
+        // At most one for each registered broker. A round outlives a loss of leadership, because its
+        // proposal may still be committed.
         let mut rounds = FuturesUnordered::<BoxFuture<'_, ()>>::new();
-        while self.quorum.leading_term() == Some(term) {
-            let (image, started_at) = (self.published.current().image.clone(), Instant::now());
-            let config = FailoverConfig::resolve(&image, self.node, &self.settings.static_config);
-            if let Some(probe_timeout) = config.probe_timeout {
-                let due =
-                    locked(&self.sessions).liveness.start_probes(&image, self.node, started_at);
-                for (target, epoch) in due {
-                    let round = Round { term, target, epoch, started_at, probe_timeout };
-                    rounds.push(Box::pin(self.run_round(round)));
-                }
+        while !rounds.is_empty() || self.quorum.wait_for_leadership().await.is_ok() {
+            for round in self.due_rounds() {
+                rounds.push(Box::pin(self.run_round(round)));
             }
-            let mut next_check = pin!(sleep_until(started_at + CHECK_INTERVAL));
+            let mut next_check = pin!(sleep(CHECK_INTERVAL));
             loop {
                 tokio::select! {
                     biased;
@@ -90,6 +75,19 @@ impl UnresponsiveBrokerDetector {
                 }
             }
         }
+    }
+
+    fn due_rounds(&self) -> Vec<Round> {
+        let image = self.published.current().image.clone();
+        let config = FailoverConfig::resolve(&image, self.node, &self.settings.static_config);
+        let Some((term, probe_timeout)) = self.quorum.leading_term().zip(config.probe_timeout)
+        else {
+            return Vec::new();
+        };
+        let started_at = Instant::now();
+        let due = locked(&self.sessions).liveness.start_probes(&image, self.node, started_at);
+        let round = |(target, epoch)| Round { term, target, epoch, started_at, probe_timeout };
+        due.into_iter().map(round).collect()
     }
 
     async fn run_round(&self, round: Round) {

@@ -32,8 +32,6 @@ fn only_a_broker_with_an_overdue_poll_is_probed_and_once_at_a_time() {
     liveness.finish_probes(BrokerId(3), later);
     assert!(probed(&mut liveness, &image, later).is_empty());
     assert_eq!(probed(&mut liveness, &image, later + PROBE_BACKOFF), [3]);
-    liveness.start_term();
-    assert_eq!(probed(&mut liveness, &image, later + PROBE_BACKOFF), [2, 3]);
 }
 
 #[test]
