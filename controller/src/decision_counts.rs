@@ -64,6 +64,7 @@ impl DecisionCounter {
             Event::Registered(_)
             | Event::ControlledShutdown(_)
             | Event::LostDirectories(..)
+            | Event::Reassignment(_)
             | Event::Unregistered(_) => {}
         }
     }

@@ -13,7 +13,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use metadata::{Event, LeaderChange};
+use metadata::{Event, LeaderChange, ReassignmentStage};
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName};
 
 use crate::{
@@ -121,6 +121,8 @@ impl EventLog {
         for event in &events {
             let because = if let Event::LeaderChanged(change) = event {
                 causes.iter().rev().find_map(|earlier| cause(earlier, change))
+            } else if matches!(event, Event::Reassignment(_)) {
+                None
             } else {
                 causes.push(event);
                 None
@@ -185,6 +187,15 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
             broker_event(kind, broker, Some(format!("slow log directories: {after}")))
         }
         Event::Unregistered(broker) => broker_event("broker-unregistered", broker, None),
+        // The partition is only in the reason: 69bfdfb shows any event with a topic as an election.
+        Event::Reassignment(reassignment) => {
+            let kind = match reassignment.stage {
+                ReassignmentStage::Started => "reassignment-started",
+                ReassignmentStage::Completed => "reassignment-completed",
+                ReassignmentStage::Cancelled => "reassignment-cancelled",
+            };
+            broker_event(kind, &BrokerId::default(), Some(reassignment.to_string()))
+        }
         Event::LeaderChanged(LeaderChange { topic, partition, from, to, leader_epoch, .. }) => {
             let kind = if to.is_some() { "leader-changed" } else { "partition-offline" };
             ClusterEvent {

@@ -168,7 +168,7 @@ impl Draft {
         self.bytes += bytes;
         self.batch.records.extend(packed.records);
         for record in records {
-            self.events.extend(self.scratch.event(record));
+            self.events.extend(self.scratch.events(record));
             self.scratch.replay(record);
         }
         Ok(())

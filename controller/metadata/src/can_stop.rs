@@ -26,6 +26,7 @@ pub const PARTITIONS_LISTED_MAX: usize = 20;
 pub struct Replicas<'a> {
     assigned: &'a [BrokerId],
     isr: &'a [BrokerId],
+    adding_count: usize,
     min_insync_replicas: usize,
     is_offline_on_node: bool,
 }
@@ -34,7 +35,13 @@ impl<'a> Replicas<'a> {
     /// `min_insync_replicas` is the topic's value, before the cap at the replication factor.
     #[must_use]
     pub fn new(assigned: &'a [BrokerId], isr: &'a [BrokerId], min_insync_replicas: usize) -> Self {
-        Self { assigned, isr, min_insync_replicas, is_offline_on_node: false }
+        Self { assigned, isr, adding_count: 0, min_insync_replicas, is_offline_on_node: false }
+    }
+
+    /// Sets the assigned replicas that a reassignment is adding. They do not raise the minimum ISR.
+    #[must_use]
+    pub fn adding(self, adding: &[BrokerId]) -> Self {
+        Self { adding_count: adding.len(), ..self }
     }
 
     /// Sets whether the replica on the checked node is offline, as in a failed log directory.
@@ -103,7 +110,8 @@ impl StopCheck {
     /// A live replica outside the ISR can block the stop too: a partition that is below its minimum
     /// may be waiting for that replica to catch up.
     pub fn partition(&mut self, topic: &str, index: PartitionIndex, replicas: Replicas<'_>) {
-        let Replicas { assigned, isr, min_insync_replicas, is_offline_on_node } = replicas;
+        let Replicas { assigned, isr, adding_count, min_insync_replicas, is_offline_on_node } =
+            replicas;
         let node = self.node;
         let is_live = |id: &BrokerId| self.brokers.get(id) == Some(&true);
         let is_catching_up = assigned.contains(&node) && is_live(&node) && !is_offline_on_node;
@@ -112,7 +120,8 @@ impl StopCheck {
         }
         let remains = |id: &BrokerId| *id != node && isr.contains(id) && is_live(id);
         let left = assigned.iter().filter(|id| remains(id)).count();
-        let min_isr = effective_min_insync_replicas(min_insync_replicas, assigned.len());
+        let replication_factor = assigned.len().saturating_sub(adding_count);
+        let min_isr = effective_min_insync_replicas(min_insync_replicas, replication_factor);
         let verdict = verdict(left, min_isr, assigned.len());
         match verdict {
             Verdict::Safe => return,

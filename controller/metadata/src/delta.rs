@@ -53,6 +53,21 @@ pub struct PartitionDelta {
 }
 
 impl Delta {
+    /// The partitions that no longer have a replica on `broker`, with their new state. Deleted topics
+    /// are not included.
+    pub fn removed_replicas(
+        &self,
+        broker: BrokerId,
+    ) -> impl Iterator<Item = ((TopicId, PartitionIndex), &Partition)> {
+        self.topics.iter().flat_map(move |(id, topic)| {
+            let removed = topic.partitions.iter().filter(move |(_, change)| {
+                change.older.as_ref().is_some_and(|older| older.replicas.contains(&broker))
+                    && !change.newer.replicas.contains(&broker)
+            });
+            removed.map(move |(index, change)| ((*id, *index), &*change.newer))
+        })
+    }
+
     /// Whether nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {

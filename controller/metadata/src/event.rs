@@ -7,7 +7,7 @@
 use protocol::BrokerId;
 
 use crate::{
-    ClusterImage, LeaderChange, MetadataRecord,
+    ClusterImage, LeaderChange, MetadataRecord, ReassignmentEvent,
     record::{BrokerRegistrationChangeRecord, FenceReason},
 };
 
@@ -37,6 +37,8 @@ pub enum Event {
     Unregistered(BrokerId),
     /// A partition got a new leader or became leaderless.
     LeaderChanged(LeaderChange),
+    /// A reassignment started or ended. Only [`ClusterImage::events`] returns it.
+    Reassignment(ReassignmentEvent),
 }
 
 impl ClusterImage {

@@ -7,7 +7,7 @@ use crate::{ClusterImage, PartitionSummary};
 /// The replicas of a broker that have not been in their ISR since it started.
 ///
 /// The set only shrinks, so a follower that later lags for a moment does not count, and neither
-/// does a new partition.
+/// does a new partition, or a replica that a reassignment is adding or has removed.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct IsrRejoin {
@@ -40,7 +40,8 @@ impl IsrRejoin {
         self.pending.retain(|&(id, index)| {
             let Some(topic) = image.topics().by_id(id) else { return false };
             let Some(partition) = topic.partition(index) else { return false };
-            let is_pending = !partition.isr.contains(&broker);
+            let is_pending = partition.original_replicas().any(|id| id == broker)
+                && !partition.isr.contains(&broker);
             if is_pending && partition.leader.is_some() && is_online(id, index) {
                 awaited.add(format_args!("{}-{}", topic.name, index.0));
             }
@@ -71,6 +72,19 @@ mod tests {
         cluster.unfence(3);
         assert_eq!(awaited(&mut rejoin, &cluster), "t-0, t-1");
         assert_eq!(rejoin.update(&cluster.image, |_, index| index.0 == 1).to_string(), "t-1");
+    }
+
+    #[test]
+    fn adding_and_removed_replicas_are_not_awaited() {
+        let mut cluster = TestCluster::with_brokers(2);
+        cluster.create_on("adding", &[&[2]]);
+        cluster.create_on("removed", &[&[2, 1]]);
+        cluster.reassign("adding", Some(&[1])).unwrap();
+        cluster.fence(1);
+        let mut rejoin = IsrRejoin::new(&cluster.image, BrokerId(1));
+        assert_eq!(awaited(&mut rejoin, &cluster), "removed-0");
+        cluster.reassign("removed", Some(&[2])).unwrap();
+        assert_eq!(awaited(&mut rejoin, &cluster), "");
     }
 
     #[test]

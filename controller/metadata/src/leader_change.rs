@@ -85,10 +85,6 @@ impl ClusterImage {
         let before = topic.partition(record.partition)?;
         let mut after = before.clone();
         after.change(record);
-        // The removal of a replica bumps the leader epoch without an election.
-        if after.leader == before.leader && record.replicas.is_some() {
-            return None;
-        }
         Some(LeaderChange {
             topic: topic.name.clone(),
             partition: record.partition,

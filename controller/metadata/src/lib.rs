@@ -16,6 +16,7 @@ mod leader_change;
 pub mod near_miss;
 pub mod placement;
 mod reassignment;
+mod reassignment_event;
 pub mod record;
 mod redaction;
 mod summary;
@@ -43,6 +44,7 @@ pub use image::{
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};
+pub use reassignment_event::{ReassignmentEvent, ReassignmentStage};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;
 pub use topic_name::{InvalidTopicName, TOPIC_NAME_LENGTH_MAX, validate_topic_name};

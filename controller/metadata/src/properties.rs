@@ -1,5 +1,5 @@
 //! Property test over random request sequences. It checks the ISR, ELR and epoch invariants, the
-//! uniqueness of ids, which replicas are elected, and that snapshots and deltas are lossless.
+//! uniqueness of ids, which replicas are elected, that reassignments lower no durability, and that snapshots and deltas are lossless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +29,8 @@ use crate::{
     config::Overrides,
     test_cluster::{TestCluster, directory, no_full_dirs, topic},
 };
+
+mod reassignments;
 
 const BROKERS: i32 = 4;
 /// The maximum number of log directories per broker.
@@ -99,6 +101,11 @@ enum Event {
     /// Upgrades or downgrades `metadata.version`.
     Level(i16),
     ProducerIds(i32),
+    /// Sets the target of partition 0, or cancels its reassignment.
+    Reassign {
+        topic: usize,
+        target: Option<Vec<i32>>,
+    },
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -138,7 +145,9 @@ fn event() -> impl Strategy<Value = Event> {
         ),
         2 => (which(), any::<bool>()).prop_map(|(topic, unclean)| Event::Elect { topic, unclean }),
         1 => Just(Event::Balance),
-        1 => (1..3_i16).prop_map(Event::Level),
+        1 => prop::sample::select(&[1_i16, 2, 3, 3, 3][..]).prop_map(Event::Level),
+        5 => (which(), prop::option::weighted(0.75, prop::collection::vec(broker(), 1..4)))
+            .prop_map(|(topic, target)| Event::Reassign { topic, target }),
         1 => broker().prop_map(Event::ProducerIds),
     ]
 }
@@ -253,7 +262,13 @@ impl History {
                     UpgradeType::Upgrade
                 };
                 let update = FeatureUpdate { name, level, upgrade_type };
-                cluster.decide(|image, _| image.finalise_features(&[update], false)).unwrap();
+                let is_blocked = level < MetadataVersion::REASSIGNMENT.level()
+                    && cluster.image.reassigning_partitions().next().is_some();
+                let result = cluster.decide(|image, _| image.finalise_features(&[update], false));
+                assert_eq!(result.is_err(), is_blocked, "{result:?}");
+            }
+            Event::Reassign { topic, target } => {
+                reassignments::reassign(cluster, TOPICS[topic], target.as_deref());
             }
             Event::ProducerIds(broker) => {
                 let request = AllocateProducerIdsRequest {
@@ -335,8 +350,9 @@ fn alter(cluster: &mut TestCluster, name: &str, members: u8, stale: bool, recove
         cluster.decide(|image, context| image.alter_partition(&request, 3, context.settings));
     let result = &response.topics[0].partitions[0];
     assert!(!stale || result.error_code == ErrorCode::InvalidUpdateVersion);
-    if result.error_code.is_none() {
-        let after = cluster.partition(name, FIRST.0);
+    let after = cluster.partition(name, FIRST.0);
+    // The completion of a reassignment follows the state in the response.
+    if result.error_code.is_none() && after.is_reassigning() == partition.is_reassigning() {
         assert_eq!(
             (result.leader_epoch, result.partition_epoch, &result.isr),
             (after.leader_epoch, after.partition_epoch, &after.isr),
@@ -401,6 +417,16 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
     for topic in newer.topics().iter() {
         for (index, after) in topic.partitions() {
             let Some(before) = older.topics().partition(topic.id, index) else { continue };
+            if reassignments::takes_a_step(before, after) {
+                continue;
+            }
+            // A downgrade clears `empty_replicas` without a change record.
+            let before = &match event {
+                Event::Level(_) => {
+                    Partition { empty_replicas: after.empty_replicas.clone(), ..before.clone() }
+                }
+                _ => before.clone(),
+            };
             let changes = after.partition_epoch.0 - before.partition_epoch.0;
             let elections = after.leader_epoch.0 - before.leader_epoch.0;
             let moves = i32::from(before.directories != after.directories);
@@ -497,6 +523,7 @@ proptest! {
             check_directories(&cluster.image);
             check_epochs(&before, &cluster.image, &event);
             check_elections(&before, &cluster.image, &event);
+            reassignments::check(&before, &cluster);
         }
 
         let mut rebuilt = ClusterImage::default();

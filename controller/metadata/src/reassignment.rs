@@ -188,3 +188,6 @@ fn filter(ids: &[BrokerId], keep: impl Fn(&BrokerId) -> bool) -> Vec<BrokerId> {
 fn count(ids: &[BrokerId], matches: impl Fn(&BrokerId) -> bool) -> usize {
     ids.iter().copied().filter(matches).count()
 }
+
+#[cfg(test)]
+mod tests;

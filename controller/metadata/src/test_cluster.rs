@@ -6,6 +6,13 @@ use std::collections::BTreeSet;
 use protocol::{
     BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset, PartitionIndex, Stored, TopicId, Uuid,
     api::{
+        alter_partition::{
+            AlterPartitionPartition, AlterPartitionPartitionResult, AlterPartitionRequest,
+            AlterPartitionTopic, BrokerState,
+        },
+        alter_partition_reassignments::{
+            AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+        },
         broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
         broker_registration::{BrokerRegistrationRequest, Listener},
         create_topics::{
@@ -16,8 +23,8 @@ use protocol::{
 };
 
 use crate::{
-    ClusterImage, DecideContext, Decision, Feature, FullLogDirs, MetadataRecord, Partition,
-    RecordBatch, Settings, record::FenceReason,
+    ClusterImage, DecideContext, Decision, DiskUsage, Feature, FullLogDirs, MetadataRecord,
+    Partition, RecordBatch, Refusal, Settings, record::FenceReason,
 };
 
 pub(crate) const CLUSTER_ID: &str = "test-cluster";
@@ -176,6 +183,48 @@ impl TestCluster {
         result.topic_id
     }
 
+    /// Sets the target of a topic's partition 0, or cancels its reassignment.
+    pub(crate) fn reassign(&mut self, topic: &str, target: Option<&[i32]>) -> Result<(), Refusal> {
+        let request = reassignment(topic, &[target]);
+        let (usage, full) = (DiskUsage::default(), FullLogDirs::new());
+        let response = self.decide(|image, context| {
+            image.alter_partition_reassignments(&request, &usage, &full, context.settings)
+        });
+        let (error, message) = match response.responses.first() {
+            Some(topic) => (topic.partitions[0].error_code, &topic.partitions[0].error_message),
+            None => (response.error_code, &response.error_message),
+        };
+        message.as_ref().map_or(Ok(()), |message| Err(Refusal::new(error, message)))
+    }
+
+    /// The leader of a topic's partition 0 proposes an ISR.
+    pub(crate) fn propose_isr(
+        &mut self,
+        topic: &str,
+        isr: &[i32],
+    ) -> AlterPartitionPartitionResult {
+        let partition = self.partition(topic, 0);
+        let leader = partition.leader.expect("the partition has a leader");
+        let state =
+            |id: &i32| BrokerState { broker_id: BrokerId(*id), broker_epoch: self.epoch(*id) };
+        let proposal = AlterPartitionPartition {
+            leader_epoch: partition.leader_epoch,
+            partition_epoch: partition.partition_epoch,
+            partition_index: PartitionIndex(0),
+            new_isr_with_epochs: isr.iter().map(state).collect(),
+            ..AlterPartitionPartition::default()
+        };
+        let topic_id = self.image.topics().get(topic).expect("the topic exists").id;
+        let request = AlterPartitionRequest {
+            broker_id: leader,
+            broker_epoch: self.epoch(leader.0),
+            topics: vec![AlterPartitionTopic { topic_id, partitions: vec![proposal] }],
+        };
+        let mut response =
+            self.decide(|image, context| image.alter_partition(&request, 3, context.settings));
+        response.topics.remove(0).partitions.remove(0)
+    }
+
     pub(crate) fn partition(&self, topic: &str, index: i32) -> &Partition {
         let topic = self.image.topics().get(topic).expect("the topic exists");
         topic.partition(PartitionIndex(index)).expect("the partition exists")
@@ -219,6 +268,19 @@ impl TestCluster {
             }
         }
     }
+}
+
+/// A request with these targets for a topic's partitions, from 0 on.
+pub(crate) fn reassignment(
+    topic: &str,
+    targets: &[Option<&[i32]>],
+) -> AlterPartitionReassignmentsRequest {
+    let partitions = (0..).zip(targets).map(|(index, target)| ReassignablePartition {
+        partition_index: PartitionIndex(index),
+        replicas: target.map(brokers),
+    });
+    let topic = ReassignableTopic { name: topic.into(), partitions: partitions.collect() };
+    AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() }
 }
 
 /// A topic with this manual replica assignment.

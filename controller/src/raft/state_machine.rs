@@ -170,7 +170,7 @@ impl StateMachine {
                 let level = image.metadata_version();
                 let mut events = Vec::new();
                 for record in &records {
-                    events.extend(image.event(record));
+                    events.extend(image.events(record));
                     image.replay(record);
                 }
                 self.publisher.events.record(position, proposal.stamp, events);

@@ -261,3 +261,6 @@ fn partition_response(
     };
     ReassignablePartitionResponse { partition_index, error_code, error_message }
 }
+
+#[cfg(test)]
+mod tests;
