@@ -56,6 +56,7 @@ mod tests {
             leader_epoch: LeaderEpoch(1),
             leader: BrokerId(1),
             replicas: ids(&[1, 2, 3]),
+            adding_replicas: Vec::new(),
             isr: ids(&[1, 2]),
             is_recovering: false,
         };

@@ -28,6 +28,7 @@ pub struct Leader {
     /// The ISR proposed through AlterPartition, until the controller commits or rejects it.
     pending_isr: Option<BTreeSet<BrokerId>>,
     followers: BTreeMap<BrokerId, Follower>,
+    replication_factor: usize,
 }
 
 impl Leader {
@@ -41,7 +42,14 @@ impl Leader {
         let followers =
             assignment.isr.iter().map(|broker| (*broker, Follower::in_sync(now))).collect();
         let isr = BTreeSet::new();
-        let mut leader = Self { local, epoch_start_offset, isr, pending_isr: None, followers };
+        let mut leader = Self {
+            local,
+            epoch_start_offset,
+            isr,
+            pending_isr: None,
+            followers,
+            replication_factor: 0,
+        };
         leader.update_assignment(assignment);
         leader
     }
@@ -55,6 +63,8 @@ impl Leader {
         }
         self.isr = isr;
         self.pending_isr = None;
+        self.replication_factor =
+            assignment.replicas.len().saturating_sub(assignment.adding_replicas.len());
         let previous = std::mem::take(&mut self.followers);
         self.followers = assignment
             .replicas
@@ -70,10 +80,10 @@ impl Leader {
         &self.isr
     }
 
-    /// The number of replicas, including the leader.
+    /// The number of replicas, including the leader, without those that a reassignment is adding.
     #[must_use]
     pub fn replication_factor(&self) -> usize {
-        self.followers.len() + 1
+        self.replication_factor
     }
 
     /// A follower's log end offset, or `None` before its first fetch in this leader epoch.

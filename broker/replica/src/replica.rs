@@ -18,6 +18,7 @@ mod assignment;
 mod fencing;
 mod following;
 mod high_watermark;
+mod initial_copy;
 mod isr;
 #[cfg(test)]
 mod tests;
@@ -94,6 +95,8 @@ pub struct Replica {
     high_watermark: Offset,
     /// The number of truncations since the log was opened.
     truncations: u64,
+    /// Set while a reassignment adds this replica, and it is outside the ISR.
+    initial_copy: Option<initial_copy::InitialCopy>,
     producers: ProducerStates,
     /// Empty unless this replica is the leader.
     verifications: Verifications,
@@ -121,6 +124,7 @@ impl Replica {
             log,
             high_watermark: high_watermark.max(log.log_start_offset).min(log.log_end_offset),
             truncations: 0,
+            initial_copy: None,
             producers,
             verifications: Verifications::default(),
             active: Arc::default(),
@@ -192,7 +196,9 @@ impl Replica {
     /// the leader as a follower.
     #[must_use]
     pub fn acknowledged_end(&self) -> Offset {
-        if self.config.acknowledge_synced { self.log.synced_end } else { self.log.log_end_offset }
+        let LogOffsets { synced_end, log_end_offset, .. } = self.log;
+        let is_copy_unsynced = self.initial_copy.is_some_and(|copy| copy.needs_sync(synced_end));
+        if self.config.acknowledge_synced || is_copy_unsynced { synced_end } else { log_end_offset }
     }
 
     /// The producer state.

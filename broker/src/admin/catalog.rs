@@ -85,8 +85,11 @@ metrics! {
         PARTITIONS: Gauge = "kafka_server_replicamanager_partitioncount";
         /// Partitions that this broker leads.
         LEADERS: Gauge = "kafka_server_replicamanager_leadercount";
-        /// Partitions led by this broker whose ISR is smaller than their replica set.
+        /// Partitions led by this broker whose ISR is smaller than their replica set, without the
+        /// replicas that a reassignment is adding.
         UNDER_REPLICATED: Gauge = "kafka_server_replicamanager_underreplicatedpartitions";
+        /// Partitions led by this broker that are being reassigned.
+        REASSIGNING: Gauge = "kafka_server_replicamanager_reassigningpartitions";
         /// Partitions led by this broker whose ISR is smaller than `min.insync.replicas`.
         UNDER_MIN_ISR: Gauge = "kafka_server_replicamanager_underminisrpartitioncount";
         /// Partitions led by this broker whose ISR has exactly `min.insync.replicas` members.

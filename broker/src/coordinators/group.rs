@@ -71,6 +71,11 @@ impl GroupCoordinator {
         self.runtime.shards()
     }
 
+    /// See [`CoordinatorRuntime::destroy_store_if_unused`].
+    pub(crate) fn destroy_store_if_unused(&self, log_dir: &std::path::Path) {
+        self.runtime.destroy_store_if_unused(log_dir);
+    }
+
     /// See [`CoordinatorRuntime::update_partitions`].
     pub(crate) fn update_partitions(&self, hosted: &[Arc<Partition>]) {
         self.runtime.update_partitions(hosted);

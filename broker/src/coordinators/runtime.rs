@@ -17,6 +17,7 @@ mod view_update;
 
 use std::{
     collections::BTreeMap,
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -27,7 +28,7 @@ use store::Stores;
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use crate::replica_manager::partition::Partition;
+use crate::{replica_manager::partition::Partition, runtime::blocking};
 pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;
@@ -105,6 +106,8 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
         if tasks.is_stopped {
             return;
         }
+        self.stores
+            .set_hosted(hosted.values().map(|partition| Arc::downgrade(partition)).collect());
         tasks.running.retain(|(_, task)| !task.is_finished());
         let mut shards = BTreeMap::new();
         for (index, shard) in self.shards.load().iter() {
@@ -122,12 +125,18 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
             shards.entry(index).or_insert_with(|| {
                 let shard =
                     Shard::new(Arc::clone(partition), self.config.clone(), self.context.clone());
-                let task = tokio::spawn(Arc::clone(&shard).run(Arc::clone(&self.stores)));
+                let task = tokio::spawn(run_shard(Arc::clone(&shard), Arc::clone(&self.stores)));
                 tasks.running.push((Arc::clone(&shard), task));
                 shard
             });
         }
         self.shards.store(Arc::new(shards));
+    }
+
+    /// Destroys the store of a log directory in the background, unless a hosted partition is there.
+    pub(super) fn destroy_store_if_unused(&self, log_dir: &Path) {
+        let (stores, log_dir) = (Arc::clone(&self.stores), log_dir.to_owned());
+        drop(blocking::spawn(move || stores.destroy_if_unused(&log_dir)));
     }
 
     /// Stops all shards. Waiting requests fail with NOT_COORDINATOR.
@@ -147,6 +156,21 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
 
     fn tasks(&self) -> MutexGuard<'_, Tasks<M>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Runs a shard, and then deletes its view if the partition has left this broker.
+async fn run_shard<M: StateMachine>(shard: Arc<Shard<M>>, stores: Arc<ViewStores>) {
+    let partition = Arc::clone(shard.partition());
+    // After a removal and a new assignment, the previous shard may still be writing to the view.
+    let view_lock = stores.view_lock(partition.key());
+    let _exclusive = view_lock.lock().await;
+    shard.run(Arc::clone(&stores)).await;
+    if !stores.is_hosted(partition.key()) && !partition.log_dir().is_offline() {
+        let removing = blocking::spawn(move || {
+            stores.remove_view(partition.log_dir().path(), partition.key())
+        });
+        removing.await.expect("removing a view does not panic");
     }
 }
 

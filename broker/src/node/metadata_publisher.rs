@@ -29,9 +29,19 @@ impl BrokerMetadataPublisher {
             let _changing = self.changing.lock().await;
             last = replicas.retry_failed_opens(last).await;
             if last.is_none() {
+                replicas.retry_failed_deletions().await;
                 return;
             }
             self.update_coordinators();
+        }
+    }
+
+    /// A log directory may have lost its last replica of a coordinator's topic while this broker was
+    /// down.
+    fn destroy_unused_view_stores(&self) {
+        for dir in self.broker.replicas.log_dirs.all().iter().filter(|dir| !dir.is_offline()) {
+            self.broker.groups.destroy_store_if_unused(dir.path());
+            self.broker.transactions.destroy_store_if_unused(dir.path());
         }
     }
 
@@ -49,6 +59,9 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         replicas.log_dirs.update_cordons(&image);
         let delta = replicas.apply_delta(&image).await;
         self.update_coordinators();
+        if cluster.metadata.index() < 0 {
+            self.destroy_unused_view_stores();
+        }
         let deleted: Vec<_> =
             delta.removed_topics.values().map(|topic| topic.name.clone()).collect();
         if !deleted.is_empty() {

@@ -1,15 +1,15 @@
 //! Applies a metadata delta to the replicas: opens and deletes logs, makes replicas leaders or
 //! followers, and updates their configuration.
 //!
-//! The caller runs one `apply_delta` or `retry_failed_opens` at a time.
+//! The caller runs one `apply_delta`, `retry_failed_deletions` or `retry_failed_opens` at a time.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{cell::LazyCell, collections::BTreeMap, ops::Bound, sync::Arc};
 
 use metadata::{
     ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
     ResourceType, config::TopicConfig,
 };
-use protocol::{BrokerId, DirectoryId, TopicPartition};
+use protocol::{BrokerId, DirectoryId, TopicPartition, bug};
 use replica::{ActiveBrokers, Assignment};
 use tracing::info;
 
@@ -31,13 +31,14 @@ impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
     pub(crate) async fn apply_delta(&self, newer: &Arc<ClusterImage>) -> Delta {
         if self.cluster.metadata.index() < 0 {
+            self.log_dirs.delete_removed_replicas(newer).await;
             let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
             let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
             strays.await.expect("renaming stray logs does not panic");
         }
         let delta = self.cluster.metadata.image().delta(newer);
         let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
-        self.remove_partitions(&delta, &mut hosted).await;
+        self.remove_partitions(newer, &delta, &mut hosted).await;
         self.open_partitions(newer, &delta, &mut hosted).await;
         self.partitions.hosted.store(Arc::new(hosted));
         self.apply_assignments(newer, &delta);
@@ -46,15 +47,23 @@ impl ReplicaManager {
         delta
     }
 
-    async fn remove_partitions(&self, delta: &Delta, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
-        let (mut removed, mut unopened) = (Vec::new(), Vec::new());
+    /// Deletes the replicas of deleted topics, and those that a reassignment removed from this broker.
+    async fn remove_partitions(
+        &self,
+        image: &ClusterImage,
+        delta: &Delta,
+        hosted: &mut BTreeMap<Key, Arc<Partition>>,
+    ) {
+        let mut keys = self.resign_removed_replicas(image, delta, hosted);
         for topic in delta.removed_topics.values() {
-            for (index, _) in topic.partitions() {
-                removed.extend(hosted.remove(&(topic.id, index)));
-                self.fetchers.remove_partition((topic.id, index));
-                let missing = self.partitions.missing().remove(&(topic.id, index));
-                unopened.extend(missing.map(|(request, _)| request));
-            }
+            keys.extend(topic.partitions().map(|(index, _)| (topic.id, index)));
+        }
+        let (mut removed, mut unopened) = (Vec::new(), Vec::new());
+        for key in keys {
+            removed.extend(hosted.remove(&key));
+            self.fetchers.remove_partition(key);
+            let missing = self.partitions.missing().remove(&key);
+            unopened.extend(missing.map(|(request, _)| request));
         }
         self.log_dirs.delete_unopened(unopened).await;
         if removed.is_empty() {
@@ -63,6 +72,27 @@ impl ReplicaManager {
         // Unpublish the partitions first, so that no request finds one that is being deleted.
         self.partitions.hosted.store(Arc::new(hosted.clone()));
         self.log_dirs.delete_all(removed).await;
+    }
+
+    /// Finds the replicas that a reassignment removed from this broker, and ends their leaderships.
+    /// Their waiting requests then fail with NOT_LEADER_OR_FOLLOWER, and not as for a deleted topic.
+    fn resign_removed_replicas(
+        &self,
+        image: &ClusterImage,
+        delta: &Delta,
+        hosted: &BTreeMap<Key, Arc<Partition>>,
+    ) -> Vec<Key> {
+        let active = LazyCell::new(|| Arc::new(active_brokers(image)));
+        let mut keys = Vec::new();
+        for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
+            if let Some(partition) = hosted.get(&key) {
+                partition.assign(&assignment(newer), None, &active);
+            }
+            if !bug!(RemovedReplicaKeepsLog) {
+                keys.push(key);
+            }
+        }
+        keys
     }
 
     async fn open_partitions(
@@ -151,6 +181,11 @@ impl ReplicaManager {
         } else {
             self.directory_assignments.maybe_report(partition, assigned_dir);
         }
+    }
+
+    /// Retries the deletion of removed replicas, which may have failed on a full disk.
+    pub(crate) async fn retry_failed_deletions(&self) {
+        self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
     }
 
     /// Retries opening the next few logs after `after` whose failure may be temporary. Returns the
@@ -278,6 +313,7 @@ fn assignment(registration: &PartitionRegistration) -> Assignment {
         leader_epoch: registration.leader_epoch,
         leader: registration.leader.unwrap_or(BrokerId(-1)),
         replicas: registration.replicas.clone(),
+        adding_replicas: registration.adding_replicas.clone(),
         isr: registration.isr.clone(),
         is_recovering: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
     }

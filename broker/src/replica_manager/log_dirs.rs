@@ -12,6 +12,7 @@ mod latency_probe;
 mod move_requests;
 mod mover;
 mod moves;
+mod removed_replicas;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},

@@ -47,6 +47,7 @@ mod pipelining;
 mod produce;
 mod producers;
 mod quorum_start;
+mod reassignment;
 mod released_data;
 mod replaced_directories;
 mod replication_factors;

@@ -49,6 +49,7 @@ mod tests {
             leader_epoch: LeaderEpoch(0),
             leader: BrokerId(1),
             replicas: [1, 2, 3, 4].map(BrokerId).to_vec(),
+            adding_replicas: Vec::new(),
             isr: [1, 2, 3].map(BrokerId).to_vec(),
             is_recovering: false,
         };

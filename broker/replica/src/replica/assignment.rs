@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
-use super::{Advance, Replica};
+use super::{Advance, Replica, initial_copy::InitialCopy};
 use crate::Leader;
 
 /// A partition's state as committed by the controller.
@@ -18,6 +18,8 @@ pub struct Assignment {
     pub leader: BrokerId,
     /// All replicas.
     pub replicas: Vec<BrokerId>,
+    /// The members of `replicas` that a reassignment is adding (KIP-455).
+    pub adding_replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// Whether the leader was elected uncleanly and no other replica has joined the ISR since
@@ -89,6 +91,9 @@ impl Replica {
         assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
         self.partition_epoch = Some(assignment.partition_epoch);
         self.leader_epoch = leader_epoch;
+        let is_copying = assignment.adding_replicas.contains(&self.local)
+            && !assignment.isr.contains(&self.local);
+        self.initial_copy = is_copying.then(|| self.initial_copy.unwrap_or(InitialCopy::Behind));
 
         let transition = if assignment.leader == self.local {
             self.make_leader(assignment, is_new_leader_epoch, now)

@@ -25,6 +25,9 @@ impl Replica {
         if !matches!(self.role, Role::Follower { .. }) {
             return None;
         }
+        if let Some(copy) = &mut self.initial_copy {
+            copy.update(self.log.log_end_offset, high_watermark);
+        }
         let before = self.visible_offsets();
         self.raise_high_watermark(high_watermark.min(self.log.log_end_offset));
         self.maybe_increment_high_watermark(before)

@@ -49,6 +49,7 @@ fn assignment(epoch: i32, leader: BrokerId, isr: &[i32]) -> Assignment {
         leader_epoch: LeaderEpoch(epoch),
         leader,
         replicas: vec![LOCAL, FOLLOWERS[0], FOLLOWERS[1]],
+        adding_replicas: Vec::new(),
         isr: isr.iter().copied().map(BrokerId).collect(),
         is_recovering: false,
     }
@@ -149,6 +150,18 @@ fn min_isr_is_capped_at_the_replication_factor() {
     let _ = replica.assign(&alone, NOW);
     assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
     assert_eq!(replica.high_watermark(), Offset(1));
+}
+
+#[test]
+fn adding_replicas_count_for_min_isr_only_after_the_reassignment() {
+    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, acknowledge_synced: false });
+    let moving = Assignment { adding_replicas: FOLLOWERS.to_vec(), ..assignment(1, LOCAL, &[1]) };
+    let _ = replica.assign(&moving, NOW);
+    assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
+    assert_eq!(replica.high_watermark(), Offset(1));
+    let completed = Assignment { leader_epoch: LeaderEpoch(1), ..assignment(2, LOCAL, &[1]) };
+    let _ = replica.assign(&completed, NOW);
+    assert_eq!(replica.effective_min_insync_replicas(), 2);
 }
 
 #[test]
@@ -562,6 +575,24 @@ fn follower_does_not_fetch_past_unsynced_records() {
     assert_eq!(replica.fetch_position(), None);
     let _ = replica.synced(Offset(2));
     assert_eq!(replica.fetch_position().unwrap().offset, Offset(2));
+}
+
+#[test]
+fn adding_replica_syncs_once_before_it_can_join_the_isr() {
+    let mut replica = replica(ReplicaConfig::default());
+    let adding = Assignment { adding_replicas: vec![LOCAL], ..assignment(1, FOLLOWERS[0], &[2]) };
+    let _ = replica.assign(&adding, NOW);
+    let fetch = |replica: &mut Replica, high_watermark| {
+        let base_offset = replica.log().log_end_offset;
+        let _ = replica.appended(&BatchHeader { base_offset, ..plain(2) }, None);
+        let _ = replica.update_high_watermark_from_leader(Offset(high_watermark));
+        replica.fetch_position().map(|position| position.offset.0)
+    };
+    assert_eq!(fetch(&mut replica, 4), Some(2));
+    assert_eq!(fetch(&mut replica, 4), None);
+    let _ = replica.synced(Offset(4));
+    assert_eq!(fetch(&mut replica, 9), Some(6));
+    assert_eq!(fetch(&mut replica, 8), Some(8));
 }
 
 #[derive(Clone, Debug)]

@@ -167,6 +167,7 @@ impl Cluster {
             leader_epoch: LeaderEpoch(0),
             leader: NODES[0],
             replicas: NODES.to_vec(),
+            adding_replicas: Vec::new(),
             isr: NODES.to_vec(),
             is_recovering: false,
         };

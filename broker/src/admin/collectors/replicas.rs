@@ -96,6 +96,7 @@ impl ReplicaStats {
 pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     let stats = ReplicaStats::collect(broker);
     write_counts(&stats, page);
+    page.family(&catalog::REASSIGNING).value(count(reassigning_leaders(broker)));
     write_lags(&stats, page);
     page.family(&catalog::ISR_SHRINKS).value(broker.metrics.isr_shrinks.get());
     page.family(&catalog::ISR_EXPANDS).value(broker.metrics.isr_expands.get());
@@ -121,6 +122,11 @@ fn write_throttles(broker: &Broker, page: &mut Exposition) {
             rates.sample(&[throttle.side.name(), throttle.kind.name()], rate);
         }
     }
+}
+
+fn reassigning_leaders(broker: &Broker) -> usize {
+    let image = broker.cluster.metadata.owned_image();
+    image.reassigning_partitions().filter(|(.., it)| it.leader == Some(broker.id())).count()
 }
 
 fn write_directories(broker: &Broker, page: &mut Exposition) {

@@ -49,7 +49,8 @@ pub(super) async fn list(
         }
     };
     events.retain(|event| {
-        let is_shown = show == "all" || (show == "partitions") == event.topic.is_some();
+        let is_of_partition = event.topic.is_some() || event.kind.starts_with("reassignment-");
+        let is_shown = show == "all" || (show == "partitions") == is_of_partition;
         let partition = partition_of(event).map(|at| at.to_string()).unwrap_or_default();
         let because = event.because.as_deref().unwrap_or_default();
         is_shown && [&text(event), &partition, because].iter().any(|text| listing.matches(text))
@@ -102,6 +103,9 @@ fn text(event: &ClusterEvent) -> String {
         "broker-disk-recovered" => format!("A disk of broker {broker} is no longer slow"),
         "broker-unregistered" => format!("Broker {broker} was unregistered"),
         "controller-changed" => format!("Controller {broker} became active"),
+        "reassignment-started" => "Reassignment started".to_owned(),
+        "reassignment-completed" => "Reassignment completed".to_owned(),
+        "reassignment-cancelled" => "Reassignment cancelled".to_owned(),
         "partition-offline" => "Offline: no eligible leader".to_owned(),
         "leader-changed" if *previous_leader == BrokerId::default() => {
             format!("Back online with leader {leader}")

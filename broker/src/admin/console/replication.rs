@@ -21,7 +21,7 @@ pub(super) enum State {
 
 impl State {
     pub(super) fn of(partition: &Partition, min_isr: usize) -> Self {
-        let (isr, replicas) = (partition.isr.len(), partition.replicas.len());
+        let (isr, replicas) = (partition.isr.len(), partition.replication_factor());
         if partition.leader.is_none() {
             Self::Offline
         } else if isr < effective_min_insync_replicas(min_isr, replicas) {

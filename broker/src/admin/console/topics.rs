@@ -49,7 +49,7 @@ impl<'a> TopicRow<'a> {
         let mut partitions = PartitionCounts::default();
         partitions.add(topic, min_isr);
         let replication_factor =
-            topic.partition(PartitionIndex(0)).map_or(0, |first| first.replicas.len());
+            topic.partition(PartitionIndex(0)).map_or(0, Partition::replication_factor);
         Self {
             topic,
             name: topic.name.as_str(),
@@ -88,6 +88,8 @@ struct PartitionRow<'a> {
     replicas: Vec<i32>,
     isr: Vec<i32>,
     elr: Vec<i32>,
+    adding: Vec<i32>,
+    removing: Vec<i32>,
     start: Option<Long>,
     end: Option<Long>,
     records: Option<Long>,
@@ -112,6 +114,8 @@ impl<'a> PartitionRow<'a> {
             replicas: ids(&partition.replicas),
             isr: ids(&partition.isr),
             elr: ids(&partition.elr),
+            adding: ids(&partition.adding_replicas),
+            removing: ids(&partition.removing_replicas),
             start: usage.starts.get(&at).copied().map(Long),
             end: usage.ends.get(&at).copied().map(Long),
             records: usage.records(&at),

@@ -81,6 +81,7 @@ fn check_partitions(broker: &Broker, image: &ClusterImage, check: &mut StopCheck
                 topic_config::resolve(&broker.config, image, name).min_insync_replicas
             });
             let replicas = Replicas::new(&partition.replicas, &partition.isr, min_isr)
+                .adding(&partition.adding_replicas)
                 .offline_on_node(!is_online(broker, image, topic.id, index));
             check.partition(name, index, replicas);
         }

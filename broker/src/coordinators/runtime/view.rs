@@ -60,6 +60,13 @@ protocol::stored! {
     }
 }
 
+/// The store's keys that a partition's view may have. The start is their common prefix.
+pub(super) fn key_range(topic: TopicId, partition: PartitionIndex) -> Range<Vec<u8>> {
+    let prefix = [&topic.0[..], &partition.0.to_be_bytes()].concat();
+    let end = [&prefix[..], &[END]].concat();
+    prefix..end
+}
+
 #[derive(Debug)]
 pub(crate) struct View {
     store: Arc<dyn Store>,
@@ -74,7 +81,7 @@ impl View {
         topic: TopicId,
         partition: PartitionIndex,
     ) -> Self {
-        Self { store, health, prefix: [&topic.0[..], &partition.0.to_be_bytes()].concat() }
+        Self { store, health, prefix: key_range(topic, partition).start }
     }
 
     /// Requested when the store has failed for any of its views.

@@ -123,6 +123,8 @@ export interface Partition {
   replicas: number[]
   isr: number[]
   elr: number[]
+  adding: number[]
+  removing: number[]
   start: Long | null
   end: Long | null
   records: Long | null

@@ -186,12 +186,16 @@ function retention({ deletes, compacts, retention_ms }) {
 }
 
 /** @param {Partition} partition */
-function replicas({ replicas, isr, elr, leader }) {
+function replicas({ replicas, isr, elr, leader, adding, removing }) {
   return replicas.map((id) => {
-    if (id === leader) return h('span.replica.leader', { title: `Broker ${id} is the leader` }, id)
-    if (isr.includes(id)) return h('span.replica', { title: `Broker ${id} is in the ISR` }, id)
+    const move = removing.includes(id) ? ' leaving' : adding.includes(id) && ' new'
+    if (id === leader) return h('span.replica.leader', { title: `Broker ${id} is the leader` }, id, move)
+    if (isr.includes(id)) return h('span.replica', { title: `Broker ${id} is in the ISR` }, id, move)
+    if (adding.includes(id)) {
+      return h('span.replica', { title: `A reassignment is copying the partition to broker ${id}` }, id, ' copying')
+    }
     const isEligible = elr.includes(id)
     const title = `Broker ${id} is not in the ISR${isEligible ? ', but is an eligible leader' : ''}`
-    return h('span.replica.critical', { title }, id, isEligible ? ' ELR' : ' out')
+    return h('span.replica.critical', { title }, id, isEligible ? ' ELR' : ' out', move)
   })
 }
