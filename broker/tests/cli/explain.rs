@@ -22,15 +22,15 @@ use crate::{
 const WAIT_MAX: Duration = Duration::from_secs(90);
 
 /// Node 1 is the controller, and a broker that stays up. Brokers 2 to 4 come and go.
-struct Cluster {
-    first: Node,
-    directory: TempDir,
+pub(crate) struct Cluster {
+    pub(crate) first: Node,
+    pub(crate) directory: TempDir,
     cluster_id: String,
     brokers: BTreeMap<i32, Child>,
 }
 
 impl Cluster {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let first = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
         // The space and the quote must survive the printed commands.
         let directory = tempfile::Builder::new().prefix("it's a ").tempdir().unwrap();
@@ -42,7 +42,7 @@ impl Cluster {
         cluster
     }
 
-    fn start_broker(&mut self, id: i32) {
+    pub(crate) fn start_broker(&mut self, id: i32) {
         let settings = format!(
             "node.id={id}\nprocess.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\n\
              controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\n\
@@ -63,7 +63,7 @@ impl Cluster {
     }
 
     /// Kills a broker, and waits until the controller has fenced it.
-    fn kill(&mut self, id: i32) {
+    pub(crate) fn kill(&mut self, id: i32) {
         let mut child = self.brokers.remove(&id).unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// Runs a command line in a shell, as an operator would paste it.
-    fn shell(&self, line: &str, input: &str) -> Output {
+    pub(crate) fn shell(&self, line: &str, input: &str) -> Output {
         let bin = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().unwrap();
         let mut command = Command::new("/bin/sh");
         command.args(["-c", line]).env_clear().env("PATH", bin).current_dir(self.directory.path());
@@ -81,18 +81,18 @@ impl Cluster {
         child.wait_with_output().unwrap()
     }
 
-    fn run(&self, line: &str, input: &str) -> String {
+    pub(crate) fn run(&self, line: &str, input: &str) -> String {
         let line = format!("ottla {line} --timeout 60 -b {}", self.first.address());
         let output = self.shell(&line, input);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
 
-    fn json(&self, line: &str) -> Value {
+    pub(crate) fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.run(&format!("{line} -o json"), "")).unwrap()
     }
 
-    fn wait(&self, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn wait(&self, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
             let value = self.json(line);
@@ -104,7 +104,7 @@ impl Cluster {
         }
     }
 
-    fn produce(&self, count: usize, flags: &str) {
+    pub(crate) fn produce(&self, count: usize, flags: &str) {
         self.run(&format!("produce orders {flags}"), &"record\n".repeat(count));
     }
 }

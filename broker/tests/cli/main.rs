@@ -33,6 +33,7 @@ mod perf;
 mod probe;
 mod process;
 mod produce;
+mod reassign;
 mod topics;
 mod transactions;
 mod versions;

@@ -7,6 +7,7 @@ mod liveness;
 mod log_dirs;
 mod metadata;
 mod quorum;
+mod reassignments;
 mod source;
 mod status;
 mod unregister;
@@ -63,6 +64,8 @@ enum Action {
     LogDirs(log_dirs::LogDirs),
     /// Browse the metadata as a tree, live or from the disk of a stopped controller.
     Metadata(metadata::Metadata),
+    /// Show the partition reassignments in progress, wait for them, or cancel them.
+    Reassignments(reassignments::Reassignments),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
     /// Enable the features of a new release, once every node runs it.
@@ -107,6 +110,9 @@ impl Cluster {
                 status.connect.clone().within(status.run(context)).await
             }
             Some(Action::CanStop(can_stop)) => Box::pin(can_stop.run(context)).await,
+            Some(Action::Reassignments(reassignments)) => {
+                Box::pin(reassignments.run(context)).await
+            }
             Some(Action::Unregister(unregister)) => {
                 unregister.connect.clone().within(unregister.run(context)).await
             }

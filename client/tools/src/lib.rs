@@ -20,6 +20,7 @@ mod probe;
 mod produce;
 mod producer_flags;
 mod progress;
+mod reassignments;
 mod setting;
 mod time;
 mod timeout;

@@ -7,7 +7,8 @@ mod describe;
 mod elect;
 mod explain;
 mod list;
-mod partition_list;
+pub(crate) mod partition_list;
+mod reassign;
 
 use clap::{Args, Subcommand};
 
@@ -35,6 +36,8 @@ enum Action {
     Explain(explain::Explain),
     /// Elect the preferred leaders, or preview and hold an unclean election.
     Elect(elect::Elect),
+    /// Move partitions to other brokers, or change their replication factor.
+    Reassign(reassign::Reassign),
 }
 
 impl Topic {
@@ -47,7 +50,10 @@ impl Topic {
             Action::Delete(delete) => delete.connect.clone(),
             Action::Explain(explain) => explain.connect.clone(),
             Action::Elect(elect) => elect.connect.clone(),
+            Action::Reassign(reassign) => reassign.connect.clone(),
         };
+        // `reassign --wait` may outlast the default limit, and bounds its own steps.
+        let bounds_itself = matches!(self.action, Action::Reassign(_));
         let command = async {
             match self.action {
                 Action::Create(create) => create.run(context).await,
@@ -57,8 +63,14 @@ impl Topic {
                 Action::Delete(delete) => delete.run(context).await,
                 Action::Explain(explain) => Box::pin(explain.run(context)).await,
                 Action::Elect(elect) => Box::pin(elect.run(context)).await,
+                Action::Reassign(reassign) => Box::pin(reassign.run(context)).await,
             }
         };
-        ignore_broken_pipe(connect.within(command).await)
+        let command = Box::pin(command);
+        ignore_broken_pipe(if bounds_itself {
+            command.await
+        } else {
+            connect.within(command).await
+        })
     }
 }

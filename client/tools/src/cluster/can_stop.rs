@@ -16,6 +16,7 @@ use crate::{
     Context, Error,
     connect::Connect,
     output::{Output, ignore_broken_pipe},
+    reassignments::Reassignments,
     wait::{self, WAIT_LIMIT, WaitNotes},
 };
 
@@ -116,7 +117,7 @@ impl CanStop {
         let mut check = StopCheck::new(node, BTreeMap::from_iter(brokers));
         check.quorum(&voters?);
 
-        let mut topics = admin.list_topics().await?;
+        let (mut topics, moving) = Reassignments::with_all_topics(&admin, limit / 2).await?;
         topics.retain(|topic| topic.partitions.values().any(|it| it.replicas.contains(&node)));
         let minimums = min_isr_by_topic(&cluster, &topics).await?;
         for topic in &topics {
@@ -126,6 +127,7 @@ impl CanStop {
             };
             for (index, partition) in &topic.partitions {
                 let replicas = Replicas::new(&partition.replicas, &partition.isr, min_isr)
+                    .adding(moving.adding(&topic.name, *index, partition))
                     .offline_on_node(partition.offline_replicas.contains(&node));
                 check.partition(name, *index, replicas);
             }

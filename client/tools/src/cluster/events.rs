@@ -211,6 +211,9 @@ impl EventView {
             ("broker-disk-recovered", _) => format!("a disk of broker {broker} is no longer slow"),
             ("broker-unregistered", _) => format!("broker {broker} is unregistered"),
             ("controller-changed", _) => format!("controller {broker} is active{reason}"),
+            ("reassignment-started", _) => format!("reassignment started{reason}"),
+            ("reassignment-completed", _) => format!("reassignment completed{reason}"),
+            ("reassignment-cancelled", _) => format!("reassignment cancelled{reason}"),
             (_, Some(topic)) => self.leader_description(topic),
             // A newer cluster may report kinds that this build does not have.
             (other, None) => match self.broker {

@@ -8,7 +8,7 @@ mod probe;
 mod transactions;
 mod versions;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster};
@@ -27,6 +27,7 @@ use super::{
         Context, Error,
         connect::Connect,
         output::{Output, Table, ignore_broken_pipe, optional_cell},
+        reassignments::Reassignments,
         txn::find_hanging::Hanging,
     },
     FeatureView, api_versions,
@@ -75,6 +76,9 @@ struct StatusView {
     under_replicated_partitions: usize,
     under_min_isr_partitions: usize,
     offline_partitions: usize,
+    /// Left out while nothing moves. A reassignment is not a problem.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reassigning_partitions: Option<NonZeroUsize>,
     brokers: Vec<BrokerStatus>,
     /// The most degraded partitions, up to `--limit`.
     worst: Vec<DegradedPartition>,
@@ -156,7 +160,11 @@ impl Status {
             (cluster, described, None)
         };
         let features = features(api_versions(&cluster).await?);
-        let topics = Admin::new(cluster.clone()).list_topics().await?;
+        let admin = Admin::new(cluster.clone());
+        let (topics, reassignments) = match stale {
+            true => (admin.list_topics().await?, Reassignments::default()),
+            false => Box::pin(Reassignments::with_all_topics(&admin, left() / 4)).await?,
+        };
 
         let limit = PROBE_TIME_MAX.min(left() * 2 / 3);
         let probes = described
@@ -183,7 +191,7 @@ impl Status {
             None
         });
         let probes = BTreeMap::from_iter(probes);
-        let health = Health::of(&topics, &min_isr_by_topic?);
+        let health = Health::of(&topics, &min_isr_by_topic?, &reassignments);
         let mut view = StatusView {
             cluster_id: described.cluster_id,
             features,
@@ -193,6 +201,7 @@ impl Status {
             under_replicated_partitions: health.under_replicated,
             under_min_isr_partitions: health.under_min_isr,
             offline_partitions: health.offline,
+            reassigning_partitions: NonZeroUsize::new(health.reassigning),
             brokers: brokers(&described.brokers, &probes, &health, &versions),
             worst: health.worst(self.limit),
             hanging_transactions,
@@ -345,6 +354,12 @@ impl StatusView {
         text.push_str(&self.brokers_table().to_string());
         if let Some(table) = self.controllers_table() {
             text.push_str(&format!("\n{table}"));
+        }
+        if let Some(count) = self.reassigning_partitions {
+            let partitions = counted(count.get(), "partition");
+            text.push_str(&format!(
+                "\nreassigning {partitions}: see `ottla cluster reassignments`\n"
+            ));
         }
         if self.mixed_versions {
             text.push_str("\nmixed versions: the nodes do not all run the same build\n");

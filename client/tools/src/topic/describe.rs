@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use clap::Args;
 use client::{
     Admin,
-    admin::ConfigResource,
+    admin::{ConfigResource, PartitionReassignment},
     metadata_cache::{Partition, Topic as Described},
 };
-use protocol::{BrokerId, PartitionIndex, TopicName, api::describe_configs::SOURCE_TOPIC};
+use protocol::{PartitionIndex, TopicName, api::describe_configs::SOURCE_TOPIC};
 use serde::Serialize;
 
 use crate::{
@@ -16,6 +16,7 @@ use crate::{
     advice::describe_topic,
     connect::Connect,
     output::{Output, Table, ids_cell},
+    reassignments::{Reassignments, numbers},
 };
 
 /// The maximum number of topics in one DescribeConfigs request. Topics are batched because each
@@ -66,6 +67,11 @@ struct PartitionView {
     replicas: Vec<i32>,
     isr: Vec<i32>,
     offline_replicas: Vec<i32>,
+    /// Only during a reassignment.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    adding_replicas: Vec<i32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    removing_replicas: Vec<i32>,
 }
 
 impl Describe {
@@ -73,20 +79,34 @@ impl Describe {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
         let mut view = Vec::new();
-        for topics in self.describe_topics(&admin).await?.chunks(TOPICS_PER_REQUEST) {
+        let (described, mut overrides_by_topic) = (self.describe_topics(&admin).await?, Vec::new());
+        for topics in described.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = topics.iter().map(resource).collect();
             let configs = admin.describe_resources(&resources).await?;
             for topic in topics {
                 let configs = configs[&resource(topic)].clone()?;
                 let overrides =
                     configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
-                view.push(TopicView {
-                    topic: topic.name.to_string(),
-                    id: topic.id.map(|id| id.to_string()),
-                    partitions: topic.partitions.iter().map(PartitionView::of).collect(),
-                    configs: overrides.map(|config| (config.name, config.value)).collect(),
-                });
+                overrides_by_topic
+                    .push(overrides.map(|config| (config.name, config.value)).collect());
             }
+        }
+        // Last, because without an active controller this request occupies the connection.
+        let moving = Reassignments::of(&admin, &described, self.connect.timeout.limit() / 8).await;
+        for (topic, configs) in described.iter().zip(overrides_by_topic) {
+            let partitions = topic.partitions.iter().map(|(index, partition)| {
+                PartitionView::of(
+                    *index,
+                    partition,
+                    moving.get(&topic.name, *index, &partition.replicas),
+                )
+            });
+            view.push(TopicView {
+                topic: topic.name.to_string(),
+                id: topic.id.map(|id| id.to_string()),
+                partitions: partitions.collect(),
+                configs,
+            });
         }
         self.output.print(&mut *context.output, &view, |topics| table(topics))
     }
@@ -128,16 +148,31 @@ impl TopicView {
 }
 
 impl PartitionView {
-    fn of((index, partition): (&PartitionIndex, &Partition)) -> Self {
-        let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
+    fn of(
+        index: PartitionIndex,
+        partition: &Partition,
+        moving: Option<&PartitionReassignment>,
+    ) -> Self {
         Self {
             partition: index.0,
             leader: partition.leader.map(|id| id.0),
             leader_epoch: partition.leader_epoch.0,
-            replicas: ids(&partition.replicas),
-            isr: ids(&partition.isr),
-            offline_replicas: ids(&partition.offline_replicas),
+            replicas: numbers(&partition.replicas),
+            isr: numbers(&partition.isr),
+            offline_replicas: numbers(&partition.offline_replicas),
+            adding_replicas: moving.map(|it| numbers(&it.adding_replicas)).unwrap_or_default(),
+            removing_replicas: moving.map(|it| numbers(&it.removing_replicas)).unwrap_or_default(),
         }
+    }
+
+    /// The replicas, with `+` before an adding one and `-` before a removing one.
+    fn replicas_cell(&self) -> String {
+        let marked = self.replicas.iter().map(|id| match id {
+            _ if self.removing_replicas.contains(id) => format!("-{id}"),
+            _ if self.adding_replicas.contains(id) => format!("+{id}"),
+            _ => id.to_string(),
+        });
+        marked.collect::<Vec<_>>().join(",")
     }
 
     fn cells(&self, topic: &str, configs: String) -> [String; 8] {
@@ -146,7 +181,7 @@ impl PartitionView {
             self.partition.to_string(),
             self.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
             self.leader_epoch.to_string(),
-            ids_cell(&self.replicas),
+            self.replicas_cell(),
             ids_cell(&self.isr),
             ids_cell(&self.offline_replicas),
             configs,

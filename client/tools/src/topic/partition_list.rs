@@ -4,7 +4,7 @@ use std::{fmt, ops::RangeInclusive, str::FromStr};
 
 /// Ascending, disjoint ranges of partition indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct PartitionList(Vec<RangeInclusive<i32>>);
+pub(crate) struct PartitionList(Vec<RangeInclusive<i32>>);
 
 impl PartitionList {
     pub(super) fn of(indexes: impl IntoIterator<Item = i32>) -> Self {
@@ -12,7 +12,7 @@ impl PartitionList {
     }
 
     /// The union of the values of a repeated flag; `None` if it was not given.
-    pub(super) fn union(lists: &[Self]) -> Option<Self> {
+    pub(crate) fn union(lists: &[Self]) -> Option<Self> {
         let ranges: Vec<_> = lists.iter().flat_map(|list| list.0.clone()).collect();
         (!ranges.is_empty()).then(|| Self::merge(ranges))
     }
@@ -31,7 +31,7 @@ impl PartitionList {
         Self(merged)
     }
 
-    pub(super) fn contains(&self, index: i32) -> bool {
+    pub(crate) fn contains(&self, index: i32) -> bool {
         let at = self.0.partition_point(|range| *range.end() < index);
         self.0.get(at).is_some_and(|range| range.contains(&index))
     }

@@ -13,7 +13,10 @@ use protocol::{
 };
 use serde::Serialize;
 
-use crate::output::{Table, ids_cell, optional_cell};
+use crate::{
+    output::{Table, ids_cell, optional_cell},
+    reassignments::{Reassignments, numbers},
+};
 
 /// The maximum number of topics in one DescribeConfigs request.
 pub(super) const TOPICS_PER_REQUEST: usize = 500;
@@ -33,6 +36,7 @@ pub(super) struct Health {
     pub(super) under_replicated: usize,
     pub(super) under_min_isr: usize,
     pub(super) offline: usize,
+    pub(super) reassigning: usize,
     pub(super) by_broker: BTreeMap<BrokerId, Load>,
     /// The degraded partitions, the worst first.
     pub(super) degraded: Vec<DegradedPartition>,
@@ -54,7 +58,7 @@ pub(super) enum State {
     Offline,
     /// The ISR is below `min.insync.replicas`, so writes with acks=all are rejected.
     UnderMinIsr,
-    /// At least one replica is not in the ISR.
+    /// The ISR is smaller than the replication factor, which excludes adding replicas.
     UnderReplicated,
 }
 
@@ -71,20 +75,31 @@ pub(super) struct DegradedPartition {
 }
 
 impl Health {
-    pub(super) fn of(topics: &[Arc<Topic>], minimums: &MinIsrByTopic) -> Self {
+    pub(super) fn of(
+        topics: &[Arc<Topic>],
+        minimums: &MinIsrByTopic,
+        reassignments: &Reassignments,
+    ) -> Self {
         let mut health = Self::default();
         for topic in topics {
             let minimum = minimums.get(&topic.name).copied();
             for (index, partition) in &topic.partitions {
-                health.count(partition);
-                let Some(state) = State::of(partition, minimum) else { continue };
+                let adding = reassignments.adding(&topic.name, *index, partition);
+                let is_moving =
+                    reassignments.get(&topic.name, *index, &partition.replicas).is_some();
+                health.reassigning += usize::from(is_moving);
+                health.count(partition, adding);
+                let replication_factor = partition.replicas.len().saturating_sub(adding.len());
+                let Some(state) = State::of(partition, replication_factor, minimum) else {
+                    continue;
+                };
                 // As in Kafka's metrics, which the leader reports: an offline partition counts only
                 // as offline.
                 match state {
                     State::Offline => health.offline += 1,
                     State::UnderMinIsr => {
                         health.under_min_isr += 1;
-                        let is_under_replicated = partition.isr.len() < partition.replicas.len();
+                        let is_under_replicated = partition.isr.len() < replication_factor;
                         health.under_replicated += usize::from(is_under_replicated);
                     }
                     State::UnderReplicated => health.under_replicated += 1,
@@ -106,13 +121,13 @@ impl Health {
         health
     }
 
-    fn count(&mut self, partition: &Partition) {
+    fn count(&mut self, partition: &Partition, adding: &[BrokerId]) {
         self.partitions += 1;
         for id in &partition.replicas {
             let load = self.by_broker.entry(*id).or_default();
             load.replicas += 1;
             load.leaders += usize::from(partition.leader == Some(*id));
-            load.out_of_sync += usize::from(!partition.isr.contains(id));
+            load.out_of_sync += usize::from(!partition.isr.contains(id) && !adding.contains(id));
         }
     }
 
@@ -123,8 +138,8 @@ impl Health {
 }
 
 impl State {
-    fn of(partition: &Partition, minimum: Option<usize>) -> Option<Self> {
-        let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
+    fn of(partition: &Partition, replicas: usize, minimum: Option<usize>) -> Option<Self> {
+        let in_sync = partition.isr.len();
         if partition.leader.is_none() {
             Some(Self::Offline)
         } else if in_sync < effective_min_insync_replicas(minimum.unwrap_or(1), replicas) {
@@ -186,10 +201,6 @@ pub(super) fn table(degraded: &[DegradedPartition]) -> Table {
     table
 }
 
-fn numbers(ids: &[BrokerId]) -> Vec<i32> {
-    ids.iter().map(|id| id.0).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use protocol::{LeaderEpoch, PartitionIndex};
@@ -223,7 +234,7 @@ mod tests {
             is_internal: false,
             partitions: (0..).map(PartitionIndex).zip(partitions).collect(),
         });
-        let health = Health::of(&[topic], &[("t".into(), 2)].into());
+        let health = Health::of(&[topic], &[("t".into(), 2)].into(), &Reassignments::default());
         let worst: Vec<_> =
             health.worst(9).iter().map(|degraded| (degraded.partition, degraded.state)).collect();
         assert_eq!(

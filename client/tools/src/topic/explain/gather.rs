@@ -28,11 +28,14 @@ use super::{
 };
 use crate::{
     Error, advice::explain_unknown_topic, cluster::MetadataSource, connect::Connect,
-    topic::partition_list::PartitionList,
+    reassignments::Reassignments, topic::partition_list::PartitionList,
 };
 
 /// The time between two readings of the replicas, if one is behind.
 const READING_INTERVAL_MAX: Duration = Duration::from_millis(500);
+
+/// How many ranges of partitions a note lists.
+const RANGES_NOTED_MAX: usize = 8;
 
 /// The first DescribeCluster version that lists fenced brokers (KIP-1073).
 const FENCED_BROKERS_FROM: i16 = 2;
@@ -114,6 +117,11 @@ pub(in crate::topic) async fn gather(
     }
     facts.notes.extend(found.notes);
     add_notes(&mut facts, &topic);
+    // Apache Kafka reports reassignments only through its active controller.
+    if !facts.is_ottla && facts.has_controller {
+        add_reassignments(&mut facts, name, &Reassignments::list(&admin, step / 2).await);
+    }
+    note_reassignments(&mut facts);
     Ok((facts, admin))
 }
 
@@ -143,9 +151,17 @@ async fn from_metadata(
         let state = if listed.is_fenced { unlisted.state } else { BrokerState::Active };
         facts.brokers.insert(listed.broker_id, Broker { state, ..unlisted.clone() });
     }
-    // Only Ottla's own API has the fence reasons and controlled shutdowns.
-    let described = source.describe_metadata(Some(Vec::new())).await;
+    // Only Ottla's own API has the fence reasons, controlled shutdowns and empty replicas.
+    let described = source.describe_metadata(Some(Vec::from_iter(topic.name.clone()))).await;
     for record in described.map(|described| described.records).unwrap_or_default() {
+        if let MetadataRecord::Partition(record) = &record
+            && let Some(Partition { state, .. }) = facts.partitions.get_mut(&record.partition)
+            && state.replicas == record.replicas
+        {
+            state.adding_replicas.clone_from(&record.adding_replicas);
+            state.removing_replicas.clone_from(&record.removing_replicas);
+            state.empty_replicas.clone_from(&record.empty_replicas);
+        }
         if let MetadataRecord::RegisterBroker(record) = record {
             let state = match (record.fenced, record.in_controlled_shutdown) {
                 (true, _) => BrokerState::Fenced(record.fence_reason),
@@ -281,6 +297,25 @@ fn add_follow_up(facts: &mut Facts, id: BrokerId, probe: Probe) {
     }
     for (index, offset) in probe.group_offsets {
         facts.partitions.entry(index).and_modify(|partition| partition.group_offsets.push(offset));
+    }
+}
+
+fn add_reassignments(facts: &mut Facts, name: &TopicName, reassignments: &Reassignments) {
+    for (index, Partition { state, .. }) in &mut facts.partitions {
+        let Some(reassignment) = reassignments.get(name, *index, &state.replicas) else { continue };
+        state.adding_replicas.clone_from(&reassignment.adding_replicas);
+        state.removing_replicas.clone_from(&reassignment.removing_replicas);
+    }
+}
+
+fn note_reassignments(facts: &mut Facts) {
+    let moving = facts.partitions.iter().filter(|(_, it)| it.state.is_reassigning());
+    let moving: Vec<_> = moving.map(|(index, _)| index.0).collect();
+    if !moving.is_empty() {
+        facts.notes.push(format!(
+            "being reassigned: partition {}; `ottla cluster reassignments` shows the progress",
+            PartitionList::of(moving).abbreviated(RANGES_NOTED_MAX)
+        ));
     }
 }
 

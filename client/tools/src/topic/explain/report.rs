@@ -94,7 +94,9 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
             }
             None => {
                 healthy_partitions += 1;
-                not_preferred_leaders += usize::from(!partition.state.has_preferred_leader());
+                let state = &partition.state;
+                not_preferred_leaders +=
+                    usize::from(!state.has_preferred_leader() && !state.is_reassigning());
             }
         }
     }
@@ -120,14 +122,14 @@ pub(super) fn diagnose(facts: &Facts, commands: &Commands, shown: usize) -> Repo
 fn condition(facts: &Facts, partition: &Partition, causes: &[Cause]) -> Option<Condition> {
     let state = &partition.state;
     let configured = facts.min_insync_replicas.unwrap_or(1);
-    let min_isr = effective_min_insync_replicas(configured, state.replicas.len());
+    let min_isr = effective_min_insync_replicas(configured, state.replication_factor());
     let of_leader = causes.iter().find(|it| it.role == Role::Leader).map(|it| it.cause);
     Some(match of_leader {
         _ if state.leader.is_none() => Condition::Offline,
         Some(CauseKind::FullLogDir) => Condition::LeaderDiskFull,
         Some(kind) if kind != CauseKind::ControlledShutdown => Condition::LeaderUnavailable,
         _ if state.isr.len() < min_isr => Condition::UnderMinIsr,
-        _ if state.isr.len() < state.replicas.len() => Condition::UnderReplicated,
+        _ if state.is_under_replicated() => Condition::UnderReplicated,
         _ if causes.iter().any(|it| it.role == Role::Isr) => Condition::Lagging,
         _ => return None,
     })
