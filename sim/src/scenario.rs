@@ -27,6 +27,7 @@ mod partition_fixture;
 mod power_loss;
 mod quorum;
 mod raw_producer;
+mod reassignment;
 mod rebalances;
 mod recreation;
 mod replaced_disk;
@@ -133,6 +134,7 @@ scenarios! {
         silence::half_open_controller_connection_does_not_block_isr_expansion,
         silence::broker_paused_before_registration_starts,
         replaced_disk::last_known_leader_with_empty_disk_is_not_elected,
+        replaced_disk::replica_with_records_leads_after_two_disks_are_replaced,
         compaction::compaction_keeps_leader_epoch_boundaries,
         compaction::compacted_record_returns_after_unclean_election,
         compaction::tombstone_outlives_offline_replica,
@@ -161,6 +163,7 @@ scenarios! {
         coordinators::paused_coordinator_serves_no_stale_offsets,
         coordinators::new_coordinator_loads_before_serving,
         rebalances::groups_in_every_state_survive_coordinator_failover,
+        reassignment::committed_offsets_move_with_their_partition,
     }
     OFFSETS_LOG on (offsets_log::three_brokers_with_min_isr_one) {
         offsets_log::coordinator_matches_offsets_log_after_truncation,
@@ -183,6 +186,13 @@ scenarios! {
     }
     FIVE_BROKERS on (power_loss::five_brokers) {
         power_loss::acked_records_survive_power_loss_of_fewer_than_min_isr,
+    }
+    REASSIGNMENTS on (reassignment::five_brokers) {
+        reassignment::reassignment_survives_a_crash_at_any_stage,
+        reassignment::cancellation_waits_for_the_original_replicas,
+        reassignment::removed_replica_is_deleted_and_can_return,
+        reassignment::single_replica_stays_writable_while_it_moves,
+        reassignment::moved_records_survive_power_loss_at_completion,
     }
     FIVE_CONTROLLERS on (quorum::five_controllers) {
         quorum::minority_controller_yields_to_quorum,
@@ -280,6 +290,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     THROTTLES,
     RACKS,
     FIVE_BROKERS,
+    REASSIGNMENTS,
     FIVE_CONTROLLERS,
     INITIAL_CONTROLLERS,
     SNAPSHOTS,

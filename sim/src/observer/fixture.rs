@@ -474,6 +474,7 @@ impl Fixture {
             leader_epoch: decided.leader_epoch,
             leader: decided.leader.unwrap_or_default(),
             replicas: decided.replicas,
+            adding_replicas: decided.adding_replicas,
             isr: decided.isr,
             is_recovering: false,
         };
@@ -487,6 +488,7 @@ impl Fixture {
             leader_epoch: LeaderEpoch(epoch),
             leader: BrokerId(leader),
             replicas: brokers(&[1, 2, 3]),
+            adding_replicas: Vec::new(),
             isr: brokers(&[1, 2, 3]),
             is_recovering: false,
         };

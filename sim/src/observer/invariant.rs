@@ -16,6 +16,7 @@ pub(super) mod no_uncommitted_read;
 pub(super) mod on_device;
 pub(super) mod order;
 pub(super) mod published_prefix;
+pub(super) mod reassignment;
 pub(super) mod recovered_log;
 pub(super) mod replication_quorum_superset;
 pub(super) mod retention;
@@ -199,5 +200,10 @@ pub(crate) const PARTITION_CHECKS: &[PartitionCheck] = &[
 ];
 
 /// The checks of every metadata log entry.
-pub(crate) const ENTRY_CHECKS: &[EntryCheck] =
-    &[topic_ids::check, epochs::check, isr_rules::check, unclean_only_if_allowed::check];
+pub(crate) const ENTRY_CHECKS: &[EntryCheck] = &[
+    topic_ids::check,
+    epochs::check,
+    isr_rules::check,
+    reassignment::check,
+    unclean_only_if_allowed::check,
+];

@@ -11,7 +11,7 @@
 //! Both kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
 //! than the minimum hold the committed records, so fewer unclean shutdowns suffice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{BrokerId, LeaderEpoch};
 
@@ -40,11 +40,15 @@ pub(crate) struct Losses {
     isr_size_max: Option<usize>,
     /// An unsafe election has invalidated the actions of leaders before this epoch.
     pub(crate) void_before: LeaderEpoch,
+    /// The brokers that a reassignment removed. Their failures excuse no loss.
+    pub(crate) former_replicas: BTreeSet<BrokerId>,
 }
 
 impl Losses {
     pub(crate) fn stopped_uncleanly(&mut self, broker: BrokerId, may_have_lost_data: bool) {
-        *self.stopped_uncleanly.entry(broker).or_default() |= may_have_lost_data;
+        if !self.former_replicas.contains(&broker) {
+            *self.stopped_uncleanly.entry(broker).or_default() |= may_have_lost_data;
+        }
     }
 
     /// Records that a broker has joined the ISR, which now has `isr_size` members.

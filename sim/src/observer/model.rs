@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{
-    ClusterImage, MetadataRecord, Partition as Decided,
+    ClusterImage, MetadataRecord, MetadataVersion, Partition as Decided,
     config::{Overrides, TopicConfig},
 };
 use protocol::{
@@ -97,11 +97,9 @@ impl Model {
     /// The lowest effective `min.insync.replicas` that the partition ever had.
     pub(crate) fn min_insync_replicas(&self, id: PartitionId) -> usize {
         let configured = self.topics.get(&id.topic).map_or(1, |topic| topic.min_insync_replicas);
-        let decided = self.partitions.get(&id).and_then(|partition| partition.decided.as_ref());
-        protocol::effective_min_insync_replicas(
-            configured,
-            decided.map_or(1, |decided| decided.replicas.len()),
-        )
+        let existing = self.partitions.get(&id).filter(|partition| partition.decided.is_some());
+        let factor = existing.and_then(|partition| partition.replication_factor_min);
+        protocol::effective_min_insync_replicas(configured, factor.unwrap_or(1))
     }
 
     /// Whether compaction may have removed batches from the middle of the log.
@@ -213,6 +211,11 @@ impl Model {
                 leading.fetch_broker_epochs.insert(follower, broker_epoch);
             }
             return Ok(());
+        }
+        if let Event::Opened { log_end_offset: Offset(0), .. } = event
+            && let Some(partition) = self.partitions.get_mut(&partition_id)
+        {
+            partition.opened_empty(id.broker);
         }
         if self.is_compacted(partition_id) {
             found = found.map(|found| DiskLog { log: found.log.map(Log::compacted), ..found });
@@ -470,6 +473,16 @@ impl Model {
                         before.map(|before| apply_change(before, record))
                     });
                 }
+                // A downgrade drops the lists that the lower level cannot encode.
+                MetadataRecord::FeatureLevel(_)
+                    if image.metadata_version() < MetadataVersion::REASSIGNMENT =>
+                {
+                    for partition_id in self.partitions.keys() {
+                        step(at, *partition_id, &|before| {
+                            before.map(|it| Decided { empty_replicas: Vec::new(), ..it.clone() })
+                        });
+                    }
+                }
                 MetadataRecord::RemoveTopic(record) => {
                     let removed = self.partitions.keys().copied();
                     for partition_id in
@@ -578,6 +591,7 @@ impl Model {
             self.coverage.reach_if(is_down, point::TOPIC_DELETED_BEHIND_A_BROKER);
             return;
         };
+        partition.replicas_decided(before.as_ref(), after);
         partition.elected.insert(after.leader_epoch, after.leader);
         self.coverage.reach_if(after.leader.is_none(), point::LEADERLESS);
         let Some(before) = before else { return };

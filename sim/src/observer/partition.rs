@@ -1,6 +1,10 @@
 //! The model of one partition: its replicas, its committed log and its history of leaders.
 
-use std::{collections::BTreeMap, fmt, iter::successors};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    iter::successors,
+};
 
 use metadata::{Partition as Decided, record::PartitionChangeRecord};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
@@ -43,6 +47,11 @@ pub(crate) struct Partition {
     /// The controller's latest state of the partition. `None` once the topic is deleted.
     pub(crate) decided: Option<Decided>,
     pub(crate) losses: Losses,
+    /// The lowest replication factor that it ever had, since brokers apply changes late.
+    pub(crate) replication_factor_min: Option<usize>,
+    /// The brokers that a reassignment removed, and that have not been in the ISR since. Each may
+    /// delete its log at any time.
+    removed: BTreeSet<BrokerId>,
 }
 
 /// One process of one broker.
@@ -56,6 +65,25 @@ impl Partition {
     /// The latest leader epoch that the controller has committed, even if the topic is deleted.
     pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.elected.last_key_value().map_or(LeaderEpoch(-1), |(last, _)| *last)
+    }
+
+    /// Records the replica set after a committed change.
+    pub(crate) fn replicas_decided(&mut self, before: Option<&Decided>, after: &Decided) {
+        let factor = after.replicas.len() - after.adding_replicas.len();
+        self.replication_factor_min =
+            Some(self.replication_factor_min.map_or(factor, |min| min.min(factor)));
+        let previous = before.iter().flat_map(|before| &before.replicas);
+        self.removed.extend(previous.filter(|broker| !after.replicas.contains(broker)));
+        self.removed.retain(|broker| !after.isr.contains(broker));
+        let former = self.removed.iter().filter(|broker| !after.replicas.contains(broker));
+        self.losses.former_replicas = former.copied().collect();
+    }
+
+    /// A broker opens an empty log. If it was removed before, it has rightly deleted its old one.
+    pub(crate) fn opened_empty(&mut self, broker: BrokerId) {
+        if self.removed.contains(&broker) {
+            self.replicas.remove(&broker);
+        }
     }
 
     /// The highest high watermark of any leader.
@@ -122,6 +150,11 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
     after.last_known_elr = record.last_known_elr.clone().unwrap_or(after.last_known_elr);
     after.replicas = record.replicas.clone().unwrap_or(after.replicas);
     after.directories = record.directories.clone().unwrap_or(after.directories);
+    after.adding_replicas = record.adding_replicas.clone().unwrap_or(after.adding_replicas);
+    after.removing_replicas = record.removing_replicas.clone().unwrap_or(after.removing_replicas);
+    after.previous_replicas = record.previous_replicas.clone().unwrap_or(after.previous_replicas);
+    after.empty_replicas = record.empty_replicas.clone().unwrap_or(after.empty_replicas);
+    after.empty_replicas.retain(|broker| !after.isr.contains(broker));
     after.leader_recovery_state =
         record.leader_recovery_state.unwrap_or(after.leader_recovery_state);
     if let Some(leader) = record.leader {

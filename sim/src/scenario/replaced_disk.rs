@@ -1,9 +1,12 @@
-//! A scenario in which the only ISR member's disk is replaced.
+//! Scenarios in which the disks of ISR members are replaced.
 
 use anyhow::{Result, ensure};
 use madsim::rand::{seq::SliceRandom, thread_rng};
 
-use super::partition_fixture::{PartitionFixture, sleep_up_to};
+use super::{
+    partition_fixture::{PartitionFixture, sleep_up_to},
+    reassignment::state,
+};
 use crate::{machine::Machine, workload::Flush, world::World};
 
 /// With an empty ISR and ELR, the last known leader is normally elected. If its log is gone,
@@ -25,6 +28,41 @@ pub(super) async fn last_known_leader_with_empty_disk_is_not_elected(world: Worl
     world.wait_until_all_serve().await?;
     let next = world.leader(&fixture.partition).await?;
     ensure!(next.id() != leader.id(), "node {} was elected with an empty log", next.id());
+    world.wait_for_isr_size(&fixture.partition, 3).await?;
+    fixture.write(20).await?;
+    fixture.expect_acked_records().await
+}
+
+/// The first new disk is reported while the partition still has a leader. Only the third replica
+/// has the records, and it is down at first.
+pub(super) async fn replica_with_records_leads_after_two_disks_are_replaced(
+    world: World,
+) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(30).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    let mut followers = world.followers(&fixture.partition).await?;
+    followers.shuffle(&mut thread_rng());
+    let [emptied, intact] = &followers[..] else { unreachable!("there are three replicas") };
+    intact.kill();
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    let cut = world.isolate_from(&leader, [emptied]);
+    emptied.wipe()?;
+    sleep_up_to(200).await;
+    emptied.start();
+    let is_reported = |machine: &Machine| {
+        state(&world, &fixture.partition)
+            .is_some_and(|it| it.empty_replicas.contains(&machine.id()))
+    };
+    world.wait_for("the follower to report its new disk", || is_reported(emptied)).await?;
+    leader.wipe()?;
+    drop(cut);
+    sleep_up_to(200).await;
+    leader.start();
+    world.wait_for("the leader to report its new disk", || is_reported(&leader)).await?;
+    intact.start();
+    let next = world.leader(&fixture.partition).await?;
+    ensure!(next.id() == intact.id(), "node {} was elected with an empty log", next.id());
     world.wait_for_isr_size(&fixture.partition, 3).await?;
     fixture.write(20).await?;
     fixture.expect_acked_records().await
