@@ -9,6 +9,7 @@ mod java;
 mod kill;
 mod metadata_quorum;
 mod mirror_maker;
+mod reassign_partitions;
 mod shipped_config;
 mod tour;
 pub(crate) mod transactions;
@@ -19,6 +20,7 @@ pub(crate) use java::{client as java, dump_log_segments};
 pub(crate) use kill::kill_under_load;
 pub(crate) use metadata_quorum::metadata_quorum;
 pub(crate) use mirror_maker::mirror_maker;
+pub(crate) use reassign_partitions::reassign_partitions;
 pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 

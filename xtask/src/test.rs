@@ -70,6 +70,7 @@ const STEPS: &[Step] = &[
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },
     Step { name: "broker-loggers", level: Full, run: clients::broker_loggers },
     Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
+    Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Standard, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
