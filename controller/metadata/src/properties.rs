@@ -376,7 +376,11 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             else {
                 continue;
             };
-            let is_clean = before.isr.contains(&leader) || before.elr.contains(&leader);
+            // An ISR expansion may complete a reassignment that makes the new member the leader.
+            let has_joined =
+                matches!(event, Event::Alter { members, .. } if members & (1 << leader.0) != 0);
+            let is_clean =
+                has_joined || before.isr.contains(&leader) || before.elr.contains(&leader);
             let no_clean_candidate = before.isr.is_empty() && before.elr.is_empty();
             // When a replica restarts with an empty log, the other replicas take its place as last
             // known leader.
