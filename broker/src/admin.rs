@@ -2,6 +2,7 @@
 //! that feed them.
 
 mod catalog;
+mod client_metrics;
 mod collectors;
 #[cfg(feature = "cli")]
 mod console;

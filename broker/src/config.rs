@@ -11,6 +11,7 @@ mod console;
 pub(crate) mod cordon;
 mod defaults;
 mod describe;
+pub(crate) mod dynamic;
 mod endpoints;
 mod environment;
 mod error;
@@ -52,6 +53,7 @@ pub use roles::Roles;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
+pub(crate) use groups::group_layers;
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
 pub(crate) use reserve::Reserve;
@@ -165,6 +167,8 @@ pub struct BrokerConfig {
     pub fetch_sessions_max: usize,
     /// The maximum number of partitions in a DescribeTopicPartitions response.
     pub described_partitions_max: usize,
+    /// The size limit of a client's telemetry push.
+    pub telemetry_bytes_max: usize,
     /// The timeout of a request to another node.
     pub request_timeout: Duration,
     /// The initial timeout for connecting to another node.
@@ -357,6 +361,7 @@ impl BrokerConfig {
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             described_partitions_max: settings.count("max.request.partition.size.limit")?,
+            telemetry_bytes_max: settings.count("telemetry.max.bytes")?,
             request_timeout: settings.millis("request.timeout.ms")?,
             connection_setup_timeout: settings.millis("socket.connection.setup.timeout.ms")?,
 

@@ -5,6 +5,7 @@ mod listeners;
 mod request_trace;
 mod requests;
 mod slow_requests;
+pub(crate) mod telemetry;
 
 use std::{
     collections::BTreeSet,
@@ -33,6 +34,8 @@ pub(crate) struct Metrics {
     pub(crate) requests: Requests,
     pub(crate) slow_request_log: SlowRequestLog,
     pub(crate) listeners: Listeners,
+    /// The metrics that clients push.
+    pub(crate) telemetry: telemetry::Telemetry,
     /// Compactions that have ended without a failure.
     pub(crate) compactions: Counter,
     /// The result of the last complete check for hanging transactions.

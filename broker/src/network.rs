@@ -2,6 +2,8 @@
 //! the Kafka APIs.
 
 mod connection;
+mod connection_quotas;
+mod creation_rate;
 mod frame_reader;
 mod handler;
 mod listener;

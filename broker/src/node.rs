@@ -5,6 +5,7 @@ pub(crate) mod advertised_check;
 mod assembly;
 mod background_tasks;
 mod critical_tasks;
+mod dynamic_config;
 pub(crate) mod identity;
 mod initial_controllers;
 mod lifecycle;

@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 
 use crate::{
     cluster::ClusterView,
-    config::BrokerConfig,
+    config::{BrokerConfig, dynamic::DynamicConfig},
     metrics::Metrics,
     runtime::{Env, Shutdown, Supervisor},
 };
@@ -93,11 +93,12 @@ impl ReplicaManager {
     pub(crate) fn start(
         &self,
         env: &Env,
+        dynamic: &Arc<DynamicConfig>,
         metrics: &Arc<Metrics>,
         shutdown: &Shutdown,
     ) -> Vec<JoinHandle<()>> {
         let Self { config, cluster, partitions, supervisor, .. } = self;
-        let mut tasks = log_cleaner::start(config, env, partitions, metrics, shutdown);
+        let mut tasks = vec![log_cleaner::start(dynamic, env, partitions, metrics, shutdown)];
         tasks.extend([
             self.alter_partition.start(supervisor, config, cluster, partitions),
             tokio::spawn(Arc::clone(&self.fetchers).join_at_shutdown()),

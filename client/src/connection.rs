@@ -147,11 +147,22 @@ impl Connection {
         port: u16,
         options: &ConnectionOptions,
     ) -> Result<Self, Error> {
+        Self::open_with(net, host, port, options, &api_versions_request()).await
+    }
+
+    /// Like [`Self::open`], with a first request that may name the expected broker (KIP-1242).
+    pub(crate) async fn open_with(
+        net: &dyn Net,
+        host: &str,
+        port: u16,
+        options: &ConnectionOptions,
+        first: &ApiVersionsRequest,
+    ) -> Result<Self, Error> {
         let address: Arc<str> = format!("{host}:{port}").into();
         let failed = |error| Error::Connect { address: address.clone(), source: Arc::new(error) };
         let opening = async {
             let stream = net.connect(host, port).await.map_err(failed)?;
-            Self::handshake(stream, address.clone(), options).await
+            Self::start(stream, address.clone(), options).negotiate(first).await
         };
         match timeout(options.connect_timeout, opening).await {
             Ok(result) => result,
@@ -171,14 +182,17 @@ impl Connection {
         address: impl Into<Arc<str>>,
         options: &ConnectionOptions,
     ) -> Result<Self, Error> {
-        let mut connection = Self::start(stream, address.into(), options);
-        let response = connection.fetch_api_versions().await?;
+        Self::start(stream, address.into(), options).negotiate(&api_versions_request()).await
+    }
+
+    async fn negotiate(mut self, request: &ApiVersionsRequest) -> Result<Self, Error> {
+        let response = self.fetch_api_versions(request).await?;
         let ranges = response.api_keys.iter();
-        connection.versions = Arc::new(
+        self.versions = Arc::new(
             ranges.map(|range| (range.api_key, range.min_version..=range.max_version)).collect(),
         );
-        connection.features = response.supported_features.into();
-        Ok(connection)
+        self.features = response.supported_features.into();
+        Ok(self)
     }
 
     fn start(stream: Stream, address: Arc<str>, options: &ConnectionOptions) -> Self {
@@ -198,16 +212,24 @@ impl Connection {
 
     /// Sends ApiVersions at our highest version, and falls back to the broker's if that is
     /// rejected.
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, Error> {
-        let request = api_versions_request();
+    async fn fetch_api_versions(
+        &self,
+        request: &ApiVersionsRequest,
+    ) -> Result<ApiVersionsResponse, Error> {
         let version = *ApiVersionsRequest::VERSIONS.end();
-        let mut response = self.api_versions_at(&request, version).await?;
+        let mut response = self.api_versions_at(request, version).await?;
         if response.error_code == ErrorCode::UnsupportedVersion {
             // KIP-511: the error response lists the broker's range for ApiVersions.
             let key = ApiKey::ApiVersions as i16;
             let range = response.api_keys.iter().find(|range| range.api_key == key);
             let fallback = range.map_or(0, |range| range.max_version.min(version));
-            response = self.api_versions_at(&request, fallback).await?;
+            response = self.api_versions_at(request, fallback).await?;
+        }
+        if response.error_code == ErrorCode::RebootstrapRequired {
+            // The metadata is stale, as after any other failure to connect.
+            let cause = format!("the node there is not broker {} of this cluster", request.node_id);
+            let address = self.shared.state.address.clone();
+            return Err(Error::Connect { address, source: Arc::new(std::io::Error::other(cause)) });
         }
         Error::check(response.error_code, &self.shared.state.address, None)?;
         Ok(response)
@@ -401,6 +423,7 @@ pub(crate) fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..ApiVersionsRequest::default()
     }
 }
 

@@ -2,6 +2,7 @@
 //! own servers on empty directories and stops them with SIGTERM. The checks are in
 //! `clients/workload.py`.
 
+mod admin_tools;
 mod at_defaults;
 mod broker_loggers;
 mod cli;
@@ -14,6 +15,7 @@ mod shipped_config;
 mod tour;
 pub(crate) mod transactions;
 
+pub(crate) use admin_tools::admin_tools;
 pub(crate) use broker_loggers::broker_loggers;
 pub(crate) use cli::cli_commands;
 pub(crate) use java::{client as java, dump_log_segments};

@@ -69,6 +69,7 @@ const STEPS: &[Step] = &[
     Step { name: "Kafka's server.properties", level: Standard, run: clients::shipped_config },
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },
     Step { name: "broker-loggers", level: Full, run: clients::broker_loggers },
+    Step { name: "admin tools, telemetry", level: Full, run: clients::admin_tools },
     Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },

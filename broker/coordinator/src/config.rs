@@ -1,6 +1,8 @@
 //! The group coordinator's configuration.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
+
+use protocol::GroupId;
 
 use crate::{Assignor, MigrationPolicy};
 
@@ -19,6 +21,8 @@ pub struct GroupConfig {
     pub consumer_session_timeout: Duration,
     /// `group.consumer.heartbeat.interval.ms`.
     pub consumer_heartbeat_interval: Duration,
+    /// `group.consumer.assignment.interval.ms`.
+    pub consumer_assignment_interval: Duration,
     /// `group.consumer.max.size`.
     pub consumer_max_size: usize,
     /// `group.consumer.assignors`. The first is the default for groups whose members request none.
@@ -34,7 +38,7 @@ pub struct GroupConfig {
 }
 
 impl Default for GroupConfig {
-    /// Kafka's defaults.
+    /// Kafka's defaults, except that assignments are not delayed.
     fn default() -> Self {
         Self {
             min_session_timeout: Duration::from_secs(6),
@@ -43,6 +47,7 @@ impl Default for GroupConfig {
             max_size: i32::MAX as usize,
             consumer_session_timeout: Duration::from_secs(45),
             consumer_heartbeat_interval: Duration::from_secs(5),
+            consumer_assignment_interval: Duration::ZERO,
             consumer_max_size: i32::MAX as usize,
             consumer_assignors: Assignor::ALL,
             consumer_migration_policy: MigrationPolicy::Bidirectional,
@@ -50,5 +55,21 @@ impl Default for GroupConfig {
             offsets_retention: Duration::from_hours(7 * 24),
             offsets_retention_check_interval: Duration::from_mins(10),
         }
+    }
+}
+
+/// A snapshot of the dynamic configuration. The caller implements it over its metadata image.
+pub trait GroupConfigs: fmt::Debug + Send + Sync {
+    /// The configuration of one group: `broker`, with the group's overrides applied.
+    fn of(&self, group_id: &GroupId, broker: GroupConfig) -> GroupConfig;
+}
+
+/// The snapshot without overrides, used until the caller supplies one.
+#[derive(Debug)]
+pub(crate) struct NoOverrides;
+
+impl GroupConfigs for NoOverrides {
+    fn of(&self, _: &GroupId, broker: GroupConfig) -> GroupConfig {
+        broker
     }
 }

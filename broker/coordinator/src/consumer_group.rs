@@ -8,9 +8,12 @@
 //! ```
 //!
 //! The group's state is derived from its records. A request only produces records, which take
-//! effect once appended. Only the members' timeouts are not persisted.
+//! effect once appended. Only the timers are not persisted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use protocol::{
     ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName,
@@ -61,6 +64,8 @@ pub(crate) struct ConsumerGroup {
     known_topics_version: Option<i64>,
     /// The group epoch of the current target assignment.
     assignment_epoch: GroupEpoch,
+    /// When this coordinator computed the target assignment. `None` if an earlier one did.
+    assigned_at: Option<Duration>,
     members: BTreeMap<MemberId, Member>,
     /// The member that holds each partition, as assigned or pending revocation.
     owners: BTreeMap<Partition, MemberId>,
@@ -75,6 +80,7 @@ impl ConsumerGroup {
             metadata_hash: 0,
             known_topics_version: None,
             assignment_epoch: GroupEpoch(0),
+            assigned_at: None,
             members: BTreeMap::new(),
             owners: BTreeMap::new(),
             regular_expressions: RegularExpressions::default(),

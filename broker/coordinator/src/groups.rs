@@ -9,9 +9,10 @@ use std::{
 use protocol::{ErrorCode, GroupId, Timestamp, group_record::GroupRecord};
 
 use crate::{
-    AddressedResponse, Effects, GroupConfig, Now, PendingOffsets, Topics, Write,
+    AddressedResponse, Effects, GroupConfig, GroupConfigs, Now, PendingOffsets, Topics, Write,
     classic_group::{ClassicGroup, PendingChange},
     committed_offsets::CommittedOffsets,
+    config::NoOverrides,
     consumer_group::{ConsumerGroup, consumer_group_of},
     effects::EffectsBuilder,
     group::Group,
@@ -39,6 +40,7 @@ use wakeups::Wakeups;
 #[derive(Debug)]
 pub struct Groups {
     config: GroupConfig,
+    configs: Arc<dyn GroupConfigs>,
     topics: Arc<dyn Topics>,
     groups: BTreeMap<GroupId, Group>,
     wakeups: Wakeups,
@@ -51,6 +53,7 @@ impl Groups {
     pub fn new(config: GroupConfig) -> Self {
         Self {
             config,
+            configs: Arc::new(NoOverrides),
             topics: Arc::new(NoTopics),
             groups: BTreeMap::new(),
             wakeups: Wakeups::default(),
@@ -81,9 +84,8 @@ impl Groups {
 
     /// Finishes loading and starts the members' sessions.
     pub fn on_loaded(&mut self, now: Now) {
-        let mut effects = EffectsBuilder::new(now, self.config);
         for (group_id, group) in &mut self.groups {
-            group.on_loaded(&mut effects);
+            group.on_loaded(&mut EffectsBuilder::new(now, self.configs.of(group_id, self.config)));
             self.wakeups.set(group_id, group.deadline());
         }
         self.expiry_round
@@ -93,7 +95,7 @@ impl Groups {
     /// Restarts all sessions, after a period in which the coordinator could not receive heartbeats.
     pub fn reset_sessions(&mut self, now: Now) {
         for (group_id, group) in &mut self.groups {
-            group.reset_sessions(&EffectsBuilder::new(now, self.config));
+            group.reset_sessions(&EffectsBuilder::new(now, self.configs.of(group_id, self.config)));
             self.wakeups.set(group_id, group.deadline());
         }
     }
@@ -142,11 +144,12 @@ impl Groups {
     }
 
     fn replay_consumer_group(&mut self, group_id: &GroupId, record: &GroupRecord, now: Now) {
+        let config = self.configs.of(group_id, self.config);
         match (self.groups.get_mut(group_id), record) {
             (Some(Group::Consumer(_)), GroupRecord::ConsumerGroupMetadata(_, None)) => {
                 self.groups.remove(group_id);
             }
-            (Some(Group::Consumer(group)), _) => group.replay(record, now.elapsed, &self.config),
+            (Some(Group::Consumer(group)), _) => group.replay(record, now.elapsed, &config),
             // A classic group has replaced the consumer group.
             (
                 _,
@@ -155,7 +158,7 @@ impl Groups {
             ) => {}
             _ => {
                 let mut group = ConsumerGroup::new(group_id.clone());
-                group.replay(record, now.elapsed, &self.config);
+                group.replay(record, now.elapsed, &config);
                 self.groups.insert(group_id.clone(), Group::Consumer(group));
             }
         }

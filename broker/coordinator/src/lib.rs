@@ -18,7 +18,7 @@ pub mod transaction;
 
 pub use classic_group::ClientContext;
 pub use committed_offsets::{CommittedOffsets, OffsetsPage};
-pub use config::GroupConfig;
+pub use config::{GroupConfig, GroupConfigs};
 pub use consumer_group::{Assignor, MigrationPolicy};
 pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use groups::Groups;

@@ -207,6 +207,15 @@ metrics! {
         HANGING_TRANSACTIONS: Gauge = "ottla_hanging_transactions";
     }
 
+    "Brokers: client telemetry" {
+        /// Clients that have recently asked this broker for their subscription, or pushed metrics.
+        TELEMETRY_CLIENTS: Gauge = "kafka_server_client_metrics_instance_count";
+        /// The pushed samples that `/metrics/clients` serves.
+        TELEMETRY_SAMPLES: Gauge = "ottla_client_telemetry_samples";
+        /// Pushed samples that were dropped, because they or their number were beyond a limit.
+        TELEMETRY_DROPPED: Counter = "ottla_client_telemetry_dropped_samples";
+    }
+
     "Controllers: the cluster" {
         /// 1 on the active controller, 0 on the others.
         ACTIVE_CONTROLLER: Gauge = "kafka_controller_kafkacontroller_activecontrollercount";

@@ -8,6 +8,7 @@ mod logs;
 mod process;
 mod replicas;
 mod requests;
+mod telemetry;
 mod transactions;
 
 use protocol::BrokerId;
@@ -39,6 +40,7 @@ pub(super) async fn scrape(
         logs::write(broker, &mut page);
         groups.write(&mut page);
         transactions::write(broker, &mut page);
+        telemetry::write(&broker.metrics.telemetry, &mut page);
     }
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);

@@ -35,7 +35,8 @@ impl Routes {
         let is_read = matches!(request.head.method, Method::GET | Method::HEAD);
         match request.head.uri.path() {
             "/metrics" if is_read => self.metrics(&request).await,
-            "/metrics" => http::method_not_allowed("GET, HEAD"),
+            "/metrics/clients" if is_read => super::client_metrics::respond(&self.broker).await,
+            "/metrics" | "/metrics/clients" => http::method_not_allowed("GET, HEAD"),
             #[cfg(feature = "cli")]
             path if Console::serves(path) => self.console.respond(&request).await,
             _ => http::text(StatusCode::NOT_FOUND, "404 Not Found"),

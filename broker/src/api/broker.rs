@@ -10,7 +10,7 @@ use protocol::{BrokerId, ErrorCode};
 use super::RequestContext;
 use crate::{
     cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
-    config::BrokerConfig,
+    config::{BrokerConfig, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator, markers::MarkerWriter, transaction::TransactionCoordinator,
         verification::TransactionVerifier,
@@ -28,6 +28,7 @@ pub(crate) struct Broker {
     pub(crate) env: Env,
     pub(crate) shutdown: ShutdownPhases,
     pub(crate) config: Arc<BrokerConfig>,
+    pub(crate) dynamic_config: Arc<DynamicConfig>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) authorizer: Authorizer,
     pub(crate) socket_server: SocketServer,

@@ -92,7 +92,10 @@ fn authorize(
         Some(ResourceType::Topic) => {
             check(Resource::Topic(&TopicName::from(name)), ErrorCode::TopicAuthorizationFailed)
         }
-        Some(ResourceType::Broker) | None => {
+        Some(ResourceType::Group) => {
+            check(Resource::Group(name), ErrorCode::GroupAuthorizationFailed)
+        }
+        Some(ResourceType::Broker | ResourceType::ClientMetrics) | None => {
             check(Resource::Cluster, ErrorCode::ClusterAuthorizationFailed)
         }
     }

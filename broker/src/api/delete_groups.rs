@@ -23,9 +23,22 @@ pub(super) async fn handle(
     for group_id in request.groups_names {
         let deleted = delete(&broker, &context, group_id.clone()).await;
         let error_code = deleted.unwrap_or_else(|error| error);
-        results.push(DeletableGroupResult { group_id, error_code });
+        let error_message = explain(error_code).map(str::to_owned);
+        results.push(DeletableGroupResult { group_id, error_code, error_message });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
+}
+
+/// Each message starts with Kafka's text for its code, which scripts look for in the tools' output.
+fn explain(error: ErrorCode) -> Option<&'static str> {
+    match error {
+        ErrorCode::NonEmptyGroup => Some(
+            "The group is not empty. Stop its members, and wait until the sessions of those that \
+             did not leave have expired.",
+        ),
+        ErrorCode::GroupIdNotFound => Some("The group id does not exist."),
+        _ => None,
+    }
 }
 
 async fn delete(

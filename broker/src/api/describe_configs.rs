@@ -1,5 +1,6 @@
-//! DescribeConfigs: the configuration of a topic or of this broker, with the source of each value, or
-//! this node's log levels. A controller listener serves only the log levels.
+//! DescribeConfigs: the configuration of a topic, a group, a client metrics subscription or this
+//! broker, with the source of each value, or this node's log levels. A controller listener serves
+//! only the log levels.
 //!
 //! The response includes every change acknowledged before the request arrived, whichever broker
 //! forwarded it. If no active controller is reachable, the broker responds from its local image, as
@@ -9,14 +10,16 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{
     ConfigResource, ResourceType,
-    config::{ConfigEntry, Layers, Overrides, describe_topic},
+    config::{
+        ConfigEntry, Layers, Overrides, describe_group, describe_subscription, describe_topic,
+    },
 };
 use protocol::{
     BrokerId, ErrorCode, TopicName,
     api::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
         DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym, RESOURCE_BROKER,
-        RESOURCE_BROKER_LOGGER,
+        RESOURCE_BROKER_LOGGER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP,
     },
     bug,
 };
@@ -24,10 +27,14 @@ use tokio::time::Instant;
 
 use crate::{
     api::{Broker, RequestContext, broker_loggers},
-    config::{describe_broker, describe_cluster_default, topic_config},
+    config::{describe_broker, describe_cluster_default, group_layers, topic_config},
     network::ListenerKind,
     security::{Operation, Resource},
 };
+
+/// The limit on the groups and subscriptions in one request. Any name is valid for them, and each
+/// result is a hundred times larger than its entry in the request.
+const NAMED_RESOURCES_MAX: usize = 10_000;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -41,12 +48,19 @@ pub(super) async fn handle(
     }
     // Duplicates are skipped: a result is much larger than its entry in the request.
     let mut seen = BTreeSet::new();
+    let mut named = 0;
     let results = request
         .resources
         .iter()
         .filter(|resource| seen.insert(dedup_key(resource)))
         .map(|resource| {
-            let described = describe(&broker, &context, resource, &request);
+            let is_named =
+                matches!(resource.resource_type, RESOURCE_GROUP | RESOURCE_CLIENT_METRICS);
+            named += usize::from(is_named);
+            let described = match is_named && named > NAMED_RESOURCES_MAX {
+                true => Err((ErrorCode::InvalidRequest, "Too many resources".to_owned())),
+                false => describe(&broker, &context, resource, &request),
+            };
             let (error_code, error_message, entries) = match described {
                 Ok(entries) => (ErrorCode::None, None, entries),
                 Err((error, message)) => (error, Some(message), Vec::new()),
@@ -97,7 +111,9 @@ fn describe(
         }
         Some(ResourceType::Topic) => describe_topic_resource(broker, context, name),
         Some(ResourceType::Broker) => describe_broker_resource(broker, context, name),
-        _ => {
+        Some(ResourceType::Group) => describe_group_resource(broker, context, name),
+        Some(ResourceType::ClientMetrics) => describe_subscription_resource(broker, context, name),
+        None => {
             let message = format!("Unsupported resource type: {}", resource.resource_type);
             Err((ErrorCode::InvalidRequest, message))
         }
@@ -123,6 +139,37 @@ fn describe_topic_resource(
         return Err((ErrorCode::UnknownTopicOrPartition, message));
     }
     Ok(topic_config::with_layers(&broker.config, &image, name, describe_topic))
+}
+
+/// A group without a configuration has the broker's values, whether or not the group exists.
+fn describe_group_resource(
+    broker: &Broker,
+    context: &RequestContext,
+    name: &str,
+) -> Result<Vec<ConfigEntry>, DescribeError> {
+    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Group(name)) {
+        return Err((ErrorCode::GroupAuthorizationFailed, String::new()));
+    }
+    if name.is_empty() {
+        return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
+    }
+    Ok(describe_group(&group_layers(&broker.config, &broker.image(), name)))
+}
+
+fn describe_subscription_resource(
+    broker: &Broker,
+    context: &RequestContext,
+    name: &str,
+) -> Result<Vec<ConfigEntry>, DescribeError> {
+    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
+        return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
+    }
+    if name.is_empty() {
+        let message = "Client metrics subscription name must not be empty";
+        return Err((ErrorCode::InvalidRequest, message.to_owned()));
+    }
+    let resource = ConfigResource { kind: ResourceType::ClientMetrics, name: name.to_owned() };
+    Ok(describe_subscription(broker.image().configs().of(&resource)))
 }
 
 fn describe_broker_resource(

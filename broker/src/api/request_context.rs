@@ -1,8 +1,9 @@
 //! The context of a request: its connection, its principal and its header.
 
-use std::sync::{Arc, Mutex, atomic::AtomicBool};
+use std::sync::{Arc, Mutex, OnceLock, atomic::AtomicBool};
 
-use protocol::{BrokerEpoch, BrokerId, CorrelationId, RequestHeader};
+use ::metadata::config::ClientAttributes;
+use protocol::{BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
 use super::refused_batches::RefusedBatches;
 use crate::{cluster::Requester, network::ConnectionContext, security::Principal};
@@ -13,6 +14,8 @@ pub(super) struct ConnectionState {
     /// The broker whose heartbeats arrive on this connection.
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
+    /// The name and version of the client's library, from its first ApiVersions request with them.
+    pub(super) client_software: OnceLock<(String, String)>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,6 +46,21 @@ impl RequestContext {
             correlation_id: header.correlation_id,
             api_version: header.api_version,
             misdirected: None,
+        }
+    }
+
+    /// The client, for matching it against client metrics subscriptions.
+    pub(super) fn client_attributes(&self, instance_id: Uuid) -> ClientAttributes {
+        let unknown = || ("unknown".to_owned(), "unknown".to_owned());
+        let software = self.connection_state.client_software.get().cloned();
+        let (software_name, software_version) = software.unwrap_or_else(unknown);
+        ClientAttributes {
+            instance_id: instance_id.to_string(),
+            client_id: self.client_id.clone().unwrap_or_default(),
+            software_name,
+            software_version,
+            source_address: self.connection.peer.ip().to_string(),
+            source_port: self.connection.peer.port().to_string(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ::metadata::ClusterImage;
+use ::metadata::{ClusterImage, Feature, MetadataVersion};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -14,9 +14,55 @@ use crate::{
     security::{Operation, Resource},
 };
 
+/// The name under which Kafka's tools see `metadata.version`, whose levels are not Kafka's.
+pub(super) const METADATA_VERSION_ALIAS: &str = "ottla.metadata.version";
+
+/// The `metadata.version` of Kafka 3.3, the oldest release that Kafka's tools can name.
+const KAFKA_LEVEL_MIN: i16 = 7;
+
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
+    mut request: UpdateFeaturesRequest,
+) -> UpdateFeaturesResponse {
+    if let Some(message) = refuse_kafka_release(&request) {
+        let (error_code, error_message) = (ErrorCode::InvalidUpdateVersion, Some(message));
+        return UpdateFeaturesResponse { error_code, error_message, ..Default::default() };
+    }
+    // The alias is replaced before forwarding, because the controller may not know it.
+    let mut has_alias = false;
+    for update in &mut request.feature_updates {
+        if update.feature == METADATA_VERSION_ALIAS {
+            MetadataVersion::FEATURE.clone_into(&mut update.feature);
+            has_alias = true;
+        }
+    }
+    let mut response = update(&broker, &context, request).await;
+    for result in &mut response.results {
+        if has_alias && result.feature == MetadataVersion::FEATURE {
+            METADATA_VERSION_ALIAS.clone_into(&mut result.feature);
+        }
+    }
+    response
+}
+
+/// The error for `kafka-features.sh upgrade --release-version`.
+fn refuse_kafka_release(request: &UpdateFeaturesRequest) -> Option<String> {
+    let Feature { name, min_level, max_level } = Feature::METADATA_VERSION;
+    let update = request.feature_updates.iter().find(|update| update.feature == name)?;
+    let level = update.max_version_level;
+    (level >= KAFKA_LEVEL_MIN && level > max_level).then(|| {
+        format!(
+            "Level {level} of {name} is a release of Apache Kafka. Ottla has its own levels, \
+             {min_level} to {max_level}: run `ottla cluster upgrade`, or use \
+             --feature {METADATA_VERSION_ALIAS}={max_level}."
+        )
+    })
+}
+
+async fn update(
+    broker: &Broker,
+    context: &RequestContext,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
     let updates = match request.validate_only {
@@ -24,7 +70,7 @@ pub(super) async fn handle(
         false => request.feature_updates.clone(),
     };
     let decide = async |controller: &Controller, request: UpdateFeaturesRequest| {
-        if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+        if !broker.authorize(context, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.update_features(request, context.api_version).await
@@ -35,7 +81,7 @@ pub(super) async fn handle(
             || updates
                 .all(|update| image.features().level(&update.feature) == update.max_version_level)
     };
-    let decided = decide_or_forward(&broker, &context, request, decide, is_visible).await;
+    let decided = decide_or_forward(broker, context, request, decide, is_visible).await;
     decided.unwrap_or_else(|error_code| UpdateFeaturesResponse {
         error_code,
         ..UpdateFeaturesResponse::default()

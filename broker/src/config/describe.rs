@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use metadata::config::{
     ConfigDef, ConfigEntry, ConfigSource, ConfigType, Layers, SynonymEntry, Update,
+    listener_limit_key,
 };
 
 use super::keys;
@@ -19,9 +20,9 @@ pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
             entry(def, own, synonyms)
         })
         .collect();
-    let dynamic: BTreeSet<_> =
-        layers.dynamic_broker.keys().chain(layers.dynamic_cluster.keys()).collect();
-    let unknown = dynamic.into_iter().filter(|name| keys::key(name).is_none());
+    let sources = [layers.dynamic_broker, layers.dynamic_cluster, layers.static_broker];
+    let set: BTreeSet<_> = sources.into_iter().flat_map(|source| source.keys()).collect();
+    let unknown = set.into_iter().filter(|name| keys::key(name).is_none());
     entries.extend(unknown.map(|name| unknown_entry(name, layers)));
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     entries
@@ -72,8 +73,14 @@ fn entry(
     }
 }
 
-/// A dynamic key that isn't in the tables. As in Kafka it is sensitive, since it may be a password.
+/// A key that isn't in the tables. Unless it is a listener's connection limit, it is sensitive, as
+/// in Kafka, since it may be a password.
 fn unknown_entry(name: &str, layers: &Layers<'_>) -> ConfigEntry {
+    if let Some(def) = listener_limit_key(name).and_then(keys::key) {
+        let synonyms = layers.broker_synonyms(name, &[(name, None)], false);
+        let value = synonyms.first().and_then(|effective| effective.value.clone());
+        return ConfigEntry { name: name.to_owned(), ..entry(def, value, synonyms) };
+    }
     let synonyms = layers.broker_synonyms(name, &[(name, None)], true);
     ConfigEntry {
         name: name.to_owned(),

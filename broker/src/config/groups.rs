@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use coordinator::{Assignor, GroupConfig, MigrationPolicy};
+use metadata::{ClusterImage, ConfigResource, config::Layers};
 
-use super::{ConfigError, sources::Settings};
+use super::{BrokerConfig, ConfigError, sources::Settings};
 
 /// The settings with which `__consumer_offsets` is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,10 +42,32 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
         offsets_retention_check_interval: settings.millis("offsets.retention.check.interval.ms")?,
         consumer_session_timeout: settings.millis("group.consumer.session.timeout.ms")?,
         consumer_heartbeat_interval: settings.millis("group.consumer.heartbeat.interval.ms")?,
+        consumer_assignment_interval: assignment_interval(settings)?,
         consumer_max_size: settings.count("group.consumer.max.size")?,
         consumer_assignors: assignors(settings)?,
         consumer_migration_policy: migration_policy(settings),
     })
+}
+
+/// The sources of a group's configuration on this broker.
+pub(crate) fn group_layers<'a>(
+    config: &'a BrokerConfig,
+    image: &'a ClusterImage,
+    group: &str,
+) -> Layers<'a> {
+    Layers {
+        topic: image.configs().of(&ConfigResource::group(group)),
+        dynamic_broker: image.configs().of(&ConfigResource::broker(config.node_id)),
+        dynamic_cluster: image.configs().of(&ConfigResource::every_broker()),
+        static_broker: &config.static_overrides,
+    }
+}
+
+/// The interval, clamped to its bounds. Kafka refuses to start outside of them, but a lower bound
+/// that admits Kafka's default of 1000 must not refuse Ottla's of 0.
+fn assignment_interval(settings: &Settings) -> Result<Duration, ConfigError> {
+    let millis = |bound| settings.millis(&format!("group.consumer.{bound}assignment.interval.ms"));
+    Ok(millis("")?.max(millis("min.")?).min(millis("max.")?))
 }
 
 /// Whether this broker's configuration enables the consumer protocol (KIP-848).

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io, net::IpAddr};
 
-use metadata::config::{Layers, validate_topic};
+use metadata::config::{Layers, parse_host_limits, validate_topic};
 
 use super::{ConfigError, sources::Settings};
 
@@ -71,20 +71,11 @@ pub(super) fn connections_per_ip(
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut limits = BTreeMap::new();
     let text = settings.text(KEY).unwrap_or_default();
-    let pairs = text.split(',').map(str::trim).filter(|pair| !pair.is_empty());
-    for (pair, number) in pairs.zip(1..) {
-        let parse = || {
-            let (host, limit) = pair.rsplit_once(':')?;
-            let host = host.trim().trim_start_matches('[').trim_end_matches(']');
-            let limit = limit.trim().parse::<usize>().ok()?;
-            (!host.is_empty()).then_some((host, limit))
-        };
-        let Some((host, limit)) = parse() else {
-            let setting = settings.describe(KEY);
-            return Err(ConfigError::Rule(format!(
-                "{setting}: {pair} isn't of the form host:limit"
-            )));
-        };
+    let pairs = parse_host_limits(&text).map_err(|pair| {
+        let setting = settings.describe(KEY);
+        ConfigError::Rule(format!("{setting}: {pair} isn't of the form host:limit"))
+    })?;
+    for ((host, limit), number) in pairs.into_iter().zip(1..) {
         match host.parse().map(|address| vec![address]).or_else(|_| resolve(host)) {
             Ok(addresses) => limits.extend(addresses.into_iter().map(|address| (address, limit))),
             Err(error) => settings.warn(KEY, &format!("entry {number} has no effect: {error}")),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use metadata::{
-    config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides},
+    config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides, listener_limit_key},
     near_miss,
 };
 use storage::properties;
@@ -98,6 +98,8 @@ impl Setting {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     settings: BTreeMap<&'static str, Setting>,
+    /// The connection limits of single listeners, by their prefixed keys.
+    listener_limits: Overrides,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
     /// Whether the node has no configuration file.
@@ -222,6 +224,13 @@ impl Settings {
                     _ => return Ok(()),
                 }
             }
+            Some(KeyKind::ListenerOverride(def)) if listener_limit_key(key).is_some() => {
+                let unresolved = |reason| ConfigError::Rule(format!("{assignment}: {reason}"));
+                let resolved = providers.resolve(text).map_err(unresolved)?;
+                let setting = Setting::parse(def, assignment.clone(), resolved)?;
+                self.listener_limits.insert(key.clone(), setting.text().to_owned());
+                return Ok(());
+            }
             Some(KeyKind::ListenerOverride(def)) => {
                 if let Ok(resolved) = providers.resolve(text) {
                     Setting::parse(def, assignment.clone(), resolved)?;
@@ -314,6 +323,7 @@ impl Settings {
         self.settings
             .iter()
             .map(|(name, setting)| ((*name).to_owned(), setting.text().to_owned()))
+            .chain(self.listener_limits.clone())
             .collect()
     }
 

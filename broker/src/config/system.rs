@@ -1,5 +1,6 @@
 //! The operating system calls that loading a configuration may need: reading a file, and resolving
-//! a host name. They happen before the node starts, and never in a simulation.
+//! a host name. They happen before the node starts or on the blocking pool, and never in a
+//! simulation.
 #![allow(clippy::disallowed_methods)]
 
 use std::{

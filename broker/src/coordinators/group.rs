@@ -2,6 +2,7 @@
 //! `__consumer_offsets` as their log.
 
 mod committed_offsets;
+mod group_configs;
 mod known_topics;
 mod offsets_view;
 mod pending_view;
@@ -21,6 +22,7 @@ use crate::{
     runtime::Env,
 };
 pub(crate) use committed_offsets::AppendedOffsets;
+use group_configs::KnownGroupConfigs;
 use known_topics::KnownTopics;
 pub(crate) use offsets_view::OffsetsView;
 pub(crate) use shard::GroupShard;
@@ -36,16 +38,23 @@ const STORE_DIRECTORY: &str = "groups";
 pub(crate) struct GroupCoordinator {
     runtime: CoordinatorRuntime<GroupShard>,
     topics: Arc<ArcSwap<KnownTopics>>,
+    configs: Arc<ArcSwap<KnownGroupConfigs>>,
 }
 
 impl GroupCoordinator {
     pub(crate) fn new(
-        config: &BrokerConfig,
+        config: &Arc<BrokerConfig>,
         env: &Env,
         active_controller: Arc<ActiveController>,
     ) -> Self {
         let topics = Arc::default();
-        let shard_config = GroupShardConfig { groups: config.groups, topics: Arc::clone(&topics) };
+        let configs = KnownGroupConfigs { node: Arc::clone(config), image: Arc::default() };
+        let configs = Arc::new(ArcSwap::from_pointee(configs));
+        let shard_config = GroupShardConfig {
+            groups: config.groups,
+            topics: Arc::clone(&topics),
+            configs: Arc::clone(&configs),
+        };
         let context = ShardContext {
             clock: Arc::clone(&env.clock),
             active_controller,
@@ -55,6 +64,7 @@ impl GroupCoordinator {
         Self {
             runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&env.stores)),
             topics,
+            configs,
         }
     }
 
@@ -81,8 +91,11 @@ impl GroupCoordinator {
         self.runtime.update_partitions(hosted);
     }
 
-    /// Sets the image from which the groups resolve their subscriptions, at their next request.
+    /// Sets the image from which the groups resolve their subscriptions and configurations, at their
+    /// next request.
     pub(crate) fn set_image(&self, image: Arc<ClusterImage>, index: i64) {
+        let node = Arc::clone(&self.configs.load().node);
+        self.configs.store(Arc::new(KnownGroupConfigs { node, image: Arc::clone(&image) }));
         self.topics.store(Arc::new(KnownTopics { image, index }));
     }
 

@@ -1,6 +1,9 @@
 //! The connection counters of each listener.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicUsize, Ordering},
+};
 
 use super::Counter;
 
@@ -12,7 +15,7 @@ pub(crate) struct Listeners(Mutex<Vec<Arc<ListenerMetrics>>>);
 pub(crate) struct ListenerMetrics {
     pub(crate) name: String,
     /// The limit on open connections.
-    pub(crate) limit: usize,
+    limit: AtomicUsize,
     pub(crate) accepted: Counter,
     /// Connections that were closed at once, because their address was at its limit.
     pub(crate) refused: Counter,
@@ -26,8 +29,8 @@ pub(crate) struct ListenerMetrics {
 pub(crate) struct OpenConnection(Arc<ListenerMetrics>);
 
 impl Listeners {
-    pub(crate) fn register(&self, name: &str, limit: usize) -> Arc<ListenerMetrics> {
-        let listener = ListenerMetrics { name: name.to_owned(), limit, ..Default::default() };
+    pub(crate) fn register(&self, name: &str) -> Arc<ListenerMetrics> {
+        let listener = ListenerMetrics { name: name.to_owned(), ..Default::default() };
         let listener = Arc::new(listener);
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&listener));
         listener
@@ -42,6 +45,14 @@ impl ListenerMetrics {
     pub(crate) fn accept(self: &Arc<Self>) -> OpenConnection {
         self.accepted.increment();
         OpenConnection(Arc::clone(self))
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        self.limit.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Ordering::Relaxed);
     }
 
     pub(crate) fn open(&self) -> u64 {

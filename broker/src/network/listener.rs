@@ -1,22 +1,23 @@
-//! One listener: accepts connections up to a limit, and spawns a task for each.
+//! One listener: accepts connections within its limits, and spawns a task for each.
 
 use std::{
-    collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use client::net::Listener;
 use tokio::{
-    sync::Semaphore,
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
 use tracing::{info, warn};
 
-use super::{ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection};
-use crate::{config::BrokerConfig, runtime::Shutdown, security::Principal};
+use super::{
+    ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection,
+    connection_quotas::ConnectionQuotas, creation_rate::CreationRate,
+};
+use crate::{config::dynamic::ConnectionLimits, runtime::Shutdown, security::Principal};
 
 /// The backoff after a failed accept, such as EMFILE, so that the loop does not spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -44,56 +45,37 @@ impl Acceptor {
         new_handler: impl Fn(ConnectionContext) -> H,
         shutdown: Shutdown,
     ) {
-        let config = &server.config;
-        let (quotas, descriptor_limit) = match self.kind {
-            ListenerKind::Broker => {
-                let is_client_listener = |name: &str| !config.is_controller_listener(name);
-                let client_listeners = config
-                    .listeners
-                    .iter()
-                    .filter(|listener| is_client_listener(&listener.name))
-                    .count();
-                (
-                    ConnectionQuotas::from_config(config),
-                    server.connections_max / client_listeners.max(1),
-                )
-            }
-            // No per-address limit, since all nodes may share one address. The total is still
-            // limited, to leave file descriptors for logs and the metadata store.
-            ListenerKind::Controller => (ConnectionQuotas::unlimited(), server.connections_max / 2),
-        };
-        let max = config.connections_max.min(descriptor_limit).min(Semaphore::MAX_PERMITS);
-        let limited_by = match max == config.connections_max {
-            true => "max.connections",
-            false => "this listener's share of the open file limit (ulimit -n)",
-        };
-        let slots = Arc::new(Semaphore::new(max));
-        let metrics = server.metrics.listeners.register(&self.name, max);
+        let quotas = Arc::<ConnectionQuotas>::default();
+        let own_rate = CreationRate::default();
+        let metrics = server.metrics.listeners.register(&self.name);
         let mut warned_at: Option<Instant> = None;
         let mut connections = Connections::default();
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
         loop {
-            // At the limit, new connections are not refused: they wait in the backlog.
-            if slots.available_permits() == 0
-                && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL)
-            {
+            let values = server.dynamic.values();
+            let limits = self.limits(&server, &values.connections);
+            metrics.set_limit(limits.connections_max);
+            // At a limit, new connections are not refused: they wait in the backlog.
+            let is_full = quotas.open() >= limits.connections_max;
+            if is_full && warned_at.is_none_or(|at| at.elapsed() >= LIMIT_WARNING_INTERVAL) {
                 warned_at = Some(Instant::now());
                 warn!(
                     listener = self.name,
-                    limit = max,
-                    limited_by,
+                    limit = limits.connections_max,
+                    limited_by = limits.limited_by,
                     "connection limit reached: new connections wait until one closes"
                 );
             }
-            let permit = tokio::select! {
-                biased;
-                () = shutdown.requested() => break,
-                permit = Arc::clone(&slots).acquire_owned() => permit.expect("never closed"),
-            };
+            let now = Instant::now();
+            let delay = own_rate.delay(limits.own_rate_max, now);
+            let delay = delay.max(server.creation_rate.delay(limits.broker_rate_max, now));
             let accepted = tokio::select! {
                 biased;
                 () = shutdown.requested() => break,
-                accepted = self.listener.accept() => accepted,
+                () = server.dynamic.changed_from(&values) => continue,
+                () = quotas.released(), if is_full => continue,
+                () = async { sleep(delay).await }, if !delay.is_zero() => continue,
+                accepted = self.listener.accept(), if !is_full && delay.is_zero() => accepted,
             };
             let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
@@ -105,12 +87,16 @@ impl Acceptor {
             };
             // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-            let Some(address_permit) = quotas.try_acquire(peer.ip()) else {
-                let (limit, limited_by) = quotas.limit(peer.ip());
+            let (limit, limited_by) = self.address_limit(&server, &values.connections, peer.ip());
+            let Some(permit) = quotas.try_acquire(peer.ip(), limit) else {
                 metrics.refused.increment();
                 warn!(%peer, limit, limited_by, "connection refused: too many from this address");
                 continue;
             };
+            own_rate.record(limits.own_rate_max, Instant::now());
+            if limits.broker_rate_max.is_some() {
+                server.creation_rate.record(limits.broker_rate_max, Instant::now());
+            }
             let context = ConnectionContext {
                 sequence: server.next_connection_sequence(),
                 peer,
@@ -122,12 +108,66 @@ impl Acceptor {
             let (shutdown, open) = (shutdown.clone(), metrics.accept());
             connections.add(tokio::spawn(async move {
                 connection.run(shutdown, open).await;
-                drop((address_permit, permit));
+                drop(permit);
             }));
         }
         drop(self.listener);
         connections.join_or_abort(Instant::now() + SHUTDOWN_GRACE).await;
     }
+
+    fn limits(&self, server: &SocketServer, dynamic: &ConnectionLimits) -> Limits {
+        let config = &server.config;
+        let listeners = config.broker_listeners().count().max(1);
+        let (limits, descriptor_limit) = match self.kind {
+            ListenerKind::Broker => (dynamic, server.connections_max / listeners),
+            // No dynamic value can keep a node from the quorum. Half of the descriptors remain for
+            // logs and the metadata store.
+            ListenerKind::Controller => (&*server.static_limits, server.connections_max / 2),
+        };
+        let own = limits.listeners.get(&self.name).copied().unwrap_or_default();
+        let candidates = [
+            (limits.common.connections_max, "max.connections"),
+            (own.connections_max, "this listener's max.connections"),
+            (Some(descriptor_limit), "this listener's share of the open file limit (ulimit -n)"),
+        ];
+        let set = candidates.into_iter().filter_map(|(limit, source)| Some((limit?, source)));
+        let (connections_max, limited_by) =
+            set.min_by_key(|(limit, _)| *limit).expect("descriptors are always limited");
+        let is_exempt = self.kind == ListenerKind::Controller
+            || (listeners > 1 && self.name == config.inter_broker_listener_name);
+        Limits {
+            connections_max,
+            limited_by,
+            own_rate_max: own.creation_rate_max,
+            broker_rate_max: limits.common.creation_rate_max.filter(|_| !is_exempt),
+        }
+    }
+
+    /// The connection limit of an address, and the configuration key that sets it. A controller
+    /// listener has none, since all nodes may share one address.
+    fn address_limit(
+        &self,
+        server: &SocketServer,
+        limits: &ConnectionLimits,
+        address: IpAddr,
+    ) -> (usize, &'static str) {
+        let overridden = limits.per_ip_overrides.get(&address).copied();
+        match overridden.or_else(|| server.dynamic.host_limit(address)) {
+            _ if self.kind == ListenerKind::Controller => (usize::MAX, ""),
+            Some(max) => (max, "max.connections.per.ip.overrides"),
+            None => (limits.per_ip_max, "max.connections.per.ip"),
+        }
+    }
+}
+
+/// The limits of one listener at one time.
+struct Limits {
+    connections_max: usize,
+    /// The source of `connections_max`, for the log.
+    limited_by: &'static str,
+    own_rate_max: Option<u32>,
+    /// The limit on the new connections of all listeners together, unless this one is exempt.
+    broker_rate_max: Option<u32>,
 }
 
 /// The tasks of a listener's connections, including some that have finished.
@@ -160,84 +200,9 @@ impl Connections {
     }
 }
 
-/// Enforces `max.connections.per.ip` and its overrides.
-#[derive(Debug, Default)]
-struct ConnectionQuotas {
-    counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
-    max: usize,
-    overrides: BTreeMap<IpAddr, usize>,
-}
-
-/// Counts one connection against its address until dropped.
-#[derive(Debug)]
-struct ConnectionPermit {
-    address: IpAddr,
-    counts: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
-}
-
-impl ConnectionQuotas {
-    fn from_config(config: &BrokerConfig) -> Self {
-        Self {
-            max: config.connections_per_ip_max,
-            overrides: config.connections_per_ip_overrides.clone(),
-            ..Self::default()
-        }
-    }
-
-    fn unlimited() -> Self {
-        Self { max: usize::MAX, ..Self::default() }
-    }
-
-    /// The connection limit of an address, and the configuration key that sets it.
-    fn limit(&self, address: IpAddr) -> (usize, &'static str) {
-        match self.overrides.get(&address) {
-            Some(max) => (*max, "max.connections.per.ip.overrides"),
-            None => (self.max, "max.connections.per.ip"),
-        }
-    }
-
-    fn try_acquire(&self, address: IpAddr) -> Option<ConnectionPermit> {
-        let (max, _) = self.limit(address);
-        let mut counts = self.counts.lock().expect("no panic under this lock");
-        let count = counts.get(&address).copied().unwrap_or(0);
-        if count >= max {
-            return None;
-        }
-        counts.insert(address, count + 1);
-        Some(ConnectionPermit { address, counts: Arc::clone(&self.counts) })
-    }
-}
-
-impl Drop for ConnectionPermit {
-    fn drop(&mut self) {
-        let mut counts = self.counts.lock().expect("no panic under this lock");
-        let count = counts.get_mut(&self.address).expect("each permit is counted");
-        *count -= 1;
-        if *count == 0 {
-            counts.remove(&self.address);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn per_address_limits_apply_and_are_released() {
-        let (limited, special) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let quotas = ConnectionQuotas {
-            max: 1,
-            overrides: [(special, 0)].into(),
-            ..ConnectionQuotas::default()
-        };
-        let address_permit = quotas.try_acquire(limited).unwrap();
-        assert!(quotas.try_acquire(limited).is_none());
-        assert!(quotas.try_acquire(special).is_none());
-        drop(address_permit);
-        assert!(quotas.counts.lock().unwrap().is_empty());
-        assert!(quotas.try_acquire(limited).is_some());
-    }
 
     #[tokio::test(start_paused = true)]
     async fn connections_are_aborted_at_the_shutdown_deadline() {

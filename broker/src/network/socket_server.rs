@@ -5,8 +5,14 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{ListenerKind, MemoryBudget};
-use crate::{config::BrokerConfig, metrics::Metrics};
+use super::{ListenerKind, MemoryBudget, creation_rate::CreationRate};
+use crate::{
+    config::{
+        BrokerConfig,
+        dynamic::{ConnectionLimits, DynamicConfig},
+    },
+    metrics::Metrics,
+};
 
 /// The minimum request size limit on a controller listener, even if `socket.request.max.bytes` is
 /// lower. It equals that key's default.
@@ -20,6 +26,11 @@ const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
 pub(crate) struct SocketServer {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) dynamic: Arc<DynamicConfig>,
+    /// The limits of the static configuration, which apply to controller listeners.
+    pub(super) static_limits: Arc<ConnectionLimits>,
+    /// The new connections of all broker listeners.
+    pub(super) creation_rate: Arc<CreationRate>,
     /// The client connections that the open file limit allows, on all listeners together.
     pub(super) connections_max: usize,
     connections_accepted: Arc<AtomicU64>,
@@ -31,11 +42,15 @@ pub(crate) struct SocketServer {
 impl SocketServer {
     pub(crate) fn new(
         config: Arc<BrokerConfig>,
+        dynamic: Arc<DynamicConfig>,
         metrics: Arc<Metrics>,
         connections_max: usize,
     ) -> Self {
         let queued_max = config.request_bytes_queued_max;
         Self {
+            static_limits: Arc::new(dynamic.values().connections.clone()),
+            creation_rate: Arc::default(),
+            dynamic,
             config,
             metrics,
             connections_max,

@@ -9,7 +9,7 @@ use super::identity;
 use crate::{
     api::Broker,
     cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
-    config::{self, Address, BrokerConfig, Voter},
+    config::{self, Address, BrokerConfig, Voter, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator,
         markers::{MarkerSender, MarkerWriter},
@@ -56,10 +56,12 @@ pub(super) fn assemble(
         Arc::clone(&producer_ids),
         Arc::new(marker_sender),
     ));
+    let dynamic_config = Arc::new(DynamicConfig::new(&config));
     Broker {
         authorizer: Authorizer,
         socket_server: SocketServer::new(
             Arc::clone(&config),
+            Arc::clone(&dynamic_config),
             Arc::clone(&metrics),
             env.connections_max,
         ),
@@ -81,6 +83,7 @@ pub(super) fn assemble(
         transactions,
         marker_writer,
         config,
+        dynamic_config,
         env,
         shutdown,
         metrics,

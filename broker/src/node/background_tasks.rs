@@ -57,7 +57,9 @@ pub(super) fn start(
         every(broker, FREE_SPACE_CHECK_INTERVAL, blocking(check_free_space)),
         every(broker, config.producer_id_expiration_check_interval, blocking(expire_producers)),
     ];
-    tasks.extend(broker.replicas.start(&broker.env, &broker.metrics, &broker.shutdown.draining));
+    let Broker { env, dynamic_config, metrics, shutdown, .. } = &**broker;
+    tasks.extend(broker.replicas.start(env, dynamic_config, metrics, &shutdown.draining));
+    tasks.push(super::dynamic_config::start_resolver(broker));
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
     if !config.roles.controller {
@@ -147,7 +149,7 @@ fn check_free_space(broker: &Broker) {
 }
 
 fn expire_producers(broker: &Broker) {
-    let expiration_ms = broker.config.producer_id_expiration.as_millis();
+    let expiration_ms = broker.dynamic_config.values().producer_id_expiration.as_millis();
     let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
     for partition in broker.replicas.partitions.all() {
         partition.expire_producers(broker.env.clock.now(), expiration_ms);

@@ -57,6 +57,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         let Broker { replicas, groups, cluster, env, .. } = &*self.broker;
         let _changing = self.changing.lock().await;
         replicas.log_dirs.update_cordons(&image);
+        super::dynamic_config::apply(&self.broker, &image);
         let delta = replicas.apply_delta(&image).await;
         self.update_coordinators();
         if cluster.metadata.index() < 0 {

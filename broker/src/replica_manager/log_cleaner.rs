@@ -1,7 +1,8 @@
 //! The log cleaners: tasks that compact one log at a time, the dirtiest first.
 //!
 //! These tasks only choose the next log and throttle the I/O. The `storage` crate computes the
-//! dirty range and compacts it.
+//! dirty range and compacts it. A change of the settings takes effect at once, except that a log in
+//! progress keeps its cleaner and its offset map.
 
 use std::{
     collections::BTreeSet,
@@ -11,8 +12,11 @@ use std::{
 
 use client::env::{Clock, Entropy};
 use storage::LogToClean;
-use tokio::{task::JoinHandle, time::timeout};
-use tracing::{info, warn};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
+use tracing::{error, info, warn};
 
 use super::{
     Key,
@@ -20,38 +24,60 @@ use super::{
     partitions::Partitions,
 };
 use crate::{
-    config::BrokerConfig,
+    config::dynamic::{CleanerSettings, DynamicConfig},
     metrics::Metrics,
     runtime::{Env, Shutdown},
 };
 
-/// Starts the cleaners. At shutdown they stop between any two steps; their temporary files are
-/// removed when the log is next cleaned or opened.
+/// The shortest backoff. Without one, an idle cleaner would never yield its worker.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
+
+/// Starts the cleaners, and more whenever `log.cleaner.threads` rises. At shutdown they stop between
+/// any two steps; their temporary files are removed when the log is next cleaned or opened.
 pub(super) fn start(
-    config: &Arc<BrokerConfig>,
+    dynamic: &Arc<DynamicConfig>,
     env: &Env,
     partitions: &Arc<Partitions>,
     metrics: &Arc<Metrics>,
     shutdown: &Shutdown,
-) -> Vec<JoinHandle<()>> {
-    let count = if config.log_cleaner_enable { config.log_cleaner_threads } else { 0 };
-    let claimed = Arc::default();
-    let cleaner = |_| LogCleaner {
-        config: Arc::clone(config),
+) -> JoinHandle<()> {
+    let first = LogCleaner {
+        index: 0,
+        dynamic: Arc::clone(dynamic),
         clock: Arc::clone(&env.clock),
         entropy: Arc::clone(&env.entropy),
         partitions: Arc::clone(partitions),
         metrics: Arc::clone(metrics),
         shutdown: shutdown.clone(),
-        claimed: Arc::clone(&claimed),
+        claimed: Arc::default(),
         out_of_space: Vec::new(),
     };
-    (0..count).map(cleaner).map(|cleaner| tokio::spawn(cleaner.run())).collect()
+    tokio::spawn(async move {
+        let mut cleaners = Vec::new();
+        loop {
+            let values = first.dynamic.values();
+            for index in cleaners.len()..values.cleaners.threads {
+                cleaners.push(tokio::spawn(LogCleaner { index, ..first.clone() }.run()));
+            }
+            tokio::select! {
+                biased;
+                () = first.shutdown.requested() => break,
+                () = first.dynamic.changed_from(&values) => {}
+            }
+        }
+        for cleaner in cleaners {
+            if cleaner.await.is_err() {
+                error!("a log cleaner panicked");
+            }
+        }
+    })
 }
 
-/// One cleaner task. There are `log.cleaner.threads` of them.
+/// One cleaner task. It is idle while its index is not below `log.cleaner.threads`.
+#[derive(Clone)]
 struct LogCleaner {
-    config: Arc<BrokerConfig>,
+    index: usize,
+    dynamic: Arc<DynamicConfig>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     partitions: Arc<Partitions>,
@@ -68,11 +94,13 @@ struct LogCleaner {
 impl LogCleaner {
     async fn run(mut self) {
         while !self.shutdown.is_requested() {
-            if let Some((partition, log)) = self.claim_dirtiest_log().await {
+            if self.index < self.dynamic.values().cleaners.threads
+                && let Some((partition, log)) = self.claim_dirtiest_log().await
+            {
                 self.clean(&partition, log).await;
                 continue;
             }
-            self.sleep(self.config.log_cleaner_backoff).await;
+            self.sleep(|settings| settings.backoff.max(BACKOFF_MIN)).await;
             for key in std::mem::take(&mut self.out_of_space) {
                 self.with_claimed(|claimed| claimed.remove(&key));
             }
@@ -100,13 +128,13 @@ impl LogCleaner {
     }
 
     async fn clean(&mut self, partition: &Arc<Partition>, log: LogToClean) {
-        let (config, ratio) = (&self.config, log.dirty_ratio());
+        let (settings, ratio) = (self.dynamic.values().cleaners, log.dirty_ratio());
         let mut hash_key = [0; 16];
         self.entropy.fill(&mut hash_key);
-        let memory_bytes = config.log_cleaner_dedupe_buffer_size / config.log_cleaner_threads;
+        let memory_bytes = settings.dedupe_buffer_size / settings.threads.max(1);
         let mut cleaning = partition.begin_cleaning(log, memory_bytes, hash_key).await;
         while let CleaningStep::InProgress(cleaner, bytes) = cleaning {
-            self.sleep(self.throttle_time(bytes)).await;
+            self.sleep(|settings| throttle_time(settings, bytes)).await;
             if self.shutdown.is_requested() {
                 return;
             }
@@ -139,22 +167,35 @@ impl LogCleaner {
         self.with_claimed(|claimed| claimed.remove(&partition.key()));
     }
 
-    fn throttle_time(&self, bytes: usize) -> Duration {
-        let config = &self.config;
-        let rate = config.log_cleaner_io_bytes_per_second_max / config.log_cleaner_threads as f64;
-        io_time(rate, bytes).unwrap_or(config.log_cleaner_backoff)
-    }
-
-    /// Sleeps for `time`, or until shutdown.
-    async fn sleep(&self, time: Duration) {
-        if !time.is_zero() {
-            let _ = timeout(time, self.shutdown.requested()).await;
+    /// Sleeps for the time that the settings give, or until shutdown. New settings shorten or extend
+    /// the sleep.
+    async fn sleep(&self, time: impl Fn(&CleanerSettings) -> Duration) {
+        let started_at = Instant::now();
+        let mut slept = Duration::ZERO;
+        loop {
+            let values = self.dynamic.values();
+            let left = time(&values.cleaners).saturating_sub(slept);
+            if left.is_zero() {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = self.shutdown.requested() => return,
+                () = self.dynamic.changed_from(&values) => slept = started_at.elapsed(),
+                () = sleep(left) => return,
+            }
         }
     }
 
     fn with_claimed<T>(&self, change: impl FnOnce(&mut BTreeSet<Key>) -> T) -> T {
         change(&mut self.claimed.lock().unwrap_or_else(PoisonError::into_inner))
     }
+}
+
+/// A cleaner's pause after a step of `bytes`, with its share of the I/O limit.
+fn throttle_time(settings: &CleanerSettings, bytes: usize) -> Duration {
+    let rate = settings.io_bytes_per_second_max / settings.threads.max(1) as f64;
+    io_time(rate, bytes).unwrap_or(settings.backoff)
 }
 
 /// The time to read and then write `bytes` at `rate` bytes per second. `None` if it is unbounded.

@@ -18,7 +18,10 @@ use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use futures_util::{StreamExt as _, stream};
@@ -83,6 +86,8 @@ pub(crate) struct LogManager {
     dirs: Vec<Arc<LogDirHandle>>,
     /// Whether any directory in `log.dirs` could not be opened at startup.
     has_unopened_dirs: bool,
+    /// The current `num.recovery.threads.per.data.dir`.
+    recovery_threads: AtomicUsize,
     /// The index in `dirs` of each partition's log, whether found at startup or created since.
     locations: Mutex<BTreeMap<TopicPartition, usize>>,
     /// Second logs of partitions that also have one in another directory. They arise when a
@@ -102,6 +107,10 @@ pub(crate) struct LogManager {
 }
 
 impl LogManager {
+    pub(crate) fn set_recovery_threads(&self, per_dir: usize) {
+        self.recovery_threads.store(per_dir, Ordering::Relaxed);
+    }
+
     /// Takes the opened directories and lists the logs in them. Blocks.
     pub(crate) fn new(
         dirs: Vec<(Arc<LogDir>, DirectoryId)>,
@@ -135,6 +144,7 @@ impl LogManager {
             handles.push(Arc::new(handle));
         }
         Ok(Self {
+            recovery_threads: config.recovery_threads_per_data_dir.into(),
             config,
             env,
             metrics,
@@ -217,7 +227,7 @@ impl LogManager {
         let (threads, jobs_per_thread) = if are_new {
             (SYNCING_THREADS, 1)
         } else {
-            let per_dir = self.config.recovery_threads_per_data_dir;
+            let per_dir = self.recovery_threads.load(Ordering::Relaxed);
             (per_dir * self.dirs.len().max(1), JOBS_PER_THREAD_MIN)
         };
         let permits = Arc::new(Semaphore::new(threads));

@@ -79,3 +79,25 @@ fn config_errors_have_tips() {
         .run("config describe user alice");
     assert_golden!(session, "config_errors_have_tips");
 }
+
+#[test]
+fn group_and_client_metrics_configs() {
+    let node = Node::start();
+    let mut session = Session::with(&node);
+    session
+        .run("config set group billing consumer.session.timeout.ms=50000")
+        .run("config describe group billing")
+        .run("config describe --entity-type groups --entity-name billing --all")
+        .run("config set group billing consumer.session.timeout.ms=1000")
+        .run("config set group billing consumer.sesion.timeout.ms=50000")
+        .run("config set group billing share.auto.offset.reset=earliest")
+        .run("config set client-metrics producers metrics=org.apache.kafka.producer. interval.ms=15000")
+        .run("config describe client-metrics producers --all")
+        .run("config set client-metrics producers match=rack=a")
+        .run("config set client-metrics producers interval.ms=1")
+        .run("config describe client-metrics")
+        .run("config list")
+        .run("config unset group billing consumer.session.timeout.ms")
+        .run("config list group client-metrics -o json");
+    assert_golden!(session, "group_and_client_metrics_configs");
+}

@@ -31,6 +31,7 @@ async fn only_our_own_client_is_sent_the_version() {
         let request = ApiVersionsRequest {
             client_software_name: name.to_owned(),
             client_software_version: "1".to_owned(),
+            ..ApiVersionsRequest::default()
         };
         let response = connection.call(&request).await.unwrap();
         assert_eq!((&*response.software_version, &*response.software_commit), expected);

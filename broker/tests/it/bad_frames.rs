@@ -183,7 +183,7 @@ async fn controller_listener_does_not_serve_produce_or_fetch() {
 #[tokio::test]
 async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
     let (_node, mut client, _) = setup().await;
-    for version in [5, 99, -1] {
+    for version in [6, 99, -1] {
         let mut content = encode(4, CorrelationId(0x01020304), &ApiVersionsRequest::default());
         content[2..4].copy_from_slice(&i16::to_be_bytes(version));
         client.send_frame(&content).await;
@@ -193,7 +193,7 @@ async fn unsupported_api_versions_request_gets_a_v0_response_with_the_range() {
             1, 2, 3, 4, // correlation id
             0, 35, // UNSUPPORTED_VERSION
             0, 0, 0, 1, // one API
-            0, 18, 0, 0, 0, 4, // ApiVersions, 0 to 4
+            0, 18, 0, 0, 0, 5, // ApiVersions, 0 to 5
         ];
         assert_eq!(response_bytes[..], expected, "KIP-511, for version {version}");
     }
@@ -208,6 +208,7 @@ async fn invalid_client_software_name_is_rejected() {
         let request = ApiVersionsRequest {
             client_software_name: name.to_owned(),
             client_software_version: version.to_owned(),
+            ..ApiVersionsRequest::default()
         };
         client.call(3, &request).await
     };

@@ -24,7 +24,7 @@ use crate::{
     records::batch_of_size,
 };
 
-async fn describe(
+pub(crate) async fn describe(
     client: &mut Client,
     version: i16,
     resource_type: i8,

@@ -20,7 +20,7 @@ use crate::{
     node::TestNode,
 };
 
-fn join_heartbeat(member_id: &str) -> ConsumerGroupHeartbeatRequest {
+pub(crate) fn join_heartbeat(member_id: &str) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group_id: GroupId::from("g"),
         member_id: MemberId::from(member_id),

@@ -72,7 +72,7 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (14, 0, 5),
     (15, 0, 6),
     (16, 0, 5),
-    (18, 0, 4),
+    (18, 0, 5),
     (19, 2, 7),
     (20, 1, 6),
     (21, 0, 2),
@@ -87,7 +87,7 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (33, 0, 2),
     (35, 1, 4),
     (37, 0, 3),
-    (42, 0, 2),
+    (42, 0, 3),
     (43, 0, 2),
     (44, 0, 1),
     (47, 0, 0),
@@ -100,6 +100,7 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (66, 0, 2),
     (68, 0, 1),
     (69, 0, 1),
+    (74, 0, 1),
     (75, 0, 0),
     (80, 0, 1),
     (81, 0, 0),
@@ -110,6 +111,7 @@ fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "it".to_owned(),
         client_software_version: "1".to_owned(),
+        ..ApiVersionsRequest::default()
     }
 }
 
@@ -117,7 +119,7 @@ fn api_versions_request() -> ApiVersionsRequest {
 async fn kafkas_ranges_are_advertised_at_every_version() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
-    for version in 0..=4 {
+    for version in 0..=5 {
         let response = client.call(version, &api_versions_request()).await;
         assert_eq!(response.error_code, ErrorCode::None);
         let ranges = response.api_keys.iter();

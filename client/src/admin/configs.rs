@@ -114,7 +114,7 @@ impl ConfigChange {
         Self { key: key.into(), operation: Operation::Subtract(elements.into()) }
     }
 
-    fn alterable(&self) -> AlterableConfig {
+    pub(super) fn alterable(&self) -> AlterableConfig {
         let (config_operation, value) = match &self.operation {
             Operation::Set(value) => (SET, Some(value)),
             Operation::Delete => (DELETE, None),

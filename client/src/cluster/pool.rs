@@ -14,7 +14,11 @@ use futures_util::{
 use protocol::{BrokerId, ErrorCode};
 
 use super::{Cluster, spawn_detached, unavailable};
-use crate::{connection::Connection, endpoint::Endpoint, error::Error};
+use crate::{
+    connection::{Connection, api_versions_request},
+    endpoint::Endpoint,
+    error::Error,
+};
 
 /// Connections by broker id. The pool reconnects on the next call after a connection has closed or
 /// a broker's address has changed.
@@ -127,7 +131,7 @@ impl Pool {
     ) -> Shared<BoxFuture<'static, Result<Connection, Error>>> {
         let cluster = self.cluster.clone();
         let opening = spawn_detached(async move {
-            let opened = cluster.open(&endpoint).await;
+            let opened = open_broker(&cluster, id, &endpoint).await;
             let warnings =
                 || cluster.shared.warnings.lock().unwrap_or_else(PoisonError::into_inner);
             match &opened {
@@ -145,6 +149,21 @@ impl Pool {
         });
         opening.boxed().shared()
     }
+}
+
+/// Connects to a broker. The node at its address refuses, if it is another broker or belongs to
+/// another cluster (KIP-1242).
+async fn open_broker(
+    cluster: &Cluster,
+    id: BrokerId,
+    Endpoint { host, port }: &Endpoint,
+) -> Result<Connection, Error> {
+    let mut first = api_versions_request();
+    if let Some(cluster_id) = cluster.cluster_id() {
+        (first.cluster_id, first.node_id) = (Some(cluster_id), id);
+    }
+    let (net, options) = (&*cluster.shared.env.net, &cluster.options().connection);
+    Connection::open_with(net, host, *port, options, &first).await
 }
 
 impl fmt::Debug for Pool {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use client::{Admin, metadata_cache::Topic};
 use metadata::{
-    config::{ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, topic_key},
+    config::{
+        ConfigDef, ConfigType, Effect, TOPIC_KEYS, Update, Valid, listener_limit_key, topic_key,
+    },
     near_miss::nearest,
 };
 use protocol::{ErrorCode, TopicName};
@@ -48,13 +50,19 @@ pub(crate) async fn explain_unknown_topic(
 pub(crate) enum Keys<'k> {
     Topic,
     Broker(&'k [&'k ConfigDef]),
+    /// The keys of a group or of a client metrics subscription.
+    Other(&'static [ConfigDef]),
 }
 
 impl<'k> Keys<'k> {
     fn find(self, name: &str) -> Option<&'k ConfigDef> {
         match self {
             Self::Topic => topic_key(name),
-            Self::Broker(keys) => keys.iter().copied().find(|def| def.name == name),
+            Self::Broker(keys) => {
+                let name = listener_limit_key(name).unwrap_or(name);
+                keys.iter().copied().find(|def| def.name == name)
+            }
+            Self::Other(keys) => keys.iter().find(|def| def.name == name),
         }
     }
 
@@ -89,6 +97,7 @@ impl<'k> Keys<'k> {
                 }
                 None => suggestion_tip(nearest(name, TOPIC_KEYS.iter().map(|def| def.name))),
             },
+            Self::Other(keys) => suggestion_tip(nearest(name, keys.iter().map(|def| def.name))),
             Self::Broker(keys) => match topic_key(name).and_then(|def| def.synonyms.first()) {
                 Some(suggestion) => {
                     format!("{name} is a topic key; the broker key is {}", suggestion.0)
@@ -109,7 +118,7 @@ impl<'k> Keys<'k> {
                 return Some(describe_valid_values(def));
             }
             match (self, def.update) {
-                (Self::Topic, _) | (Self::Broker(_), Update::ClusterWide) => None,
+                (Self::Topic | Self::Other(_), _) | (Self::Broker(_), Update::ClusterWide) => None,
                 (Self::Broker(_), Update::ReadOnly) => Some(format!(
                     "{name} requires a restart: set it in the node's configuration file, or \
                      start the node with --set {name}=.."

@@ -1,7 +1,9 @@
-//! `ottla config`: describes and changes topic and broker configurations, and log levels.
+//! `ottla config`: describes and changes the configurations of topics, brokers and groups, client
+//! metrics subscriptions, and log levels.
 
 pub(crate) mod change;
 mod describe;
+mod list;
 mod loggers;
 mod resource;
 mod set;
@@ -20,7 +22,10 @@ pub struct Config {
 enum Action {
     /// Show a configuration, with the source of each value.
     Describe(describe::Describe),
-    /// Set keys of a topic, of a broker, or of all brokers, or a node's log levels.
+    /// List the resources that have a configuration.
+    List(list::List),
+    /// Set keys of a topic, a broker, all brokers, a group or a client metrics subscription, or a
+    /// node's log levels.
     #[command(alias = "alter")]
     Set(set::Set),
     /// Reset keys to their defaults.
@@ -31,12 +36,14 @@ impl Config {
     pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::Describe(describe) => describe.connect.clone(),
+            Action::List(list) => list.connect.clone(),
             Action::Set(set) => set.how.connect.clone(),
             Action::Unset(unset) => unset.how.connect.clone(),
         };
         let command = async {
             match self.action {
                 Action::Describe(describe) => describe.run(context).await,
+                Action::List(list) => list.run(context).await,
                 Action::Set(set) => set.run(context).await,
                 Action::Unset(unset) => unset.run(context).await,
             }

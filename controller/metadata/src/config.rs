@@ -1,11 +1,15 @@
 //! Configuration keys: one typed table drives parsing, defaults, validation, documentation and
 //! DescribeConfigs.
 //!
-//! This module has the table notation ([`config_keys!`](crate::config_keys)), the topic keys, and
-//! the precedence rules that resolve a topic's effective values. The broker keys use the same
+//! This module has the table notation ([`config_keys!`](crate::config_keys)), the keys of topics,
+//! groups and client metrics, and the precedence rules that resolve their effective values.
+//! The broker keys use the same
 //! notation and live in the broker crate. Nothing here reads a file or the environment.
 
+mod client_metrics;
+mod connection_limits;
 mod def;
+mod group;
 mod layers;
 mod topic;
 mod topic_keys;
@@ -14,7 +18,13 @@ mod value;
 #[cfg(test)]
 mod tests;
 
+pub use client_metrics::{
+    CLIENT_METRICS_KEYS, ClientAttributes, PUSH_INTERVAL_MS_DEFAULT, Subscription,
+    describe_subscription,
+};
+pub use connection_limits::{listener_limit_key, parse_host_limits};
 pub use def::{BrokerSynonym, ConfigDef, ConfigType, Effect, Importance, Unit, Update, Valid};
+pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
 pub use topic::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, describe_topic, validate_topic,

@@ -142,6 +142,7 @@ impl ClusterImage {
         let level = self.metadata_version();
         if level < MetadataVersion::LATEST {
             self.brokers_mut().downgrade(level);
+            Arc::make_mut(&mut self.configs).downgrade(level);
         }
         if level < MetadataVersion::REASSIGNMENT {
             self.topics_mut().clear_empty_replicas();

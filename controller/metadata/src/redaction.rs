@@ -2,7 +2,7 @@
 
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord, ResourceType, Topic,
-    config::{ConfigDef, topic_key},
+    config::{CLIENT_METRICS_KEYS, ConfigDef, GROUP_KEYS, topic_key},
     record::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord},
 };
 
@@ -19,9 +19,18 @@ impl ClusterImage {
             records.push(FeatureLevelRecord { name: name.to_owned(), level }.into());
         }
         records.extend(self.brokers().iter().map(|broker| broker.to_record().into()));
-        let resources = self.configs().resources();
-        for resource in resources.filter(|resource| resource.kind == ResourceType::Broker) {
-            records.extend(self.redacted_configs(resource, &broker_key));
+        let own_key =
+            |name: &str| GROUP_KEYS.iter().chain(CLIENT_METRICS_KEYS).find(|def| def.name == name);
+        for resource in self.configs().resources() {
+            match resource.kind {
+                ResourceType::Topic => {}
+                ResourceType::Broker => {
+                    records.extend(self.redacted_configs(resource, &broker_key))
+                }
+                ResourceType::Group | ResourceType::ClientMetrics => {
+                    records.extend(self.redacted_configs(resource, &own_key));
+                }
+            }
         }
         let next_producer_id = self.next_producer_id();
         records.push(ProducerIdsRecord { next_producer_id, ..Default::default() }.into());

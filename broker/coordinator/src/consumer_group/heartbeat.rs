@@ -125,7 +125,9 @@ impl ConsumerGroup {
         let mut update = Update::new(self, topics, sender);
         update.update_member_metadata(metadata(&update.member.metadata, context, request), now)?;
         update.maybe_bump_group_epoch(config.consumer_assignors);
-        update.maybe_update_target_assignment(config.consumer_assignors);
+        if !update.delays_assignment(config.consumer_assignment_interval, now) {
+            update.maybe_update_target_assignment(config.consumer_assignors);
+        }
         if !is_retry || bug!(RetriedHeartbeatAdvancesEpoch) {
             update.reconcile(owned.as_ref());
         }

@@ -48,6 +48,7 @@ impl ConsumerGroup {
             }
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, Some(value)) => {
                 self.assignment_epoch = value.assignment_epoch;
+                self.assigned_at = Some(now);
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();

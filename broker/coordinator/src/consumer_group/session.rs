@@ -43,6 +43,7 @@ impl ConsumerGroup {
     /// Starts all sessions after the group was loaded.
     pub(crate) fn on_loaded(&mut self, effects: &EffectsBuilder) {
         let now = effects.now.elapsed;
+        self.assigned_at = None;
         for member in self.members.values_mut() {
             member.renew_session(now, &effects.config);
             member.schedule_revocation_timeout(now);

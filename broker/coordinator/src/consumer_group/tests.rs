@@ -4,6 +4,7 @@ use std::time::Duration;
 
 mod assigning;
 mod committing;
+mod configuring;
 mod joining;
 mod lost_responses;
 mod migrating;

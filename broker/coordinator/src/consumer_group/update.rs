@@ -1,7 +1,7 @@
 //! The steps by which a heartbeat updates a group. They only produce records: the group itself
 //! changes when those are appended.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{borrow::Cow, collections::BTreeMap, time::Duration};
 
 use protocol::{
     GroupEpoch, MemberEpoch, MemberId,
@@ -140,6 +140,17 @@ impl<'a> Update<'a> {
         self.assignor_changed
             && preferred_assignor(self.members().map(|(_, member)| member), assignors)
                 != preferred_assignor(self.group.members.values(), assignors)
+    }
+
+    /// Whether the last target assignment is so recent that the next waits for a later heartbeat
+    /// (KIP-1263). A group's first member never waits, and neither does a member whose target may
+    /// have topics that it has just unsubscribed from.
+    pub(super) fn delays_assignment(&self, interval: Duration, now: Now) -> bool {
+        let has_stale_target = self.subscription_changed && !self.member.target.is_empty();
+        self.group.assigned_at.is_some_and(|at| now.elapsed < at + interval)
+            && self.assignment_epoch > GroupEpoch(0)
+            && !self.group.members.is_empty()
+            && !has_stale_target
     }
 
     /// Computes a new target assignment if the group epoch is ahead of the assignment epoch.

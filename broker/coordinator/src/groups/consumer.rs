@@ -12,7 +12,7 @@ use protocol::{
 
 use super::{Groups, classic::check_group_id};
 use crate::{
-    ClientContext, Effects, Now, RequestId, Response, Topics,
+    ClientContext, Effects, GroupConfigs, Now, RequestId, Response, Topics,
     consumer_group::{ConsumerGroup, Rejection, check_heartbeat, upgrade},
     effects::EffectsBuilder,
     group::Group,
@@ -25,6 +25,12 @@ impl Groups {
         self.topics = topics;
     }
 
+    /// Updates the groups' own configurations. A member's next heartbeat uses them. Must also be
+    /// called before [`Groups::on_loaded`].
+    pub fn configs_changed(&mut self, configs: Arc<dyn GroupConfigs>) {
+        self.configs = configs;
+    }
+
     /// ConsumerGroupHeartbeat. The caller must already have authorized the subscribed topics.
     pub fn consumer_group_heartbeat(
         &mut self,
@@ -33,7 +39,7 @@ impl Groups {
         request: &ConsumerGroupHeartbeatRequest,
         now: Now,
     ) -> Effects {
-        let mut effects = EffectsBuilder::new(now, self.config);
+        let mut effects = EffectsBuilder::new(now, self.configs.of(&request.group_id, self.config));
         match self.heartbeat_in_consumer_group(context, request, &mut effects) {
             Ok(response) => {
                 effects

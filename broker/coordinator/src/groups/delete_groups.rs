@@ -40,7 +40,11 @@ impl Groups {
                     ErrorCode::None
                 }
             };
-            response.results.push(DeletableGroupResult { group_id, error_code });
+            response.results.push(DeletableGroupResult {
+                group_id,
+                error_code,
+                error_message: None,
+            });
         }
         // Group tombstones go last, so that a partially written deletion can be retried.
         group_tombstones.into_iter().for_each(|record| effects.append(record));

@@ -16,7 +16,7 @@ type ListenerMetric = (Metric, fn(&ListenerMetrics) -> u64);
 
 const LISTENERS: [ListenerMetric; 5] = [
     (catalog::CONNECTIONS_OPEN, ListenerMetrics::open),
-    (catalog::CONNECTIONS_LIMIT, |listener| count(listener.limit)),
+    (catalog::CONNECTIONS_LIMIT, |listener| count(listener.limit())),
     (catalog::CONNECTIONS_ACCEPTED, |listener| listener.accepted.get()),
     (catalog::CONNECTIONS_REFUSED, |listener| listener.refused.get()),
     (catalog::CONNECTIONS_FAILED, |listener| listener.failed.get()),

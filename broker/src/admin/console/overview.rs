@@ -103,6 +103,7 @@ async fn api_versions(
         // A node reports its version only to this client name.
         client_software_name: "ottla".into(),
         client_software_version: build_info::VERSION.into(),
+        ..ApiVersionsRequest::default()
     };
     Some(source.peers.call(at?, &request).await)
 }

@@ -251,7 +251,7 @@ pub(super) fn configs(source: &Source<'_>, query: &Query) -> Result<Value, ApiEr
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     let row = |entry: ConfigEntry| {
         let origin = match entry.source {
-            ConfigSource::Topic => "topic",
+            ConfigSource::Topic | ConfigSource::Group | ConfigSource::ClientMetrics => "topic",
             ConfigSource::DynamicBroker => "broker",
             ConfigSource::DynamicDefaultBroker => "cluster",
             ConfigSource::StaticBroker => "node",

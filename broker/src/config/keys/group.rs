@@ -27,15 +27,15 @@ metadata::config_keys! {
     "group.max.size": Int = "2147483647", at_least(1);
     /// The session timeout of members that use the consumer protocol (KIP-848), in milliseconds.
     "group.consumer.session.timeout.ms": Int = "45000", at_least(1);
-    /// The lower bound of `group.consumer.session.timeout.ms`.
+    /// The lower bound of `group.consumer.session.timeout.ms`, and of a group's own value.
     "group.consumer.min.session.timeout.ms": Int = "45000", at_least(1);
-    /// The upper bound of `group.consumer.session.timeout.ms`.
+    /// The upper bound of `group.consumer.session.timeout.ms`, and of a group's own value.
     "group.consumer.max.session.timeout.ms": Int = "60000", at_least(1);
     /// The heartbeat interval of members that use the consumer protocol, in milliseconds.
     "group.consumer.heartbeat.interval.ms": Int = "5000", at_least(1);
-    /// The lower bound of `group.consumer.heartbeat.interval.ms`.
+    /// The lower bound of `group.consumer.heartbeat.interval.ms`, and of a group's own value.
     "group.consumer.min.heartbeat.interval.ms": Int = "5000", at_least(1);
-    /// The upper bound of `group.consumer.heartbeat.interval.ms`.
+    /// The upper bound of `group.consumer.heartbeat.interval.ms`, and of a group's own value.
     "group.consumer.max.heartbeat.interval.ms": Int = "15000", at_least(1);
     /// The maximum number of members in a group that uses the consumer protocol.
     "group.consumer.max.size": Int = "2147483647", at_least(1);
@@ -90,13 +90,13 @@ metadata::config_keys! {
     /// The largest write buffer that Kafka's group coordinator reuses, in bytes.
     "group.coordinator.cached.buffer.max.bytes": Int = "1048588",
         at_least(524_288), cluster_wide, ignored(GROUPS);
-    /// The shortest time between two assignments of a consumer group, in milliseconds.
-    "group.consumer.assignment.interval.ms": Int = "1000",
-        at_least(0), cluster_wide, ignored(GROUPS);
-    /// The lowest assignment interval that a group may set, in milliseconds.
-    "group.consumer.min.assignment.interval.ms": Int = "0", at_least(0), ignored(GROUPS);
-    /// The highest assignment interval that a group may set, in milliseconds.
-    "group.consumer.max.assignment.interval.ms": Int = "15000", at_least(0), ignored(GROUPS);
+    /// The shortest time between two target assignments of a consumer group, in milliseconds.
+    /// Members that join or leave within it cause one new assignment.
+    "group.consumer.assignment.interval.ms": Int = "0", at_least(0), cluster_wide;
+    /// The lower bound of a consumer group's assignment interval.
+    "group.consumer.min.assignment.interval.ms": Int = "0", at_least(0);
+    /// The upper bound of a consumer group's assignment interval.
+    "group.consumer.max.assignment.interval.ms": Int = "15000", at_least(0);
     /// Whether Kafka computes consumer groups' assignments on a background thread.
     "group.consumer.assignor.offload.enable": Boolean = "true",
         cluster_wide, ignored(GROUPS), internal;

@@ -91,22 +91,22 @@ metadata::config_keys! {
     /// The default replication factor of a new topic.
     "default.replication.factor": Int = "1";
     /// The number of logs recovered concurrently in each directory.
-    "num.recovery.threads.per.data.dir": Int = "2", at_least(1), high;
+    "num.recovery.threads.per.data.dir": Int = "2", at_least(1), high, cluster_wide;
     /// Whether log compaction runs.
     "log.cleaner.enable": Boolean = "true";
     /// The number of logs compacted concurrently.
-    "log.cleaner.threads": Int = "1", at_least(0);
+    "log.cleaner.threads": Int = "1", at_least(0), cluster_wide;
     /// The limit on all cleaners' combined I/O, in bytes per second.
-    "log.cleaner.io.max.bytes.per.second": Double = "1.7976931348623157E308";
+    "log.cleaner.io.max.bytes.per.second": Double = "1.7976931348623157E308", cluster_wide;
     /// The total size of all cleaners' offset maps, in bytes.
-    "log.cleaner.dedupe.buffer.size": Long = "134217728";
+    "log.cleaner.dedupe.buffer.size": Long = "134217728", cluster_wide;
     /// The total size of all cleaners' I/O buffers, in bytes.
     "log.cleaner.io.buffer.size": Int = "524288", at_least(0), cluster_wide, ignored(NO_BUFFER);
     /// The load factor of a cleaner's offset map.
     "log.cleaner.io.buffer.load.factor": Double = "0.9",
         cluster_wide, ignored("the load factor is always 0.75");
     /// How long a cleaner sleeps when no log needs compaction, in milliseconds.
-    "log.cleaner.backoff.ms": Long = "15000", at_least(0);
+    "log.cleaner.backoff.ms": Long = "15000", at_least(0), cluster_wide;
     /// The default of the topic key `min.cleanable.dirty.ratio`.
     "log.cleaner.min.cleanable.ratio": Double = "0.5",
         between(0, 1), cluster_wide;
@@ -119,7 +119,7 @@ metadata::config_keys! {
     "log.cleaner.max.compaction.lag.ms": Long = "9223372036854775807",
         at_least(1), cluster_wide;
     /// How long an idle producer's state is kept, in milliseconds.
-    "producer.id.expiration.ms": Int = "86400000", at_least(1), low;
+    "producer.id.expiration.ms": Int = "86400000", at_least(1), low, cluster_wide;
     /// The interval between checks for expired producer ids, in milliseconds.
     "producer.id.expiration.check.interval.ms": Int = "600000", at_least(1), low, internal;
     /// The log directories that get no new partitions, or `*` for all (KIP-1066).

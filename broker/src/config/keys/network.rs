@@ -26,16 +26,18 @@ metadata::config_keys! {
     "socket.request.max.bytes": Int = "104857600", at_least(1), high;
     /// The length of a listener's accept queue.
     "socket.listen.backlog.size": Int = "50", at_least(1), ignored("the backlog is always 4096");
-    /// The connection limit of each listener. Further connections wait until one closes.
-    "max.connections": Int = "2147483647", at_least(0);
+    /// The connection limit of each listener. Further connections wait until one closes. With the
+    /// prefix `listener.name.NAME.`, a lower limit for one listener.
+    "max.connections": Int = "2147483647", at_least(0), cluster_wide;
     /// The connection limit of each IP address.
-    "max.connections.per.ip": Int = "2147483647", at_least(0);
+    "max.connections.per.ip": Int = "2147483647", at_least(0), cluster_wide;
     /// Per-host overrides of `max.connections.per.ip`, as `host:limit` pairs. Host names are
-    /// resolved once, at start.
-    "max.connections.per.ip.overrides": String = "";
-    /// The limit on new connections per second.
-    "max.connection.creation.rate": Int = "2147483647",
-        at_least(0), cluster_wide, ignored("connections aren't rate limited yet");
+    /// resolved once, at start or when the value changes.
+    "max.connections.per.ip.overrides": String = "", cluster_wide;
+    /// The limit on a broker's new connections per second. Further connections wait. If the broker
+    /// has several listeners, the inter-broker listener is exempt. With the prefix
+    /// `listener.name.NAME.`, a limit for one listener.
+    "max.connection.creation.rate": Int = "2147483647", at_least(0), cluster_wide;
     /// The idle time after which a connection is closed, in milliseconds; -1 means never.
     "connections.max.idle.ms": Long = "600000";
     /// The delay before a connection is closed after a failed authentication, in milliseconds.

@@ -55,7 +55,6 @@ metadata::config_keys! {
     "metrics.recording.level": String = "INFO", low, ignored(NO_SAMPLES);
     /// The polling interval of `kafka.metrics.reporters`, in seconds.
     "kafka.metrics.polling.interval.secs": Int = "10", at_least(1), low, ignored(NO_SAMPLES);
-    /// The size limit of a client's telemetry push, in bytes.
-    "telemetry.max.bytes": Int = "1048576",
-        at_least(1), low, ignored("client telemetry is not collected");
+    /// The size limit of a client's telemetry push, in bytes, before and after decompression.
+    "telemetry.max.bytes": Int = "1048576", at_least(1), low;
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use metadata::config::{ConfigDef, Effect, TOPIC_KEYS, Update, Valid};
+use metadata::config::{
+    CLIENT_METRICS_KEYS, ConfigDef, Effect, GROUP_KEYS, TOPIC_KEYS, Update, Valid,
+};
 
 use crate::config::{
     generated_page::{GeneratedPage, code_list},
@@ -33,8 +35,27 @@ fn configuration_page_is_up_to_date() {
         effective(TOPIC_KEYS).map(topic_row),
     );
 
+    page.heading(2, "Group keys");
+    page.table(
+        ["key", "type", "default", "broker key", "description"],
+        effective(GROUP_KEYS).map(topic_row),
+    );
+
+    page.heading(2, "Client metrics keys");
+    let subscription_row = |def| {
+        let [key, kind, default, _, description] = topic_row(def);
+        [key, kind, default, description]
+    };
+    page.table(
+        ["key", "type", "default", "description"],
+        effective(CLIENT_METRICS_KEYS).map(subscription_row),
+    );
+
     page.heading(2, "Keys without effect");
-    page.paragraph("These keys are validated and accepted, so that Kafka's configurations load.");
+    page.paragraph(
+        "These keys are validated and accepted, so that Kafka's configurations load. Those that \
+         Kafka changes at run time are accepted at run time too.",
+    );
     page.heading(3, "Broker and controller keys without effect");
     page.table(["reason", "keys"], ignored_rows(keys::all()));
     page.heading(3, "Topic keys without effect");

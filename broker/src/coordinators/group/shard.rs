@@ -13,8 +13,8 @@ use protocol::{
 };
 
 use super::{
-    AppendedOffsets, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY, pending_view,
-    uncommitted::UncommittedOffsets,
+    AppendedOffsets, KnownGroupConfigs, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY,
+    pending_view, uncommitted::UncommittedOffsets,
 };
 use crate::coordinators::runtime::{
     BatchKind, Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -24,6 +24,7 @@ use crate::coordinators::runtime::{
 pub(crate) struct GroupShardConfig {
     pub(super) groups: GroupConfig,
     pub(super) topics: Arc<ArcSwap<KnownTopics>>,
+    pub(super) configs: Arc<ArcSwap<KnownGroupConfigs>>,
 }
 
 /// A write of the groups, and the kind of batch that it is appended as.
@@ -40,6 +41,7 @@ pub(crate) struct GroupShard {
     view: OffsetsView,
     uncommitted: UncommittedOffsets,
     topics: Arc<ArcSwap<KnownTopics>>,
+    configs: Arc<ArcSwap<KnownGroupConfigs>>,
 }
 
 impl GroupShard {
@@ -95,12 +97,14 @@ impl StateMachine for GroupShard {
         let mut groups = view.groups(config.groups)?;
         groups.replay_pending(&pending);
         groups.topics_changed(config.topics.load_full());
+        groups.configs_changed(config.configs.load_full());
         groups.on_loaded(now);
         Ok(Self {
             groups,
             view,
             uncommitted: UncommittedOffsets::new(pending),
             topics: Arc::clone(&config.topics),
+            configs: Arc::clone(&config.configs),
         })
     }
 
@@ -122,6 +126,7 @@ impl StateMachine for GroupShard {
 
     fn refresh(&mut self) {
         self.groups.topics_changed(self.topics.load_full());
+        self.groups.configs_changed(self.configs.load_full());
     }
 
     fn batch_appended(&mut self, write: &GroupWrite, records: &[GroupRecord], end: Offset) {

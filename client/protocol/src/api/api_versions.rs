@@ -6,19 +6,24 @@
 //! | 2 | the response is sent before throttling (KIP-219) |
 //! | 3 | flexible, except for the response header; client software; features (KIP-584) |
 //! | 4 | a feature's minimum version may be 0 (KAFKA-17011) |
+//! | 5 | the client may name the cluster and the node that it expects (KIP-1242) |
 //!
 //! A node that does not support the requested version responds with a version 0 UNSUPPORTED_VERSION
 //! that lists this API's own range, and the client retries (KIP-511).
 
-use crate::ErrorCode;
+use crate::{BrokerId, ErrorCode};
 
 crate::api! {
-    key ApiVersions, versions 0..=4, flexible 3..;
+    key ApiVersions, versions 0..=5, flexible 3..;
 
     /// The first request on a connection.
     request ApiVersionsRequest {
         client_software_name: String { 3.. },
         client_software_version: String { 3.. },
+        /// The expected cluster. It is set together with `node_id`, or not at all.
+        cluster_id: Option<String> { 5.. },
+        /// The expected node, or -1. Any other responds with REBOOTSTRAP_REQUIRED.
+        node_id: BrokerId { 5.. },
     }
 
     /// The supported APIs and features.

@@ -4,11 +4,12 @@
 //! |---|---|
 //! | 1 | the response is sent before throttling (KIP-219) |
 //! | 2 | flexible |
+//! | 3 | an error message for each group |
 
 use crate::{ErrorCode, GroupId};
 
 crate::api! {
-    key DeleteGroups, versions 0..=2, flexible 2..;
+    key DeleteGroups, versions 0..=3, flexible 2..;
 
     /// Deletes groups and their committed offsets. A group that has members is not deleted.
     request DeleteGroupsRequest {
@@ -24,5 +25,6 @@ crate::api! {
     struct DeletableGroupResult {
         group_id: GroupId { 0.. },
         error_code: ErrorCode { 0.. },
+        error_message: Option<String> { 3.. },
     }
 }

@@ -15,6 +15,10 @@ pub const RESOURCE_TOPIC: i8 = 2;
 pub const RESOURCE_BROKER: i8 = 4;
 /// A `resource_type`: a broker's log levels, by id.
 pub const RESOURCE_BROKER_LOGGER: i8 = 8;
+/// A `resource_type`: a subscription to client metrics, by name (KIP-714).
+pub const RESOURCE_CLIENT_METRICS: i8 = 16;
+/// A `resource_type`: a group, by id.
+pub const RESOURCE_GROUP: i8 = 32;
 
 /// A `config_source`: a topic override.
 pub const SOURCE_TOPIC: i8 = 1;
@@ -28,6 +32,10 @@ pub const SOURCE_STATIC_BROKER: i8 = 4;
 pub const SOURCE_DEFAULT: i8 = 5;
 /// A `config_source`: a log level of a running broker.
 pub const SOURCE_DYNAMIC_BROKER_LOGGER: i8 = 6;
+/// A `config_source`: a key of a client metrics subscription.
+pub const SOURCE_CLIENT_METRICS: i8 = 7;
+/// A `config_source`: a group override.
+pub const SOURCE_GROUP: i8 = 8;
 
 crate::api! {
     key DescribeConfigs, versions 1..=4, flexible 4..;

@@ -86,7 +86,10 @@ every_message! {
     allocate_producer_ids: AllocateProducerIdsRequest, AllocateProducerIdsResponse;
     consumer_group_heartbeat: ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
     consumer_group_describe: ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
+    get_telemetry_subscriptions: GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse;
+    push_telemetry: PushTelemetryRequest, PushTelemetryResponse;
     assign_replicas_to_dirs: AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;
+    list_config_resources: ListConfigResourcesRequest, ListConfigResourcesResponse;
     describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
     add_raft_voter: AddRaftVoterRequest, AddRaftVoterResponse;
     remove_raft_voter: RemoveRaftVoterRequest, RemoveRaftVoterResponse;

@@ -85,6 +85,8 @@ where
         ApiKey::WriteTxnMarkers => names.retain(|name| name != "transaction_version"),
         ApiKey::DescribeLogDirs => names.retain(|name| name != "is_cordoned"),
         ApiKey::BrokerHeartbeat => names.retain(|name| name != "cordoned_log_dirs"),
+        ApiKey::ApiVersions => names.retain(|name| name != "cluster_id" && name != "node_id"),
+        ApiKey::DeleteGroups => names.retain(|name| name != "error_message"),
         ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
         ApiKey::TxnOffsetCommit => {
             names.retain(|name| name != "topic_id");
@@ -158,6 +160,9 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Topics by id.
         ("OffsetCommitRequest", 10),
         ("OffsetFetchRequest", 10),
+        // The expected cluster and node (KIP-1242).
+        ("ApiVersionsRequest", 5),
+        ("ApiVersionsResponse", 5),
         // The marker's transaction version (KIP-1228).
         ("WriteTxnMarkersRequest", 2),
         ("WriteTxnMarkersResponse", 2),
@@ -167,6 +172,10 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Cordoned log directories (KIP-1066).
         ("DescribeLogDirsRequest", 5),
         ("DescribeLogDirsResponse", 5),
+        // An error message for each group.
+        ("DeleteGroupsRequest", 3),
+        ("DeleteGroupsResponse", 3),
+        // Cordoned log directories.
         ("BrokerHeartbeatRequest", 2),
         ("BrokerHeartbeatResponse", 2),
         // `ack_when_committed` (KIP-1186).
@@ -174,6 +183,25 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         ("AddRaftVoterResponse", 1),
     ];
     assert_eq!(agree.unknown, unknown);
+}
+
+#[test]
+fn api_versions_5_and_delete_groups_3_append_their_fields() {
+    use crate::api::{api_versions::ApiVersionsRequest, delete_groups::*};
+    fn bytes(message: &impl Message, version: i16) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        message.write(version, &mut bytes);
+        bytes
+    }
+    assert_eq!(bytes(&ApiVersionsRequest::default(), 5), b"\x01\x01\0\xff\xff\xff\xff\0");
+    let (cluster_id, node_id) = (Some("c".to_owned()), crate::BrokerId(7));
+    let request = ApiVersionsRequest { cluster_id, node_id, ..Default::default() };
+    assert_eq!(bytes(&request, 5), b"\x01\x01\x02c\0\0\0\x07\0");
+
+    let error_message = Some("m".to_owned());
+    let result = DeletableGroupResult { group_id: "g".into(), error_message, ..Default::default() };
+    let response = DeleteGroupsResponse { results: vec![result], ..Default::default() };
+    assert_eq!(bytes(&response, 3), b"\0\0\0\0\x02\x02g\0\0\x02m\0\0");
 }
 
 #[test]

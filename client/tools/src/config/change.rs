@@ -1,10 +1,8 @@
 //! Applies configuration changes with IncrementalAlterConfigs, and adds tips to rejections.
 
-use std::collections::BTreeMap;
-
 use client::{
-    Admin, ConfigResource,
-    admin::{ConfigChange, Operation},
+    Admin,
+    admin::{ConfigChange, Operation, ResourceId, ResourceKind},
 };
 use protocol::{ErrorCode, api::describe_configs::DescribeConfigsResourceResult};
 use serde::Serialize;
@@ -48,22 +46,20 @@ impl<'a> Changed<'a> {
 /// Applies the changes atomically.
 pub(crate) async fn alter(
     admin: &Admin,
-    resource: &ConfigResource,
+    resource: &ResourceId,
     keys: Keys<'_>,
     changes: &[ConfigChange],
     validate_only: bool,
 ) -> Result<(), Error> {
     reject_unknown_keys(admin, resource, keys, changes).await?;
-    let request = BTreeMap::from([(resource.clone(), changes.to_vec())]);
-    let results = admin.incremental_alter_configs(&request, validate_only).await?;
-    let result = results.into_values().collect::<Result<(), _>>();
+    let result = admin.alter_resource_configs(resource, changes, validate_only).await;
     result.map_err(|error| explain(resource, keys, changes, error))
 }
 
 /// Rejects the deletion of an unknown key. Brokers accept it, but it is most likely a typo.
 async fn reject_unknown_keys(
     admin: &Admin,
-    resource: &ConfigResource,
+    resource: &ResourceId,
     keys: Keys<'_>,
     changes: &[ConfigChange],
 ) -> Result<(), Error> {
@@ -81,23 +77,28 @@ async fn reject_unknown_keys(
 /// Describes all keys of a resource.
 pub(super) async fn describe(
     admin: &Admin,
-    resource: &ConfigResource,
+    resource: &ResourceId,
     keys: Keys<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
-    let described = admin.describe_configs(resource).await;
+    let described = admin.describe_resource_configs(resource).await;
     described.map_err(|error| explain(resource, keys, &[], error))
 }
 
 fn explain(
-    resource: &ConfigResource,
+    resource: &ResourceId,
     keys: Keys<'_>,
     changes: &[ConfigChange],
     error: client::Error,
 ) -> Error {
-    if let (ConfigResource::Broker(_), Some(ErrorCode::BrokerIdNotRegistered)) =
-        (resource, error.code())
-    {
+    if error.code() == Some(ErrorCode::BrokerIdNotRegistered) {
         return Error::from(error).with_tip("`ottla cluster` lists the brokers");
+    }
+    // The message of 69bfdfb, which has neither type.
+    if matches!(resource.kind, ResourceKind::Group | ResourceKind::ClientMetrics)
+        && error.to_string().contains("resource type")
+    {
+        let tip = "the cluster is too old: upgrade every node, then run `ottla cluster upgrade`";
+        return Error::from(error).with_tip(tip);
     }
     explain_config_error(keys, changes.iter().map(as_pair), error)
 }

@@ -1,13 +1,16 @@
 //! `ottla config describe`.
 
 use clap::Args;
-use client::{Admin, ConfigResource};
+use client::{
+    Admin,
+    admin::{ResourceId, ResourceKind},
+};
 use protocol::{
     BrokerId,
     api::describe_configs::{
-        DescribeConfigsResourceResult, DescribeConfigsSynonym, SOURCE_DEFAULT,
-        SOURCE_DYNAMIC_BROKER, SOURCE_DYNAMIC_BROKER_LOGGER, SOURCE_DYNAMIC_DEFAULT_BROKER,
-        SOURCE_STATIC_BROKER, SOURCE_TOPIC,
+        DescribeConfigsResourceResult, DescribeConfigsSynonym, SOURCE_CLIENT_METRICS,
+        SOURCE_DEFAULT, SOURCE_DYNAMIC_BROKER, SOURCE_DYNAMIC_BROKER_LOGGER,
+        SOURCE_DYNAMIC_DEFAULT_BROKER, SOURCE_GROUP, SOURCE_STATIC_BROKER, SOURCE_TOPIC,
     },
 };
 use serde::Serialize;
@@ -33,12 +36,13 @@ Examples:
   ottla config describe topic orders retention.ms -o json
   ottla config describe broker 1
   ottla config describe broker-loggers 1 --all
+  ottla config describe group billing --all
   ottla config describe --entity-type topics --entity-name orders";
 
 #[derive(Debug, Args)]
 #[command(
     after_help = EXAMPLES,
-    override_usage = "ottla config describe [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> [KEY]..."
+    override_usage = "ottla config describe [OPTIONS] <topic NAME|broker ID|broker-loggers ID|group ID|client-metrics NAME|cluster> [KEY]..."
 )]
 pub(super) struct Describe {
     #[command(flatten)]
@@ -82,7 +86,8 @@ impl Describe {
         let cluster = self.connect.cluster(false).await?;
         let admin = Admin::new(cluster.clone());
         require_topic_exists(&admin, &resource).await?;
-        if let ConfigResource::Broker(id) = resource
+        if resource.kind == ResourceKind::Broker
+            && let Ok(id) = resource.name.parse().map(BrokerId)
             && !cluster.brokers().iter().any(|broker| broker.id == id)
         {
             return Err(Error::NotFound(format!("broker {id} is not registered, or is fenced"))
@@ -145,7 +150,7 @@ impl Describe {
     }
 }
 
-fn missing_key_error(resource: &ConfigResource, known: Keys<'_>, key: &str) -> Error {
+fn missing_key_error(resource: &ResourceId, known: Keys<'_>, key: &str) -> Error {
     let error = Error::NotFound(format!("{resource} has no key {key}"));
     match known.unknown_key_tip(key) {
         Some(tip) => error.with_tip(tip),
@@ -154,13 +159,12 @@ fn missing_key_error(resource: &ConfigResource, known: Keys<'_>, key: &str) -> E
     }
 }
 
-/// Whether the key is set explicitly. For a topic, only a topic-level override counts.
-fn is_set(resource: &ConfigResource, config: &DescribeConfigsResourceResult) -> bool {
-    match resource {
-        ConfigResource::Topic(_) => config.config_source == SOURCE_TOPIC,
-        ConfigResource::Broker(_) | ConfigResource::EveryBroker => {
-            config.config_source != SOURCE_DEFAULT
-        }
+/// Whether the key is set explicitly. For a topic or a group, only its own override counts.
+fn is_set(resource: &ResourceId, config: &DescribeConfigsResourceResult) -> bool {
+    match resource.kind {
+        ResourceKind::Topic => config.config_source == SOURCE_TOPIC,
+        ResourceKind::Group => config.config_source == SOURCE_GROUP,
+        _ => config.config_source != SOURCE_DEFAULT,
     }
 }
 
@@ -188,6 +192,8 @@ impl From<DescribeConfigsSynonym> for SynonymView {
 fn source(source: i8) -> &'static str {
     match source {
         SOURCE_TOPIC => "topic",
+        SOURCE_GROUP => "group",
+        SOURCE_CLIENT_METRICS => "subscription",
         SOURCE_DYNAMIC_BROKER | SOURCE_DYNAMIC_BROKER_LOGGER => "broker",
         SOURCE_DYNAMIC_DEFAULT_BROKER => "cluster",
         SOURCE_STATIC_BROKER => "file",

@@ -1,34 +1,37 @@
 //! Parses the config resource from the command line.
 //!
-//! The native syntax is `topic orders`, `broker 1`, `broker-loggers 1`, or `cluster` for all
-//! brokers. Kafka's syntax is `--entity-type topics --entity-name orders`, or `--entity-type brokers
-//! --entity-default`.
+//! The native syntax is `topic orders`, `broker 1`, `broker-loggers 1`, `group billing`,
+//! `client-metrics producers`, or `cluster` for all brokers. Kafka's syntax is `--entity-type topics
+//! --entity-name orders`, or `--entity-type brokers --entity-default`.
 
 use clap::Args;
-use client::ConfigResource;
-use metadata::config::ConfigDef;
+use client::admin::{ResourceId, ResourceKind};
+use metadata::config::{CLIENT_METRICS_KEYS, ConfigDef, GROUP_KEYS};
 use protocol::BrokerId;
 
 use crate::{Error, advice::Keys};
 
 /// The key table that applies to a resource.
-pub(super) fn keys<'k>(resource: &ConfigResource, broker_keys: &'k [&'k ConfigDef]) -> Keys<'k> {
-    match resource {
-        ConfigResource::Topic(_) => Keys::Topic,
-        ConfigResource::Broker(_) | ConfigResource::EveryBroker => Keys::Broker(broker_keys),
+pub(super) fn keys<'k>(resource: &ResourceId, broker_keys: &'k [&'k ConfigDef]) -> Keys<'k> {
+    match resource.kind {
+        ResourceKind::Topic => Keys::Topic,
+        ResourceKind::Group => Keys::Other(GROUP_KEYS),
+        ResourceKind::ClientMetrics => Keys::Other(CLIENT_METRICS_KEYS),
+        _ => Keys::Broker(broker_keys),
     }
 }
 
 /// The resource, followed by keys or settings.
 #[derive(Debug, Args)]
 pub(super) struct Target {
-    /// `topic NAME`, `broker ID`, `broker-loggers ID` or `cluster` (all brokers), followed by the keys.
+    /// `topic NAME`, `broker ID`, `broker-loggers ID`, `group ID`, `client-metrics NAME` or `cluster`
+    /// (all brokers), followed by the keys.
     #[arg(value_name = "RESOURCE", required_unless_present = "entity_type", num_args = 1..)]
     words: Vec<String>,
-    /// topics, brokers or broker-loggers, as in kafka-configs.sh.
+    /// topics, brokers, broker-loggers, groups or client-metrics, as in kafka-configs.sh.
     #[arg(long, value_name = "TYPE", hide_short_help = true)]
     entity_type: Option<String>,
-    /// The topic name or the broker id.
+    /// The resource's name or id.
     #[arg(long, value_name = "NAME", requires = "entity_type", hide_short_help = true)]
     entity_name: Option<String>,
     /// The default for all brokers.
@@ -56,14 +59,14 @@ impl Target {
     }
 
     /// Returns the resource and the remaining arguments.
-    pub(super) fn parse(&self) -> Result<(ConfigResource, &[String]), Error> {
+    pub(super) fn parse(&self) -> Result<(ResourceId, &[String]), Error> {
         if let Some(kind) = &self.entity_type {
             let name = self.entity_name.as_deref();
             return Ok((resource(kind, name, self.entity_default)?, &self.words));
         }
         let (kind, rest) = self.words.split_first().expect("clap requires at least one argument");
         match kind.as_str() {
-            "cluster" => Ok((ConfigResource::EveryBroker, rest)),
+            "cluster" => Ok((ResourceId::new(ResourceKind::Broker, ""), rest)),
             _ => match rest.split_first() {
                 Some((name, rest)) => Ok((resource(kind, Some(name), false)?, rest)),
                 None => Ok((resource(kind, None, false)?, rest)),
@@ -79,18 +82,25 @@ fn broker_id(name: &str) -> Result<BrokerId, Error> {
     })
 }
 
-fn resource(kind: &str, name: Option<&str>, is_default: bool) -> Result<ConfigResource, Error> {
+fn resource(kind: &str, name: Option<&str>, is_default: bool) -> Result<ResourceId, Error> {
     match (kind, name) {
-        ("topic" | "topics", Some(name)) => Ok(ConfigResource::Topic(name.into())),
+        ("topic" | "topics", Some(name)) => Ok(ResourceId::new(ResourceKind::Topic, name)),
+        ("group" | "groups", Some(name)) => Ok(ResourceId::new(ResourceKind::Group, name)),
+        ("client-metrics", Some(name)) => Ok(ResourceId::new(ResourceKind::ClientMetrics, name)),
+        ("group" | "groups" | "client-metrics", None) => {
+            Err(Error::Usage(format!("the name after {kind} is missing"))
+                .with_tip(format!("`ottla config list {kind}` lists those that set a key")))
+        }
         ("topic" | "topics", None) => {
             Err(Error::Usage("the topic name is missing".to_owned()).with_tip("use `topic NAME`"))
         }
-        ("broker" | "brokers", Some(name)) => Ok(ConfigResource::Broker(broker_id(name)?)),
-        ("broker" | "brokers", None) if is_default => Ok(ConfigResource::EveryBroker),
+        ("broker" | "brokers", Some(name)) => Ok(ResourceId::new(ResourceKind::Broker, broker_id(name)?.to_string())),
+        ("broker" | "brokers", None) if is_default => Ok(ResourceId::new(ResourceKind::Broker, "")),
         ("broker" | "brokers", None) => Err(Error::Usage("the broker id is missing".to_owned())
             .with_tip("use `broker ID` for one broker, or `cluster` for all")),
         _ => Err(Error::Usage(format!("unsupported resource type {kind}")).with_tip(
-            "use `topic NAME`, `broker ID`, `broker-loggers ID`, or `cluster` for all brokers",
+            "use `topic NAME`, `broker ID`, `broker-loggers ID`, `group ID`, `client-metrics NAME`, or \
+             `cluster` for all brokers",
         )),
     }
 }
@@ -120,6 +130,7 @@ mod tests {
         };
         assert_eq!(read(&["topic", "orders", "a=1"]), named("topic orders", &["a=1"]));
         assert_eq!(read(&["broker", "1"]), named("broker 1", &[]));
+        assert_eq!(read(&["group", "billing"]), named("group billing", &[]));
         assert_eq!(read(&["cluster", "a", "b"]), named("every broker", &["a", "b"]));
         for words in [&["topic"][..], &["broker"], &["broker", "one"], &["user", "alice"]] {
             assert!(read(words).is_err(), "{words:?}");
@@ -132,6 +143,9 @@ mod tests {
         target.entity_type = Some("brokers".to_owned());
         target.entity_default = true;
         let (resource, rest) = target.parse().unwrap();
-        assert_eq!((resource, rest), (ConfigResource::EveryBroker, &["a=1".to_owned()][..]));
+        assert_eq!(
+            (resource, rest),
+            (ResourceId::new(ResourceKind::Broker, ""), &["a=1".to_owned()][..])
+        );
     }
 }

@@ -3,7 +3,10 @@
 use std::fmt;
 
 use clap::Args;
-use client::{Admin, ConfigResource, admin::ConfigChange};
+use client::{
+    Admin,
+    admin::{ConfigChange, ResourceId, ResourceKind},
+};
 use protocol::BrokerId;
 
 use crate::{
@@ -26,6 +29,8 @@ Examples:
   ottla config set broker 1 message.max.bytes=2097152
   ottla config set broker-loggers 1 broker.network=DEBUG
   ottla config set cluster log.retention.ms=86400000
+  ottla config set group billing consumer.session.timeout.ms=60000
+  ottla config set client-metrics producers metrics=org.apache.kafka.producer. interval.ms=15000
   ottla config set --entity-type topics --entity-name orders --add-config retention.ms=60000";
 
 const UNSET_EXAMPLES: &str = "\
@@ -37,7 +42,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(
     after_help = SET_EXAMPLES,
-    override_usage = "ottla config set [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> KEY=VALUE..."
+    override_usage = "ottla config set [OPTIONS] <topic NAME|broker ID|broker-loggers ID|group ID|client-metrics NAME|cluster> KEY=VALUE..."
 )]
 pub(super) struct Set {
     #[command(flatten)]
@@ -55,7 +60,7 @@ pub(super) struct Set {
 #[derive(Debug, Args)]
 #[command(
     after_help = UNSET_EXAMPLES,
-    override_usage = "ottla config unset [OPTIONS] <topic NAME|broker ID|broker-loggers ID|cluster> KEY..."
+    override_usage = "ottla config unset [OPTIONS] <topic NAME|broker ID|broker-loggers ID|group ID|client-metrics NAME|cluster> KEY..."
 )]
 pub(super) struct Unset {
     #[command(flatten)]
@@ -78,9 +83,9 @@ pub(super) struct ChangeOptions {
     output: Output,
 }
 
-/// The subject of a change. The client library's [`ConfigResource`] has no log levels.
+/// The subject of a change. Log levels may be those of a node that is not a live broker.
 enum Resource {
-    Config(ConfigResource),
+    Config(ResourceId),
     Loggers(BrokerId),
 }
 
@@ -168,8 +173,10 @@ impl ChangeOptions {
 /// Fails early, with a tip, if the resource is a topic that does not exist.
 pub(super) async fn require_topic_exists(
     admin: &Admin,
-    resource: &ConfigResource,
+    resource: &ResourceId,
 ) -> Result<(), Error> {
-    let ConfigResource::Topic(name) = resource else { return Ok(()) };
-    describe_topic(admin, name).await.map(drop)
+    if resource.kind != ResourceKind::Topic {
+        return Ok(());
+    }
+    describe_topic(admin, &resource.name.as_str().into()).await.map(drop)
 }

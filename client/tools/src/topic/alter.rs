@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use client::{Admin, ConfigResource, admin::ConfigChange};
+use client::{
+    Admin,
+    admin::{ConfigChange, ResourceId, ResourceKind},
+};
 use protocol::{ErrorCode, TopicName};
 use serde::Serialize;
 
@@ -121,8 +124,14 @@ impl Alter {
         if changes.is_empty() {
             return Ok(());
         }
-        alter(admin, &ConfigResource::Topic(name.clone()), Keys::Topic, changes, validate_only)
-            .await
+        alter(
+            admin,
+            &ResourceId::new(ResourceKind::Topic, name.as_str()),
+            Keys::Topic,
+            changes,
+            validate_only,
+        )
+        .await
     }
 
     async fn create_partitions(

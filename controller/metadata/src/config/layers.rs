@@ -10,7 +10,7 @@ pub type Overrides = BTreeMap<String, String>;
 /// The configuration sources of a topic on one broker, highest precedence first.
 #[derive(Debug, Clone, Copy)]
 pub struct Layers<'a> {
-    /// The topic's own overrides, by topic key.
+    /// The topic's own overrides, by topic key. For a group or a subscription, its own overrides.
     pub topic: &'a Overrides,
     /// This broker's dynamic configuration, by broker key.
     pub dynamic_broker: &'a Overrides,
@@ -34,6 +34,10 @@ pub enum ConfigSource {
     StaticBroker = 4,
     /// The built-in default.
     Default = 5,
+    /// Set on a client metrics subscription.
+    ClientMetrics = 7,
+    /// Set on the group.
+    Group = 8,
 }
 
 /// One key in a DescribeConfigs response.
@@ -131,6 +135,39 @@ impl Layers<'_> {
             }
         }
         def.default_value()
+    }
+
+    /// Describes a key of a topic, a group or a subscription. `own` is the source of a value that
+    /// the resource sets itself.
+    fn describe_key(&self, def: &ConfigDef, own: ConfigSource) -> ConfigEntry {
+        let value = self.topic_value(def).map(|value| value.to_string());
+        let names: Vec<_> = def.synonyms.iter().map(|synonym| (synonym.0, synonym.2)).collect();
+        let mut synonyms = match names.first() {
+            Some((key, _)) => self.broker_synonyms(key, &names, false),
+            None => Vec::new(),
+        };
+        if self.topic.contains_key(def.name) {
+            let (name, value) = (def.name.to_owned(), value.clone());
+            synonyms.insert(0, SynonymEntry { name, value, source: own });
+        }
+        ConfigEntry {
+            name: def.name.to_owned(),
+            value,
+            source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
+            is_sensitive: def.is_sensitive(),
+            is_read_only: false,
+            synonyms,
+            kind: def.kind,
+            documentation: def.doc(),
+        }
+    }
+
+    /// Describes the public keys of a table, sorted by name.
+    pub(super) fn describe(&self, keys: &[ConfigDef], own: ConfigSource) -> Vec<ConfigEntry> {
+        let public = keys.iter().filter(|def| !def.internal);
+        let mut entries: Vec<_> = public.map(|def| self.describe_key(def, own)).collect();
+        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries
     }
 
     /// Lists every source that sets a broker key or one of its synonyms, highest precedence first.

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use super::{
-    ConfigDef, ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, SynonymEntry,
-    TOPIC_KEYS, topic_key,
-};
+use super::{ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, TOPIC_KEYS, topic_key};
 
 /// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -209,35 +206,5 @@ fn unless_max(number: i64) -> Option<u64> {
 /// Describes a topic's configuration for DescribeConfigs, sorted by key.
 #[must_use]
 pub fn describe_topic(layers: &Layers<'_>) -> Vec<ConfigEntry> {
-    let mut entries: Vec<ConfigEntry> = TOPIC_KEYS
-        .iter()
-        .filter(|def| !def.internal)
-        .map(|def| describe_topic_key(def, layers))
-        .collect();
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
-    entries
-}
-
-fn describe_topic_key(def: &'static ConfigDef, layers: &Layers<'_>) -> ConfigEntry {
-    let value = layers.topic_value(def).map(|value| value.to_string());
-    let names: Vec<_> = def.synonyms.iter().map(|synonym| (synonym.0, synonym.2)).collect();
-    let mut synonyms = match names.first() {
-        Some((key, _)) => layers.broker_synonyms(key, &names, false),
-        None => Vec::new(),
-    };
-    if layers.topic.contains_key(def.name) {
-        let name = def.name.to_owned();
-        let value = value.clone();
-        synonyms.insert(0, SynonymEntry { name, value, source: ConfigSource::Topic });
-    }
-    ConfigEntry {
-        name: def.name.to_owned(),
-        value,
-        source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
-        is_sensitive: def.is_sensitive(),
-        is_read_only: false,
-        synonyms,
-        kind: def.kind,
-        documentation: def.doc(),
-    }
+    layers.describe(TOPIC_KEYS, ConfigSource::Topic)
 }

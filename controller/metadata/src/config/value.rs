@@ -38,6 +38,28 @@ pub enum InvalidConfig {
     /// The key is not a topic key.
     #[error("Unknown topic config name: {0}")]
     UnknownTopicConfig(String),
+    /// The key is not a group key.
+    #[error("Unknown group config name: {0}")]
+    UnknownGroupConfig(String),
+    /// The key is one of Kafka's for share or streams groups.
+    #[error("{0} is not supported: Ottla has no share groups and no streams groups.")]
+    UnsupportedGroupType(String),
+    /// A group's value is outside of the broker's bounds.
+    #[error("{name} must be in the range {min} to {max} inclusive.")]
+    OutOfBounds {
+        /// The group key.
+        name: &'static str,
+        /// The lower bound.
+        min: i64,
+        /// The upper bound.
+        max: i64,
+    },
+    /// A member's session would expire between two of its heartbeats.
+    #[error("consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms")]
+    SessionTimeout,
+    /// An item of `match` is not a known selector with a regular expression.
+    #[error("Illegal client matching pattern: {0}")]
+    MatchPattern(String),
     /// The minimum compaction lag exceeds the maximum.
     #[error(
         "conflict topic config setting min.compaction.lag.ms ({min_ms}) > max.compaction.lag.ms ({max_ms})"

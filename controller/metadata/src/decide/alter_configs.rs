@@ -1,4 +1,8 @@
-//! IncrementalAlterConfigs, and AlterConfigs: dynamic configuration of topics and brokers.
+//! IncrementalAlterConfigs, and AlterConfigs: dynamic configuration of topics, brokers, groups and
+//! client metrics subscriptions.
+
+mod broker_limits;
+mod groups_and_clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +21,8 @@ use super::{Decision, Refusal, Settings};
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord, ResourceType,
     config::{
-        BrokerSynonym, ConfigDef, ConfigType, Layers, Overrides, TopicConfig, Update, topic_key,
-        validate_topic,
+        BrokerSynonym, CLIENT_METRICS_KEYS, ConfigDef, ConfigType, GROUP_KEYS, Layers, Overrides,
+        TopicConfig, Update, listener_limit_key, topic_key, validate_topic,
     },
     election::ElectionTrigger,
     record::ConfigRecord,
@@ -51,13 +55,14 @@ impl ClusterImage {
             *requested.entry((resource.resource_type, &resource.resource_name)).or_default() += 1;
         }
         let mut changes = Vec::new();
+        let mut counts = groups_and_clients::ResourceCounts::default();
         let mut response = IncrementalAlterConfigsResponse::default();
         for resource in &request.resources {
             let key = (resource.resource_type, &resource.resource_name);
             // A duplicated resource gets a single result.
             let altered = match requested.remove(&key) {
                 None => continue,
-                Some(1) => self.alter_resource(resource, settings),
+                Some(1) => self.alter_resource(resource, &mut counts, settings),
                 Some(_) => Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "Each resource must appear at most once.",
@@ -159,6 +164,7 @@ impl ClusterImage {
     fn alter_resource(
         &self,
         request: &AlterConfigsResource,
+        counts: &mut groups_and_clients::ResourceCounts,
         settings: &Settings,
     ) -> Result<Vec<ConfigRecord>, Refusal> {
         let resource = self.resolve_resource(request)?;
@@ -204,6 +210,10 @@ impl ClusterImage {
                         format!("A broker can have at most {UNKNOWN_KEYS_MAX} unknown configs.");
                     return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
+                self.check_broker_limits(&resource, &desired, settings)?;
+            }
+            ResourceType::Group | ResourceType::ClientMetrics => {
+                self.check_group_or_subscription(&resource, &desired, counts, settings)?;
             }
         }
         Ok(diff_records(&resource, current, &desired))
@@ -236,6 +246,9 @@ impl ClusterImage {
                         format!("No broker with id {id} found."),
                     )),
                 }
+            }
+            Some(kind @ (ResourceType::Group | ResourceType::ClientMetrics)) => {
+                self.resolve_group_or_subscription(kind, name)
             }
             None => Err(Refusal::new(
                 ErrorCode::InvalidRequest,
@@ -340,6 +353,8 @@ fn definition(
     match resource.kind {
         ResourceType::Topic => topic_key(key),
         ResourceType::Broker => (settings.broker_key)(key),
+        ResourceType::Group => GROUP_KEYS.iter().find(|def| def.name == key),
+        ResourceType::ClientMetrics => CLIENT_METRICS_KEYS.iter().find(|def| def.name == key),
     }
 }
 
@@ -353,12 +368,12 @@ fn check_broker_key(
     if value.len() > VALUE_BYTES_MAX {
         return invalid(format!("A config value can have at most {VALUE_BYTES_MAX} bytes."));
     }
-    // Kafka stores unknown keys, which plugins may read.
-    let Some(def) = (settings.broker_key)(key) else {
-        if (1..=UNKNOWN_KEY_BYTES_MAX).contains(&key.len()) {
-            return Ok(());
-        }
+    if !(1..=UNKNOWN_KEY_BYTES_MAX).contains(&key.len()) {
         return invalid(format!("A config name must have 1 to {UNKNOWN_KEY_BYTES_MAX} bytes."));
+    }
+    // Kafka stores unknown keys, which plugins may read.
+    let Some(def) = (settings.broker_key)(listener_limit_key(key).unwrap_or(key)) else {
+        return Ok(());
     };
     let is_cluster_default = resource.name.is_empty();
     match def.update {

@@ -106,7 +106,7 @@ impl ClusterImage {
         }
         let mut after = self.clone();
         after.replay(&FeatureLevelRecord { name, level }.into());
-        after.brokers() != self.brokers()
+        after.brokers() != self.brokers() || after.configs() != self.configs()
     }
 
     fn validate_update(&self, update: &FeatureUpdate) -> Result<(), Refusal> {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use protocol::BrokerId;
 
 use crate::{
+    MetadataVersion,
     config::{Layers, Overrides},
     record::ConfigRecord,
 };
@@ -17,6 +18,10 @@ pub enum ResourceType {
     Topic,
     /// A broker, identified by id. The empty name stands for the cluster default.
     Broker,
+    /// A subscription to client metrics (KIP-714), identified by name.
+    ClientMetrics,
+    /// A group, identified by id. It need not exist.
+    Group,
 }
 
 impl ResourceType {
@@ -26,6 +31,8 @@ impl ResourceType {
         match code {
             2 => Some(Self::Topic),
             4 => Some(Self::Broker),
+            16 => Some(Self::ClientMetrics),
+            32 => Some(Self::Group),
             _ => None,
         }
     }
@@ -36,6 +43,17 @@ impl ResourceType {
         match self {
             Self::Topic => 2,
             Self::Broker => 4,
+            Self::ClientMetrics => 16,
+            Self::Group => 32,
+        }
+    }
+
+    /// The lowest `metadata.version` at which resources of this type can be stored.
+    #[must_use]
+    pub fn since(self) -> MetadataVersion {
+        match self {
+            Self::Topic | Self::Broker => MetadataVersion::MIN,
+            Self::ClientMetrics | Self::Group => MetadataVersion::GROUP_AND_CLIENT_CONFIGS,
         }
     }
 }
@@ -45,7 +63,7 @@ impl ResourceType {
 pub struct ConfigResource {
     /// The resource type.
     pub kind: ResourceType,
-    /// The topic name or broker id.
+    /// The topic name, broker id, subscription name or group id.
     pub name: String,
 }
 
@@ -60,6 +78,12 @@ impl ConfigResource {
     #[must_use]
     pub fn broker(id: BrokerId) -> Self {
         Self { kind: ResourceType::Broker, name: id.to_string() }
+    }
+
+    /// The resource of a group.
+    #[must_use]
+    pub fn group(id: &str) -> Self {
+        Self { kind: ResourceType::Group, name: id.to_owned() }
     }
 
     /// The cluster default, which applies to every broker that does not override it.
@@ -113,6 +137,19 @@ impl Configs {
     /// The resources that have overrides, in sorted order.
     pub fn resources(&self) -> impl ExactSizeIterator<Item = &ConfigResource> {
         self.by_resource.keys()
+    }
+
+    /// The names and overrides of one type's resources, in order of name.
+    pub fn of_type(&self, kind: ResourceType) -> impl Iterator<Item = (&str, &Overrides)> {
+        let from_first = self.by_resource.range(ConfigResource { kind, name: String::new() }..);
+        from_first
+            .take_while(move |(resource, _)| resource.kind == kind)
+            .map(|(resource, values)| (resource.name.as_str(), values))
+    }
+
+    /// Drops the resources that `level` cannot store.
+    pub(super) fn downgrade(&mut self, level: MetadataVersion) {
+        self.by_resource.retain(|resource, _| resource.kind.since() <= level);
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) {

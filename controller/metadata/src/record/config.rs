@@ -4,9 +4,10 @@ protocol::stored! {
     /// One dynamic configuration value of one resource.
     type 20, versions 0..=0;
     ConfigRecord {
-        /// Kafka's resource type code: 2 for a topic, 4 for a broker.
+        /// Kafka's resource type code: 2 for a topic, 4 for a broker. From `metadata.version` 3,
+        /// also 16 for a client metrics subscription and 32 for a group.
         resource_type: i8 { 0.. },
-        /// The topic name or broker id; empty for the cluster default.
+        /// The resource's name or id; empty for the cluster default.
         resource_name: String { 0.. },
         /// The key, in Kafka's dotted spelling.
         name: String { 0.. },

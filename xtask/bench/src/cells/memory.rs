@@ -63,6 +63,7 @@ fn idle_connections(bench: &Bench) -> Result<CellResults> {
             let request = ApiVersionsRequest {
                 client_software_name: "bench".to_owned(),
                 client_software_version: "1".to_owned(),
+                ..ApiVersionsRequest::default()
             };
             connection.call(&request, API_VERSIONS_VERSION)?;
             Ok(connection.sender)

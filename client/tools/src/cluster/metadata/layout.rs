@@ -23,6 +23,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut partitions: BTreeMap<TopicId, Vec<PartitionRecord>> = BTreeMap::new();
     let mut topic_configs: BTreeMap<String, Configs> = BTreeMap::new();
     let mut broker_configs: BTreeMap<String, Configs> = BTreeMap::new();
+    let (mut group_configs, mut subscriptions) = (BTreeMap::new(), BTreeMap::new());
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
@@ -31,8 +32,13 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
             MetadataRecord::Partition(it) => partitions.entry(it.topic_id).or_default().push(it),
             MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
-                let is_topic = resource_type == ResourceType::Topic.code();
-                let all = if is_topic { &mut topic_configs } else { &mut broker_configs };
+                let all = match ResourceType::from_code(resource_type) {
+                    Some(ResourceType::Topic) => &mut topic_configs,
+                    Some(ResourceType::Broker) => &mut broker_configs,
+                    Some(ResourceType::Group) => &mut group_configs,
+                    Some(ResourceType::ClientMetrics) => &mut subscriptions,
+                    None => continue,
+                };
                 all.entry(resource_name).or_default().insert(name, value);
             }
             _ => {}
@@ -51,6 +57,8 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("cluster", configs(cluster_configs.as_ref())),
         ("brokers", by_resource(&broker_configs)),
         ("topics", by_resource(&topic_configs)),
+        ("groups", by_resource(&group_configs)),
+        ("client_metrics", by_resource(&subscriptions)),
     ]);
     Node::fields([
         ("source", source),

@@ -285,3 +285,83 @@ fn unknown_stored_topic_key_does_not_block_other_changes() {
     set(&mut cluster, 2, "t", "retention.ms", "5");
     assert_eq!(cluster.image.configs().get(&ConfigResource::topic("t"), "future.key"), Some("1"));
 }
+
+const SESSION: &str = "consumer.session.timeout.ms";
+
+fn error_of(cluster: &mut TestCluster, kind: i8, name: &str, key: &str, value: &str) -> ErrorCode {
+    alter(cluster, vec![resource(kind, name, &[(key, SET, Some(value))])], false)[0].0
+}
+
+#[test]
+fn groups_and_subscriptions_are_validated() {
+    use ErrorCode::{InvalidConfig, InvalidRequest};
+    let mut cluster = cluster();
+    let long = "g".repeat(1025);
+    for (kind, name, key, value, expected) in [
+        (32, "", SESSION, "50000", InvalidRequest),
+        (32, &long, SESSION, "50000", InvalidRequest),
+        (32, "g", SESSION, "1000", InvalidConfig),
+        (32, "g", "streams.num.standby.replicas", "1", InvalidConfig),
+        (16, "", "metrics", "*", InvalidRequest),
+        (16, "s", "colour", "red", InvalidRequest),
+        (16, "s", "interval.ms", "99", InvalidRequest),
+        (16, "s", "interval.ms", "soon", InvalidConfig),
+        (16, "s", "match", "client_id=(", InvalidConfig),
+    ] {
+        assert_eq!(error_of(&mut cluster, kind, name, key, value), expected, "{key}={value}");
+    }
+    set(&mut cluster, 32, "g", SESSION, "50000");
+    set(&mut cluster, 16, "s", "metrics", "a.");
+    alter(&mut cluster, vec![resource(16, "s", &[("metrics", APPEND, Some("b."))])], false);
+    let stored: Vec<_> = cluster.image.configs().of_type(ResourceType::ClientMetrics).collect();
+    assert_eq!((stored.len(), stored[0].1["metrics"].as_str()), (1, "a.,b."));
+}
+
+#[test]
+fn subscription_limit_counts_those_of_the_same_request() {
+    let mut cluster = cluster();
+    let all = |number: usize| resource(16, &number.to_string(), &[("metrics", SET, Some("*"))]);
+    let results = alter(&mut cluster, (0..101).map(all).collect(), false);
+    assert_eq!((results[99].0, results[100].0), (ErrorCode::None, ErrorCode::PolicyViolation));
+    set(&mut cluster, 16, "0", "interval.ms", "100");
+}
+
+#[test]
+fn downgrade_is_refused_or_drops_groups_and_subscriptions() {
+    use crate::{FeatureUpdate, MetadataVersion, UpgradeType};
+    for (kind, key, value) in [(32, SESSION, "50000"), (16, "metrics", "*")] {
+        let mut cluster = cluster();
+        let before = cluster.image.configs().clone();
+        set(&mut cluster, kind, "x", key, value);
+        let mut downgrade = |upgrade_type| {
+            let name = MetadataVersion::FEATURE.to_owned();
+            let update = [FeatureUpdate { name, level: 2, upgrade_type }];
+            cluster.decide(|image, _| image.finalise_features(&update, false))
+        };
+        assert!(downgrade(UpgradeType::SafeDowngrade).is_err());
+        assert_eq!(downgrade(UpgradeType::UnsafeDowngrade), Ok(()));
+        assert_eq!(*cluster.image.configs(), before);
+        assert_eq!(error_of(&mut cluster, kind, "x", key, value), ErrorCode::InvalidRequest);
+    }
+}
+
+#[test]
+fn limits_that_lock_everyone_out_or_stop_compaction_are_refused() {
+    let mut cluster = cluster();
+    let (per_ip, overrides) = ("max.connections.per.ip", "max.connections.per.ip.overrides");
+    for (key, value) in [
+        ("max.connections", "0"),
+        ("listener.name.internal.max.connections", "0"),
+        (per_ip, "0"),
+        (overrides, "no-limit"),
+        ("log.cleaner.threads", "0"),
+        ("log.cleaner.threads", "257"),
+        ("log.cleaner.dedupe.buffer.size", "-1"),
+        ("log.cleaner.io.max.bytes.per.second", "NaN"),
+    ] {
+        assert_eq!(error_of(&mut cluster, 4, "1", key, value), ErrorCode::InvalidConfig, "{key}");
+    }
+    set(&mut cluster, 4, "", overrides, "10.0.0.1:5");
+    set(&mut cluster, 4, "1", per_ip, "0");
+    assert_eq!(error_of(&mut cluster, 4, "1", overrides, "10.0.0.1:0"), ErrorCode::InvalidConfig);
+}

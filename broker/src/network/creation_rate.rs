@@ -1,0 +1,63 @@
+//! `max.connection.creation.rate`: delays new connections beyond a rate.
+
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+/// The period over which the rate is measured. That many connections may come at once.
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// Counts new connections against a limit that may change. `None` is no limit. As in Kafka, a limit
+/// of 0 admits one connection per second.
+#[derive(Debug, Default)]
+pub(super) struct CreationRate {
+    /// When the connections so far would have been accepted, had they come at exactly the limit.
+    caught_up_at: Mutex<Option<Instant>>,
+}
+
+impl CreationRate {
+    /// How long the next connection must wait.
+    pub(super) fn delay(&self, limit: Option<u32>, now: Instant) -> Duration {
+        let caught_up_at = *self.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        limit.zip(caught_up_at).map_or(Duration::ZERO, |(limit, at)| {
+            (at + interval(limit)).saturating_duration_since(now + WINDOW)
+        })
+    }
+
+    /// Counts an accepted connection.
+    pub(super) fn record(&self, limit: Option<u32>, now: Instant) {
+        let mut at = self.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        *at = limit.map(|limit| at.map_or(now, |at| at.max(now)) + interval(limit));
+    }
+}
+
+fn interval(limit: u32) -> Duration {
+    WINDOW / limit.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The times at which `count` waiting connections are accepted, in milliseconds.
+    fn accepted_at(limit: Option<u32>, count: usize) -> Vec<u128> {
+        let (rate, start) = (CreationRate::default(), Instant::now());
+        let mut now = start;
+        let accept = |_| {
+            now += rate.delay(limit, now);
+            rate.record(limit, now);
+            (now - start).as_millis()
+        };
+        (0..count).map(accept).collect()
+    }
+
+    #[test]
+    fn burst_of_one_second_is_followed_by_the_rate() {
+        assert_eq!(accepted_at(Some(4), 7), [0, 0, 0, 0, 250, 500, 750]);
+        assert_eq!(accepted_at(Some(0), 3), [0, 1000, 2000]);
+        assert_eq!(accepted_at(None, 3), [0, 0, 0]);
+    }
+}

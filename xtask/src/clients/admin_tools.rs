@@ -1,0 +1,147 @@
+//! Drives a cluster with `kafka-configs.sh`, `kafka-client-metrics.sh`, `kafka-features.sh` and
+//! `kafka-groups.sh`, and has the Java client and librdkafka push their metrics to it.
+
+use super::{CLIENT_TIMEOUT, clients_python, with_cluster};
+use crate::cluster::{Cluster, METRICS_PORT_OFFSET, NODES};
+use crate::kafka::Kafka;
+use crate::python;
+use crate::step::{Outcome, StepContext};
+use crate::step_log::StepLog;
+use anyhow::{Context, Result, ensure};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+const CONFIGS: &str = "ConfigCommand";
+const CLIENT_METRICS: &str = "ClientMetricsCommand";
+const FEATURES: &str = "FeatureCommand";
+
+/// Kafka's tools, pointed at one cluster.
+struct Tools<'a> {
+    kafka: &'a Kafka,
+    log: &'a mut StepLog,
+    bootstrap: String,
+}
+
+pub(crate) fn admin_tools(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let prepared =
+        Kafka::prepare(context).and_then(|it| Ok((it, clients_python(context.project)?)));
+    let (kafka, python) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+    with_cluster(context, "admin-tools", &[], |context, cluster| {
+        let mut librdkafka = python::program(&python, &context.project.clients(), "telemetry.py");
+        let bootstrap = format!("127.0.0.1:{}", cluster.port_of(1));
+        librdkafka.arg(&bootstrap);
+        let mut tools = Tools { kafka: &kafka, log: &mut context.log, bootstrap };
+        topics_and_brokers(&mut tools)?;
+        subscribe(&mut tools)?;
+        groups(&mut tools)?;
+        tools.log.run(&mut librdkafka, CLIENT_TIMEOUT)?;
+        check_pushed_metrics(cluster)?;
+        features(&mut tools)
+    })?;
+    Ok(Outcome::Passed(String::new()))
+}
+
+fn topics_and_brokers(tools: &mut Tools<'_>) -> Result<()> {
+    tools.run("TopicCommand", "--create --topic orders", &[])?;
+    tools.run(CONFIGS, "--topic orders --alter --add-config retention.ms=60000", &[])?;
+    tools.run(CONFIGS, "--entity-type topics --describe", &["retention.ms=60000"])?;
+    let own = "--broker 2 --alter --add-config log.cleaner.threads=2,max.connections=5000";
+    tools.run(CONFIGS, own, &[])?;
+    tools.run(CONFIGS, "--broker-defaults --alter --add-config max.connections=6000", &[])?;
+    let sources = "DYNAMIC_BROKER_CONFIG:max.connections=5000, \
+                   DYNAMIC_DEFAULT_BROKER_CONFIG:max.connections=6000";
+    tools.run(CONFIGS, "--broker 2 --describe", &["log.cleaner.threads=2", sources])?;
+    tools.refused(CONFIGS, "--broker 2 --alter --add-config num.partitions=2", "dynamically")
+}
+
+fn subscribe(tools: &mut Tools<'_>) -> Result<()> {
+    let alter = "--alter --name all --metrics * --interval 200 --match client_id=pushes-.*";
+    tools.run(CLIENT_METRICS, alter, &[])?;
+    tools.run(CONFIGS, "--client-metrics spare --alter --add-config interval.ms=9000", &[])?;
+    tools.run(CLIENT_METRICS, "--describe", &["spare", "interval.ms=9000", "interval.ms=200"])?;
+    tools.run(CLIENT_METRICS, "--delete --name spare", &[])?;
+    let listed = tools.run(CLIENT_METRICS, "--list", &[])?;
+    ensure!(listed.trim() == "all", "the subscriptions are {listed}");
+    tools.refused(CLIENT_METRICS, "--alter --name all --match rack=a", "Illegal client matching")
+}
+
+fn groups(tools: &mut Tools<'_>) -> Result<()> {
+    let alter = "--group billing --alter --add-config";
+    tools.run(CONFIGS, &format!("{alter} consumer.session.timeout.ms=9000"), &[])?;
+    tools.refused(CONFIGS, &format!("{alter} consumer.session.timeout.ms=1"), "6000 to 60000")?;
+    tools.refused(CONFIGS, &format!("{alter} share.delivery.count.limit=3"), "no share groups")?;
+    tools.run(CONFIGS, "--entity-type groups --describe", &["consumer.session.timeout.ms=9000"])?;
+
+    let produce = "--topic orders --num-records 30 --throughput 10 --record-size 9";
+    tools.run(
+        "ProducerPerformance",
+        &format!("{produce} --command-property client.id=pushes-java"),
+        &[],
+    )?;
+    let consume = "--topic orders --group billing --from-beginning --max-messages 30 \
+                   --command-property group.protocol=consumer";
+    tools.run("consumer.ConsoleConsumer", consume, &[])?;
+    tools.run("GroupsCommand", "--list", &["billing", "Consumer"])?;
+    let delete = "--delete --group billing --group missing";
+    tools.run("consumer.group.ConsumerGroupCommand", delete, &["does not exist", "successful"])?;
+    Ok(())
+}
+
+fn features(tools: &mut Tools<'_>) -> Result<()> {
+    let described =
+        tools.run(FEATURES, "describe", &["ottla.metadata.version", "group.version"])?;
+    ensure!(!described.contains("UNKNOWN"), "{described}");
+    tools.refused(FEATURES, "upgrade --release-version 4.4", "`ottla cluster upgrade`")?;
+    let level_2 = "--feature ottla.metadata.version=2";
+    tools.refused(FEATURES, &format!("downgrade {level_2}"), "might delete metadata")?;
+    tools.run(FEATURES, &format!("downgrade --unsafe {level_2}"), &[])?;
+    tools.refused(CLIENT_METRICS, "--alter --name all --interval 200", "metadata.version 2")?;
+    tools.run(FEATURES, "upgrade --feature ottla.metadata.version=3", &["was upgraded to 3"])?;
+    let listed = tools.run(CLIENT_METRICS, "--list", &[])?;
+    ensure!(listed.trim().is_empty(), "the downgrade left the subscriptions {listed}");
+    Ok(())
+}
+
+/// A client pushes to any one broker, which keeps its last push for a minute.
+fn check_pushed_metrics(cluster: &Cluster) -> Result<()> {
+    let mut pages = String::new();
+    for node in 1..=NODES {
+        let port = cluster.port_of(node) + METRICS_PORT_OFFSET;
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).context("the admin port")?;
+        stream.set_read_timeout(Some(CLIENT_TIMEOUT))?;
+        stream.write_all(b"GET /metrics/clients HTTP/1.0\r\n\r\n")?;
+        stream.read_to_string(&mut pages).context("reading the clients' metrics")?;
+    }
+    for sample in [
+        r#"kafka_client_producer_record_send_total{client_id="pushes-java""#,
+        r#"kafka_client_producer_connection_creation_total{client_id="pushes-librdkafka""#,
+    ] {
+        ensure!(pages.contains(sample), "no {sample} in {pages}");
+    }
+    let is_matching = |line: &str| line.contains(r#"client_id="pushes-"#);
+    ensure!(pages.lines().filter(|line| line.contains('{')).all(is_matching), "{pages}");
+    Ok(())
+}
+
+impl Tools<'_> {
+    /// Runs a tool that must succeed and print all of `expected`.
+    fn run(&mut self, tool: &str, line: &str, expected: &[&str]) -> Result<String> {
+        let line = format!("--bootstrap-server {} {line}", self.bootstrap);
+        let class = format!("org.apache.kafka.tools.{tool}");
+        let output = self.kafka.tool(self.log, &class, &Vec::from_iter(line.split(' ')))?;
+        ensure!(expected.iter().all(|text| output.contains(text)), "no {expected:?} in {output}");
+        Ok(output)
+    }
+
+    /// Runs a tool that must fail with `reason`.
+    fn refused(&mut self, tool: &str, line: &str, reason: &str) -> Result<()> {
+        let before = self.log.text()?.len();
+        ensure!(self.run(tool, line, &[]).is_err(), "{tool} {line} succeeded");
+        let output = self.log.text()?.split_off(before);
+        ensure!(output.contains(reason), "no {reason:?} in {output}");
+        Ok(())
+    }
+}
