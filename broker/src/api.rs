@@ -67,6 +67,7 @@ mod probe_broker;
 mod produce;
 mod push_telemetry;
 mod quorum;
+mod recovery;
 mod refused_batches;
 mod request_context;
 mod sync_group;

@@ -15,6 +15,7 @@ mod format;
 mod import;
 mod logging;
 mod man_pages;
+mod recover;
 mod start;
 mod systemd;
 
@@ -59,6 +60,8 @@ enum Command {
     Doctor(doctor::Doctor),
     /// Create a new cluster from the log directories of a stopped Kafka cluster.
     Import(Box<import::Import>),
+    /// Rebuild a lost controller quorum on this node, or restore a metadata backup.
+    Recover(Box<recover::Recover>),
     /// Print a random id, for example for `ottla format --cluster-id`.
     RandomUuid,
     #[command(flatten)]
@@ -148,6 +151,7 @@ impl Cli {
             Command::Format(format) => format.run(process),
             Command::Doctor(doctor) => Box::pin(doctor.run(process)).await,
             Command::Import(import) => Box::pin(import.run(process)).await,
+            Command::Recover(recover) => Box::pin(recover.run(process)).await,
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
             Command::ManPages(pages) => pages.run(process),

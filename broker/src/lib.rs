@@ -28,6 +28,7 @@ pub mod cli;
 mod deprecated;
 
 pub use error::Error;
+pub use node::recover;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
 };

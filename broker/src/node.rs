@@ -11,6 +11,7 @@ mod initial_controllers;
 mod lifecycle;
 mod listeners;
 mod metadata_publisher;
+pub mod recover;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -175,6 +176,8 @@ impl Node {
     async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {
         let broker = &self.broker;
         let incarnation_id = broker.env.entropy.uuid();
+        let paths = broker.replicas.log_dirs.all().iter().map(|dir| dir.path().to_owned());
+        broker.cluster.generation.load(Arc::clone(&broker.env.disk), paths.collect()).await?;
         let log_dirs = broker.replicas.log_dirs.all().iter().map(|dir| dir.path());
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),

@@ -9,6 +9,7 @@ mod assignment_log;
 mod delta;
 mod directory_assignments;
 pub(crate) mod fetch_session;
+mod kept_logs;
 mod log_cleaner;
 pub(crate) mod log_dirs;
 pub(crate) mod partition;
@@ -32,6 +33,7 @@ use crate::{
 use alter_partition::AlterPartitionManager;
 use directory_assignments::DirectoryAssignments;
 use fetch_session::FetchSessionCache;
+pub(crate) use kept_logs::KeptLogs;
 use log_dirs::LogManager;
 use partition::BatchValidator;
 pub(crate) use partitions::Partitions;

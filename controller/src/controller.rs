@@ -4,6 +4,7 @@
 //! right response field, and authorizes the request.
 
 mod administration;
+mod generation;
 mod operations;
 mod reassignments;
 mod voters;
@@ -19,7 +20,7 @@ use client::{
     env::{Clock, Entropy},
     net::Net,
 };
-use metadata::{ClusterImage, DecideContext, Decision, Settings};
+use metadata::{ClusterImage, DecideContext, Decision, Settings, generation::LogReports};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode,
     api::{
@@ -45,6 +46,7 @@ use crate::{
     events::EventLog,
     failover::{SlowDiskDetector, UnresponsiveBrokerDetector},
     fencing::BrokerFencer,
+    generation::guard::{self, GenerationGuard, GenerationWatch},
     heartbeats::Sessions,
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
@@ -166,6 +168,9 @@ pub struct Controller {
     polls: MetadataPolls,
     voter_changes: Arc<VoterChanges>,
     broker_reports: Arc<Mutex<BrokerReports>>,
+    generation_guard: Arc<GenerationGuard>,
+    /// The logs that brokers have reported since a disaster recovery.
+    log_reports: Mutex<LogReports>,
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,
     sessions: Arc<Mutex<Sessions>>,
@@ -192,6 +197,9 @@ impl Controller {
     /// build cannot read; or the settings are inconsistent.
     pub async fn start(config: ControllerConfig, env: ControllerEnv) -> Result<Self, Error> {
         let (store, Formatted { format, bootstrap }) = recovery::open_store(&config, &env).await?;
+        if let Some(by) = guard::superseded_by(&*store)? {
+            return Err(Error::Superseded { by });
+        }
         let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
         let initial_voters: Vec<_> = format.voters.keys().copied().collect();
@@ -290,6 +298,16 @@ impl Controller {
         tasks.push(tokio::spawn(async move { beating.run_heartbeats().await }));
         let downgrades = Downgrades { quorum: quorum.clone(), published: published.clone() };
         tasks.push(tokio::spawn(downgrades.run()));
+        let generation_guard = Arc::new(GenerationGuard::new(quorum.clone()));
+        let generation_watch = GenerationWatch {
+            guard: generation_guard.clone(),
+            published: published.clone(),
+            store: store.clone(),
+            net: env.net.clone(),
+            cluster_id: cluster_id.clone(),
+            controllers: config.other_controllers.clone(),
+        };
+        tasks.push(tokio::spawn(generation_watch.run()));
         if let Some(interval) = config.leader_balance_interval {
             let (quorum, proposer) = (quorum.clone(), proposer.clone());
             let sessions = sessions.clone();
@@ -347,6 +365,8 @@ impl Controller {
             polls: MetadataPolls::new(published.clone(), env.clock),
             voter_changes,
             broker_reports,
+            generation_guard,
+            log_reports: Mutex::default(),
             published,
             events,
             decision_counter,
@@ -684,17 +704,26 @@ impl Controller {
 
     /// Handles RaftAppend, Raft's AppendEntries.
     pub async fn raft_append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
-        self.quorum.append(request).await
+        match self.check_generation(&request.cluster_id, request.generation) {
+            Ok(()) => self.quorum.append(request).await,
+            Err(error_code) => RaftAppendResponse { error_code, ..Default::default() },
+        }
     }
 
     /// Handles RaftVote, a request for a vote or a pre-vote.
     pub async fn raft_vote(&self, request: RaftVoteRequest) -> RaftVoteResponse {
-        self.quorum.vote(request).await
+        match self.check_generation(&request.cluster_id, request.generation) {
+            Ok(()) => self.quorum.vote(request).await,
+            Err(error_code) => RaftVoteResponse { error_code, ..Default::default() },
+        }
     }
 
     /// Handles RaftSnapshot, one chunk of Raft's InstallSnapshot.
     pub async fn raft_snapshot(&self, request: RaftSnapshotRequest) -> RaftSnapshotResponse {
-        self.quorum.snapshot(request).await
+        match self.check_generation(&request.cluster_id, request.generation) {
+            Ok(()) => self.quorum.snapshot(request).await,
+            Err(error_code) => RaftSnapshotResponse { error_code, ..Default::default() },
+        }
     }
 }
 

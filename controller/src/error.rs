@@ -3,7 +3,7 @@
 
 use std::{io, path::PathBuf, time::Duration};
 
-use metadata::MetadataVersion;
+use metadata::{MetadataVersion, record::QuorumGeneration};
 use protocol::{BrokerId, DecodeError, DirectoryId};
 
 /// Why the controller cannot start or continue.
@@ -18,8 +18,8 @@ pub enum Error {
     #[error(
         "{0}. The controller has lost acknowledged metadata and found no quorum of other voters \
          to recover it from; its files are unchanged. Start the other voters if there are any, \
-         or restore the directory from a backup. Emptying this node's directories and formatting \
-         them starts a new, empty cluster"
+         or restore the directory from a backup, or move it away and run `ottla recover`. Emptying \
+         this node's directories and formatting them starts a new, empty cluster"
     )]
     StoreDamaged(#[source] store::Error),
 
@@ -30,6 +30,17 @@ pub enum Error {
          and catch up"
     )]
     Rejoining,
+
+    /// A disaster recovery has replaced the quorum that this controller belongs to.
+    #[error(
+        "this controller's quorum was replaced by a disaster recovery, which started quorum \
+         generation {by}. To join the new quorum, run `ottla recover --rejoin` on this node; its \
+         partition logs are kept"
+    )]
+    Superseded {
+        /// The newer generation.
+        by: QuorumGeneration,
+    },
 
     /// A value in the store cannot be decoded.
     #[error("the {what} in the controller's store cannot be read: {}", Reason(source))]

@@ -146,15 +146,19 @@ fn write_with_records(
         let cluster_id = found.format.cluster_id;
         return Err(Error::AlreadyFormatted { path: dir.to_owned(), cluster_id });
     }
+    batch.put(keys::FORMAT, encode(format, records));
+    Ok(store.write(batch, Durability::Synced)?)
+}
+
+/// Encodes a format record.
+pub(crate) fn encode(format: &Format, records: &[MetadataRecord]) -> Bytes {
     let voters = format.voters.iter();
     let voters = voters
         .map(|(key, endpoint)| FormatVoter { key: *key, endpoint: endpoint.clone() })
         .collect();
     let bootstrap = RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
-    let stored =
-        StoredFormat { cluster_id: format.cluster_id.clone(), key: format.key, voters, bootstrap };
-    batch.put(keys::FORMAT, stored.to_bytes());
-    Ok(store.write(batch, Durability::Synced)?)
+    StoredFormat { cluster_id: format.cluster_id.clone(), key: format.key, voters, bootstrap }
+        .to_bytes()
 }
 
 /// Reads the format of the store in a directory, or `None` if it is unformatted. Creates an empty

@@ -9,6 +9,7 @@
 //! raft/committed      the last entry known to be committed
 //! raft/purged         the last purged entry
 //! raft/snapshot       the image at one entry of the log
+//! raft/superseded     present once a disaster recovery is known to have replaced this quorum
 //! raft/log/<index>    log entries; the index is eight bytes, big-endian, so keys sort by index
 //! ```
 
@@ -22,6 +23,10 @@ pub(crate) const VOTE: &[u8] = b"raft/vote";
 pub(crate) const COMMITTED: &[u8] = b"raft/committed";
 pub(crate) const PURGED: &[u8] = b"raft/purged";
 pub(crate) const SNAPSHOT: &[u8] = b"raft/snapshot";
+pub(crate) const SUPERSEDED: &[u8] = b"raft/superseded";
+
+/// Every key. All of them start with a letter.
+pub(crate) const ALL: Range<&[u8]> = b"\x00"..b"\x7f";
 
 const LOG: &[u8] = b"raft/log/";
 /// Sorts after every entry key, because `0` is the byte after `/`.

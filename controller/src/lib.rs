@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod backup;
 mod balancer;
 pub mod blocking;
 mod controller;
@@ -12,6 +13,7 @@ pub mod events;
 pub mod failover;
 mod fencing;
 pub mod format;
+pub mod generation;
 mod heartbeats;
 pub mod histogram;
 mod keys;
@@ -32,6 +34,7 @@ pub use format::{Format, Formatted};
 pub use observer::{HardState, Milestone, NoopObserver, Observer};
 pub use raft::{
     Member, QuorumInfo, QuorumVoter, RaftTimes, VoterEndpoint, VoterKey, inspection, message,
+    rebuild,
 };
 pub use voter_changes::{
     configured::voter_list_difference,

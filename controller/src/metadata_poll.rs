@@ -12,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use client::env::Clock;
-use metadata::RecordBatch;
+use metadata::{RecordBatch, record::QuorumGeneration};
 use protocol::{BrokerId, ErrorCode, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
@@ -75,6 +75,8 @@ protocol::api! {
         voters: Vec<VoterKey> { 0.., tag 1 },
         /// The current voters; empty unless the quorum's members have changed.
         current_voters: Vec<Member> { 0.., tag 10140 },
+        /// The quorum generation of the responder's log.
+        generation: QuorumGeneration { 0.., tag 10150 },
     }
 
     struct MetadataPollEntry {
@@ -138,6 +140,7 @@ impl MetadataPolls {
             }
         }
         response.controller_index = self.published.current().index();
+        response.generation = self.published.current().image.generation();
         response
     }
 

@@ -16,6 +16,7 @@ pub mod message;
 mod network;
 mod newcomer;
 mod peer_link;
+pub mod rebuild;
 mod runtime;
 mod snapshots;
 mod state_machine;
@@ -68,6 +69,7 @@ pub use self::{
 pub(crate) use self::{
     membership::MemberChange,
     peer_link::connect,
+    snapshots::check_level,
     stored::Position,
     type_config::{Outcome, Proposal, Stamp},
 };
@@ -234,6 +236,7 @@ impl Quorum {
             published: published.clone(),
             election_timeout: config.election_timeout,
             metrics: Arc::default(),
+            published: published.clone(),
         };
         let raft =
             Raft::new(config.key, Arc::new(raft_config), network.clone(), log.clone(), machine)

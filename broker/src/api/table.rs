@@ -125,7 +125,11 @@ static APIS: &[Api] = &[
     api!(describe_metadata::handle, Brokers),
     api!(describe_replicas::handle, Brokers),
     api!(quorum::register, Controllers),
+    api!(recovery::generation, Both),
+    api!(recovery::backup, Both),
     api!(probe_broker::handle, Brokers).long_polling(),
+    api!(recovery::report_logs, Controllers),
+    api!(recovery::manage, Both).forwardable(),
 ];
 
 impl Api {

@@ -62,6 +62,11 @@ impl ActiveController {
         self.state().leader
     }
 
+    /// The term of the latest hint.
+    pub(crate) fn term(&self) -> i64 {
+        self.state().term
+    }
+
     /// Records that the controller at `address` has served a request as the active controller.
     pub(crate) fn confirm(&self, address: &Address) {
         let state = self.state();

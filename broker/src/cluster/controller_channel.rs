@@ -13,10 +13,14 @@ use std::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net};
+use metadata::record::QuorumGeneration;
 use protocol::{ErrorCode, Request};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::active_controller::{ActiveController, Address};
+use super::{
+    GenerationGate,
+    active_controller::{ActiveController, Address},
+};
 use crate::config::BrokerConfig;
 
 /// The backoff after a failed connection attempt.
@@ -52,6 +56,7 @@ pub(crate) struct ControllerChannels {
     active: Arc<ActiveController>,
     controllers: Vec<Address>,
     connect_timeout: Duration,
+    gate: Arc<GenerationGate>,
 }
 
 impl ControllerChannels {
@@ -59,9 +64,10 @@ impl ControllerChannels {
         config: &BrokerConfig,
         net: Arc<dyn Net>,
         active: Arc<ActiveController>,
+        gate: Arc<GenerationGate>,
     ) -> Self {
         let connect_timeout = config.connection_setup_timeout;
-        Self { net, active, controllers: config.controllers(), connect_timeout }
+        Self { net, active, controllers: config.controllers(), connect_timeout, gate }
     }
 
     /// A channel with its own connection, and the configured connection setup timeout.
@@ -71,7 +77,8 @@ impl ControllerChannels {
 
     pub(crate) fn open_with(&self, timeouts: ChannelTimeouts) -> ControllerChannel {
         let (net, active) = (Arc::clone(&self.net), Arc::clone(&self.active));
-        ControllerChannel::new(net, active, self.controllers.clone(), timeouts)
+        let channel = ControllerChannel::new(net, active, self.controllers.clone(), timeouts);
+        ControllerChannel { gate: Arc::clone(&self.gate), ..channel }
     }
 }
 
@@ -83,6 +90,7 @@ pub(crate) struct ControllerChannel {
     options: ConnectionOptions,
     connect_timeout: Mutex<Duration>,
     state: Mutex<ChannelState>,
+    gate: Arc<GenerationGate>,
 }
 
 /// The channel's connection, and the state that selects its next target.
@@ -96,6 +104,8 @@ struct ChannelState {
     /// not preferred again until the channel has tried another, or the generation changes.
     last_failure: Option<(Address, u64)>,
     connection: Option<(Address, Connection)>,
+    /// The quorum generation of `connection`.
+    quorum: QuorumGeneration,
 }
 
 /// A connection to a controller, which may or may not be active.
@@ -106,6 +116,8 @@ pub(crate) struct ControllerConnection {
     attempt: usize,
     /// The generation of [`ActiveController`] when this address was chosen.
     generation: u64,
+    /// The quorum generation of the controller.
+    quorum: QuorumGeneration,
 }
 
 impl fmt::Debug for ChannelState {
@@ -128,7 +140,8 @@ impl ControllerChannel {
             ..ConnectionOptions::default()
         };
         let connect_timeout = Mutex::new(INITIAL_CONNECT_TIMEOUT);
-        Self { net, active, controllers, options, connect_timeout, state: Mutex::default() }
+        let (state, gate) = (Mutex::default(), Arc::default());
+        Self { net, active, controllers, options, connect_timeout, state, gate }
     }
 
     /// Sends a request that only the active controller serves. Any response but NOT_CONTROLLER
@@ -170,6 +183,7 @@ impl ControllerChannel {
         timeout: Duration,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
+        self.check_quorum_generation(controller)?;
         let call = async {
             let version = controller.connection.version_of::<R>()?;
             controller.connection.send_at(request, version, timeout).await?.response().await
@@ -182,6 +196,7 @@ impl ControllerChannel {
                 return Err(ChannelError::Moved);
             }
         };
+        self.check_quorum_generation(controller)?;
         match &result {
             Ok(response) if error_of(response) != ErrorCode::NotController => {
                 let has_voters = !self.active.voters().is_empty();
@@ -195,6 +210,18 @@ impl ControllerChannel {
             _ => self.rotate(controller.attempt, &controller.address, controller.generation),
         }
         Ok(result?)
+    }
+
+    /// Gives up on a controller whose quorum a disaster recovery has replaced.
+    fn check_quorum_generation(
+        &self,
+        controller: &ControllerConnection,
+    ) -> Result<(), ChannelError> {
+        if controller.quorum == self.gate.accepted() {
+            return Ok(());
+        }
+        self.rotate(controller.attempt, &controller.address, controller.generation);
+        Err(ChannelError::Moved)
     }
 
     /// Returns a connection to the preferred controller, and opens one if needed.
@@ -212,6 +239,7 @@ impl ControllerChannel {
                     address,
                     attempt: state.attempt,
                     generation,
+                    quorum: state.quorum,
                 });
             }
             (state.attempt, active.unwrap_or_else(|| self.candidate(&state)))
@@ -224,12 +252,13 @@ impl ControllerChannel {
             () = self.active.wait_for_move_from(&address, generation) => return Box::pin(self.connection()).await,
         };
         match opened {
-            Ok(connection) => {
+            Ok((connection, quorum)) => {
                 let mut state = self.state();
                 if state.attempt == attempt {
                     state.connection = Some((address.clone(), connection.clone()));
+                    state.quorum = quorum;
                 }
-                Ok(ControllerConnection { connection, address, attempt, generation })
+                Ok(ControllerConnection { connection, address, attempt, generation, quorum })
             }
             Err(error) => {
                 self.rotate(attempt, &address, generation);
@@ -239,14 +268,28 @@ impl ControllerChannel {
         }
     }
 
-    async fn connect(&self, host: &str, port: u16) -> Result<Connection, client::Error> {
+    async fn connect(
+        &self,
+        host: &str,
+        port: u16,
+    ) -> Result<(Connection, QuorumGeneration), client::Error> {
         let next_timeout = || self.connect_timeout.lock().expect("no panic under this lock");
         let connect_timeout = self.options.connect_timeout.min(*next_timeout());
         let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
         let started_at = tokio::time::Instant::now();
         let opened = Connection::open(&*self.net, host, port, &options).await;
+        let exchanged = async {
+            let connection = opened?;
+            let quorum = timeout(connect_timeout, self.gate.exchange(&connection)).await;
+            let quorum = quorum.map_err(|_| client::Error::Connect {
+                address: connection.address().into(),
+                source: Arc::new(std::io::ErrorKind::TimedOut.into()),
+            })??;
+            Ok((connection, quorum))
+        };
+        let exchanged = exchanged.await;
         *next_timeout() = INITIAL_CONNECT_TIMEOUT.max(2 * started_at.elapsed());
-        opened
+        exchanged
     }
 
     /// Gives up on a controller, unless another caller has already done so for this attempt.
@@ -263,6 +306,7 @@ impl ControllerChannel {
                 next: state.next.wrapping_add(usize::from(was_candidate)),
                 last_failure: Some((from.clone(), generation)),
                 connection: None,
+                quorum: state.quorum,
             };
         }
     }

@@ -7,6 +7,8 @@
 //!
 //! No image is applied or published until it contains this process's own registration. Earlier
 //! images describe a previous incarnation, whose leaderships this process must not assume.
+//!
+//! A new quorum generation has another metadata log, so the follower starts again from a snapshot.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,7 +19,7 @@ use controller::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
 };
 use metadata::{ClusterImage, MetadataRecord, RecordBatch};
-use protocol::{DecodeError, Stored, Uuid};
+use protocol::{DecodeError, Stored, Uuid, bug};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
@@ -98,6 +100,10 @@ impl MetadataFollower {
         self.known_voters.load().await?;
         self.known_voters.addresses.load(&self.cluster.active_controller).await;
         loop {
+            let generation = self.cluster.generation.accepted();
+            if generation.supersedes(self.image.generation()) {
+                (self.image, self.index) = (ClusterImage::default(), -1);
+            }
             let (sent_at, wall_clock) = (Instant::now(), self.clock.now());
             let polled = tokio::select! {
                 biased;
@@ -119,7 +125,21 @@ impl MetadataFollower {
                 }
             };
             self.clock_check.compare(wall_clock, response.wall_clock, self.clock.now());
-            self.known_voters.check(&response.voters).await?;
+            if response.generation != generation {
+                // The generation has changed since the request was built, or since the controller
+                // connected without a log.
+                if self.cluster.generation.accept(response.generation).await.is_err() {
+                    sleep(RETRY_BACKOFF).await;
+                }
+                if !bug!(BrokerAcceptsOlderGeneration) || response.generation.supersedes(generation)
+                {
+                    continue;
+                }
+            }
+            // The id of a recovered generation identifies its quorum, whose voters are new.
+            if !generation.is_recovered() {
+                self.known_voters.check(&response.voters).await?;
+            }
             self.known_voters.addresses.update(&response, &self.cluster.active_controller).await;
             let (is_active, latest) = (response.is_active, response.controller_index);
             let has_changes = response.index != self.index;
@@ -143,13 +163,14 @@ impl MetadataFollower {
     }
 
     async fn poll(&self) -> Result<MetadataPollResponse, String> {
+        let is_recovered = self.cluster.generation.accepted().is_recovered();
         let request = MetadataPollRequest {
             cluster_id: self.cluster.cluster_id.clone(),
             broker_id: self.cluster.node_id,
             applied_index: self.index,
             max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis())
                 .expect("a few seconds fit in an i32"),
-            known_voters: Some(self.known_voters.voters()),
+            known_voters: (!is_recovered).then(|| self.known_voters.voters()),
             ..MetadataPollRequest::default()
         };
         let result = async {

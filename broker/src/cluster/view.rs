@@ -9,7 +9,9 @@ use std::sync::{
 use client::net::Net;
 use protocol::{BrokerEpoch, BrokerId};
 
-use super::{ActiveController, ControllerChannel, ControllerChannels, MetadataCache};
+use super::{
+    ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
+};
 use crate::config::BrokerConfig;
 
 /// This node's identity, and its view of the cluster.
@@ -20,6 +22,7 @@ pub(crate) struct ClusterView {
     broker_epoch: AtomicI64,
     pub(crate) metadata: MetadataCache,
     pub(crate) active_controller: Arc<ActiveController>,
+    pub(crate) generation: Arc<GenerationGate>,
     /// Opens a dedicated channel, for requests that may wait long.
     pub(crate) channels: ControllerChannels,
     /// The shared channel, for requests that get a prompt response.
@@ -29,13 +32,16 @@ pub(crate) struct ClusterView {
 impl ClusterView {
     pub(crate) fn new(config: &BrokerConfig, net: Arc<dyn Net>, cluster_id: String) -> Self {
         let active_controller = Arc::<ActiveController>::default();
-        let channels = ControllerChannels::new(config, net, Arc::clone(&active_controller));
+        let generation = Arc::new(GenerationGate::new(cluster_id.clone()));
+        let (active, gate) = (Arc::clone(&active_controller), Arc::clone(&generation));
+        let channels = ControllerChannels::new(config, net, active, gate);
         Self {
             cluster_id,
             node_id: config.node_id,
             broker_epoch: AtomicI64::new(-1),
             metadata: MetadataCache::new(config.request_timeout),
             active_controller,
+            generation,
             channel: channels.open(config.request_timeout),
             channels,
         }

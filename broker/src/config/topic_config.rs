@@ -25,9 +25,15 @@ pub(crate) fn min_isr_mismatch_warning(
     })
 }
 
-/// The topic's effective configuration.
+/// The topic's effective configuration. While a disaster recovery is open it deletes nothing,
+/// because the recovered settings may be older than the ones that the records were kept under.
 pub(crate) fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> TopicConfig {
-    with_layers(config, image, topic, TopicConfig::resolve)
+    let mut resolved = with_layers(config, image, topic, TopicConfig::resolve);
+    if image.recovery().is_open {
+        (resolved.retention_ms, resolved.retention_bytes) = (None, None);
+        (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
+    }
+    resolved
 }
 
 /// Calls `call` with the topic's configuration layers on this broker.

@@ -41,6 +41,7 @@ pub(super) fn start(
 ) -> Vec<JoinHandle<()>> {
     let config = &broker.config;
     let sync_interval = config.log_flush_scheduler_interval.unwrap_or(SYNC_CHECK_INTERVAL);
+    let reporter = Arc::clone(&publisher);
     let reopen = move |_| {
         let publisher = Arc::clone(&publisher);
         async move { publisher.retry_failed_replicas().await }
@@ -67,6 +68,7 @@ pub(super) fn start(
         let search = ControllerSearch { cluster, net, controllers: config.controllers() };
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }
+    tasks.push(supervisor.spawn("log reporter", move || Arc::clone(&reporter).report_logs()));
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

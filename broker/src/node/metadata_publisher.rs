@@ -1,22 +1,25 @@
 //! Applies each new cluster image to the broker's components, and then publishes it.
 
+mod log_reports;
+
 use std::sync::Arc;
 
 use metadata::ClusterImage;
 use tokio::sync::Mutex;
 
-use crate::{api::Broker, cluster::MetadataPublisher};
+use crate::{api::Broker, cluster::MetadataPublisher, replica_manager::KeptLogs};
 
 /// Serializes all changes to the set of hosted partitions.
 #[derive(Debug)]
 pub(super) struct BrokerMetadataPublisher {
     broker: Arc<Broker>,
     changing: Mutex<()>,
+    kept_logs: Mutex<KeptLogs>,
 }
 
 impl BrokerMetadataPublisher {
     pub(super) fn new(broker: Arc<Broker>) -> Self {
-        Self { broker, changing: Mutex::default() }
+        Self { broker, changing: Mutex::default(), kept_logs: Mutex::default() }
     }
 
     /// Reports failed replicas to the controller, and retries logs that could not be opened: a disk
@@ -58,6 +61,9 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         let _changing = self.changing.lock().await;
         replicas.log_dirs.update_cordons(&image);
         super::dynamic_config::apply(&self.broker, &image);
+        replicas.update_kept_logs(&mut *self.kept_logs.lock().await, &image).await;
+        // A topic that recovered metadata lacks was not deleted, so its committed offsets stay.
+        let is_recovery = image.generation() != cluster.metadata.image().generation();
         let delta = replicas.apply_delta(&image).await;
         self.update_coordinators();
         if cluster.metadata.index() < 0 {
@@ -65,7 +71,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         }
         let deleted: Vec<_> =
             delta.removed_topics.values().map(|topic| topic.name.clone()).collect();
-        if !deleted.is_empty() {
+        if !deleted.is_empty() && !is_recovery {
             groups.topics_deleted(&deleted);
         }
         env.witness.published(cluster.node_id, index, &image);

@@ -7,6 +7,7 @@ mod current;
 mod delayed_deletes;
 mod disk_space;
 mod handle;
+mod keeping;
 mod latency;
 mod latency_probe;
 mod move_requests;
@@ -48,6 +49,7 @@ use crate::{
 pub(crate) use current::CurrentLogDir;
 pub(crate) use disk_space::DiskSpaceState;
 pub(crate) use handle::LogDirHandle;
+pub(crate) use keeping::Kept;
 pub(super) use mover::LogMover;
 
 /// The most logs that one job on the blocking pool opens.

@@ -11,6 +11,7 @@ mod ack_queue;
 mod cleaning;
 mod committed;
 mod description;
+mod extent;
 mod fetch_waiter;
 mod fetched_batches;
 mod follower;
@@ -38,6 +39,7 @@ use std::{
 };
 
 use bytes::BytesMut;
+pub(crate) use extent::log_extent;
 use metadata::config::TopicConfig;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,

@@ -35,7 +35,9 @@ pub use log::{
     AgeLookup, CleanerBacklog, CopyProgress, CopySource, DeletionJob, FirstBatch, Log, LogCopy,
     RollJob, Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
 };
-pub use log_dir::{FoundLogs, LogDir, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir};
+pub use log_dir::{
+    FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir,
+};
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
 pub use replay::{Replay, read_marker};

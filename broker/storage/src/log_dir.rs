@@ -5,6 +5,7 @@
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
 mod checkpoint;
+mod kept;
 mod latency_probe;
 mod moves;
 mod stopped;
@@ -36,6 +37,7 @@ use crate::{
     partition_metadata,
 };
 use checkpoint::Checkpoint;
+pub use kept::{KeptLog, LogExtent};
 pub(crate) use moves::CheckpointedOffsets;
 pub use moves::{FoundLogs, MoveDir, MoveRole};
 pub use stopped::{StoppedLog, StoppedLogDir};
@@ -563,7 +565,7 @@ impl LogDir {
     }
 
     /// Takes the directory offline.
-    pub(crate) fn fail(&self, path: &Path, reason: &dyn fmt::Display) {
+    pub fn fail(&self, path: &Path, reason: &dyn fmt::Display) {
         // Keep the first failure: later ones are its consequences.
         self.failure.get_or_init(|| format!("{}: {reason}", path.display()));
     }

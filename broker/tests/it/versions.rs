@@ -127,8 +127,19 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
         // Ottla's own APIs follow Kafka's ranges.
         assert_eq!(
             ranges,
-            [KAFKA_RANGES, &[(10_005, 0, 0), (10_006, 0, 0), (10_007, 0, 0), (10_013, 0, 0)]]
-                .concat()
+            [
+                KAFKA_RANGES,
+                &[
+                    (10_005, 0, 0),
+                    (10_006, 0, 0),
+                    (10_007, 0, 0),
+                    (10_011, 0, 0),
+                    (10_012, 0, 0),
+                    (10_013, 0, 0),
+                    (10_016, 0, 0)
+                ]
+            ]
+            .concat()
         );
         let has_features = !response.finalized_features.is_empty();
         assert_eq!(has_features, version >= 3);
@@ -193,6 +204,9 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeTopicPartitionsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMetadataRequest::default()).await;
     call_at_every_version(&mut c, DescribeReplicasRequest::default()).await;
+    call_at_every_version(&mut c, controller::generation::QuorumGenerationRequest::default()).await;
+    call_at_every_version(&mut c, controller::backup::MetadataBackupRequest::default()).await;
+    call_at_every_version(&mut c, controller::generation::ManageRecoveryRequest::default()).await;
     call_at_every_version(
         &mut c,
         controller::failover::probe_broker::ProbeBrokerRequest::default(),

@@ -116,9 +116,18 @@ api_keys! {
     DescribeReplicas = 10_007,
     /// Ottla's extension, controller listener only: registers a controller with the quorum's leader.
     RaftRegister = 10_009,
+    /// Ottla's extension, on every listener: exchanges quorum generations.
+    QuorumGeneration = 10_011,
+    /// Ottla's extension, on every listener: returns the whole metadata image, with its secrets.
+    MetadataBackup = 10_012,
     /// Ottla's extension, broker listeners only: tells the controller whether another broker
     /// responds.
     ProbeBroker = 10_013,
+    /// Ottla's extension, controller listener only: a broker reports its logs after a disaster
+    /// recovery.
+    ReportLogs = 10_015,
+    /// Ottla's extension, on every listener: describes a disaster recovery, or decides a step of it.
+    ManageRecovery = 10_016,
 }
 
 impl ApiKey {

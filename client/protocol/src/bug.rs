@@ -182,6 +182,14 @@ bugs! {
     RemovedLeaderStaysActive,
     /// A leader takes any single voter for itself, and so needs no acknowledgement for its lease.
     LeaseAssumesSoleVoterIsLeader,
+    /// A disaster recovery elects leaders from the ISR in its stale metadata.
+    RecoveryTrustsStaleIsr,
+    /// A disaster recovery does not advance the next producer id.
+    RecoveryKeepsProducerIds,
+    /// A broker treats logs that recovered metadata does not know as those of deleted topics.
+    RecoveryDeletesUnknownLogs,
+    /// A broker accepts a controller of an older quorum generation.
+    BrokerAcceptsOlderGeneration,
 }
 
 #[cfg(not(museum))]

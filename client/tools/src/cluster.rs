@@ -1,5 +1,6 @@
 //! `ottla cluster`: shows the cluster id, the brokers and the finalized features.
 
+mod backup;
 mod can_stop;
 mod current;
 mod events;
@@ -8,6 +9,7 @@ mod log_dirs;
 mod metadata;
 mod quorum;
 mod reassignments;
+mod recovery;
 mod source;
 mod status;
 mod unregister;
@@ -24,6 +26,7 @@ use protocol::{
 };
 use serde::Serialize;
 
+pub use self::backup::read_backup;
 pub(crate) use self::source::MetadataSource;
 use crate::{
     Context, Error,
@@ -66,6 +69,10 @@ enum Action {
     Metadata(metadata::Metadata),
     /// Show the partition reassignments in progress, wait for them, or cancel them.
     Reassignments(reassignments::Reassignments),
+    /// Write the metadata to a file, from a cluster or from the disk of a stopped controller.
+    Backup(backup::Backup),
+    /// Show or complete a disaster recovery: lost brokers, waiting partitions and kept logs.
+    Recovery(recovery::Recovery),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
     /// Enable the features of a new release, once every node runs it.
@@ -121,6 +128,8 @@ impl Cluster {
             }
             Some(Action::LogDirs(log_dirs)) => Box::pin(log_dirs.run(context)).await,
             Some(Action::Metadata(metadata)) => Box::pin(metadata.run(context)).await,
+            Some(Action::Backup(backup)) => Box::pin(backup.run(context)).await,
+            Some(Action::Recovery(recovery)) => Box::pin(recovery.run(context)).await,
             Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,
         }

@@ -28,6 +28,8 @@ mod topic;
 mod txn;
 mod wait;
 
+pub use cluster::read_backup;
 pub use command::Command;
 pub use context::Context;
 pub use error::Error;
+pub use printable::printable;

@@ -1,7 +1,8 @@
 //! Text from a cluster or a disk, made safe to print to a terminal.
 
 /// Escapes control characters, and those that reorder the text around them.
-pub(crate) fn printable(text: &str) -> String {
+#[must_use]
+pub fn printable(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {

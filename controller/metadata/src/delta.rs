@@ -129,6 +129,11 @@ impl ClusterImage {
                 delta.configs.insert(resource.clone(), values);
             }
         }
+        // An open recovery suspends retention, so it changes the configuration of every log.
+        if self.recovery().is_open != newer.recovery().is_open {
+            let all = ConfigResource::every_broker();
+            delta.configs.insert(all.clone(), newer.configs().of(&all).clone());
+        }
     }
 }
 

@@ -132,8 +132,8 @@ impl ClusterImage {
         trigger: &ElectionTrigger,
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let mut affected =
-            topic.partitions().filter(|(_, partition)| trigger.affects(partition)).peekable();
+        let is_affected = |it: &Partition| trigger.affects(it) && !self.awaits_log_reports(it);
+        let mut affected = topic.partitions().filter(|(_, it)| is_affected(it)).peekable();
         if affected.peek().is_none() {
             return Vec::new();
         }

@@ -11,7 +11,7 @@ use protocol::ProducerId;
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
-    record::{FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord},
+    record::{FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord},
 };
 
 mod broker;
@@ -33,6 +33,7 @@ pub struct ClusterImage {
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
     configs: Arc<Configs>,
+    recovery: Arc<RecoveryRecord>,
     /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
     /// instead of 0.
     next_producer_id: i64,
@@ -61,6 +62,12 @@ impl ClusterImage {
     #[must_use]
     pub fn configs(&self) -> &Configs {
         &self.configs
+    }
+
+    /// The state of the last disaster recovery; the default if there was none.
+    #[must_use]
+    pub fn recovery(&self) -> &RecoveryRecord {
+        &self.recovery
     }
 
     /// The first unallocated producer id.
@@ -101,6 +108,7 @@ impl ClusterImage {
             MetadataRecord::Config(record) => Arc::make_mut(&mut self.configs).set(record),
             MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
+            MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -110,6 +118,7 @@ impl ClusterImage {
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
         records.extend(self.features.to_records().map(MetadataRecord::from));
+        records.extend(self.generation().is_recovered().then(|| self.recovery().clone().into()));
         records.extend(self.brokers.iter().map(|broker| broker.to_record().into()));
         records.push(LastBrokerEpochRecord { broker_epoch: self.brokers.last_epoch() }.into());
         for topic in self.topics.iter() {

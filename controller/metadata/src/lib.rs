@@ -10,6 +10,7 @@ mod election;
 mod election_preview;
 mod event;
 mod feature;
+pub mod generation;
 mod image;
 mod isr_rejoin;
 mod leader_change;

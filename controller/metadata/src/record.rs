@@ -14,6 +14,7 @@ use crate::MetadataVersion;
 mod broker;
 mod config;
 mod feature;
+mod generation;
 mod partition;
 mod producer_ids;
 mod topic;
@@ -24,6 +25,7 @@ pub use broker::{
 };
 pub use config::ConfigRecord;
 pub use feature::{FeatureLevelRecord, NoOpRecord};
+pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use partition::{LeaderRecoveryState, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
 pub use topic::{RemoveTopicRecord, TopicRecord};
@@ -106,6 +108,8 @@ family! {
     FeatureLevel(FeatureLevelRecord) { 1 => 0 }
     /// Allocates a block of producer ids.
     ProducerIds(ProducerIdsRecord) { 1 => 0 }
+    /// The quorum generation, and the state of the recovery that started it.
+    Recovery(RecoveryRecord) { 3 => 0 }
     /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }

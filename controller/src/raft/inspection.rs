@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use metadata::ClusterImage;
+use metadata::{ClusterImage, record::QuorumGeneration};
 use openraft::EntryPayload;
 use protocol::{BrokerId, Stored, Timestamp};
 use store::{Order, Store};
@@ -15,7 +15,7 @@ use super::{
     stored::{Position, StoredPosition, StoredVote},
     type_config::{Entry, Membership},
 };
-use crate::{Error, Format, format, keys, published::AppliedImage};
+use crate::{Error, Format, format, generation::guard, keys, published::AppliedImage};
 
 /// The number of log entries that are in memory at once.
 const ENTRIES_PER_SCAN_MAX: usize = 256;
@@ -35,6 +35,12 @@ pub struct StoredMetadata {
     pub changed_at: Option<Timestamp>,
     /// The number of later entries, which may or may not have been committed.
     pub uncommitted_entries: u64,
+    /// The image after those entries too.
+    pub last_image: Arc<ClusterImage>,
+    /// The term and index of the last entry, committed or not.
+    pub last_entry: Option<(u64, u64)>,
+    /// The generation that this node knew to have replaced its quorum.
+    pub superseded_by: Option<QuorumGeneration>,
     /// The last index in the snapshot.
     pub snapshot_index: Option<u64>,
     /// The term of this node's last vote.
@@ -65,6 +71,7 @@ pub fn read(store: &Arc<dyn Store>) -> Result<Option<StoredMetadata>, Error> {
     let committed: Option<StoredPosition> = value(&**store, keys::COMMITTED, "commit index")?;
     let committed = committed.map(|stored| stored.position.index);
     let (mut next, mut uncommitted_entries) = (snapshot_index.map_or(0, |index| index + 1), 0);
+    let mut tail: Option<Replay> = None;
     loop {
         let range = keys::log_from(next);
         let found = store.scan(keys::borrowed(&range), Order::Ascending, ENTRIES_PER_SCAN_MAX)?;
@@ -79,12 +86,15 @@ pub fn read(store: &Arc<dyn Store>) -> Result<Option<StoredMetadata>, Error> {
                 replay.apply(&log_store::decode(next, bytes)?)?;
             } else {
                 uncommitted_entries += 1;
+                let entry = log_store::decode(next, bytes)?;
+                tail.get_or_insert_with(|| replay.clone()).apply(&entry)?;
             }
             next += 1;
         }
     }
     let vote: Option<StoredVote> = value(&**store, keys::VOTE, "vote")?;
     let ballot = vote.map(|vote| vote.ballot);
+    let last = tail.as_ref().unwrap_or(&replay).applied.clone();
     let Replay { applied, voters, changed_at } = replay;
     Ok(Some(StoredMetadata {
         voters: if voters.is_empty() { formatted.format.voters.clone() } else { voters },
@@ -93,6 +103,9 @@ pub fn read(store: &Arc<dyn Store>) -> Result<Option<StoredMetadata>, Error> {
         committed_index: applied.last.map(|position| position.index),
         changed_at,
         uncommitted_entries,
+        last_image: last.image,
+        last_entry: last.last.map(|position| (position.term, position.index)),
+        superseded_by: guard::superseded_by(&**store)?,
         snapshot_index,
         term: ballot.map(|ballot| ballot.term),
         leader: ballot.filter(|ballot| ballot.committed).map(|ballot| ballot.voter.node_id),
@@ -100,7 +113,7 @@ pub fn read(store: &Arc<dyn Store>) -> Result<Option<StoredMetadata>, Error> {
     }))
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Replay {
     applied: AppliedImage,
     voters: BTreeMap<VoterKey, VoterEndpoint>,
@@ -182,6 +195,7 @@ mod tests {
         let found = read(&store(&entries, 2)).unwrap().unwrap();
         assert_eq!(found.image.features().iter().collect::<Vec<_>>(), [("a", 1), ("b", 1)]);
         assert_eq!((found.committed_index, found.uncommitted_entries), (Some(2), 1));
+        assert_eq!((found.last_entry, found.last_image.features().level("c")), (Some((1, 3)), 1));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 /// RaftAppend (Ottla-specific): Raft's AppendEntries. Without entries, it is a heartbeat.
 pub mod append {
     use bytes::Bytes;
+    use metadata::record::QuorumGeneration;
     use protocol::ErrorCode;
 
     use crate::raft::{
@@ -31,6 +32,8 @@ pub mod append {
             /// Whether a quorum has acknowledged the leader since this voter, as a newcomer, first
             /// rejected it.
             is_followed: bool { 0.., tag 0 },
+            /// The sender's quorum generation, which must be the target's.
+            generation: QuorumGeneration { 0.., tag 10150 },
         }
 
         response RaftAppendResponse {
@@ -47,6 +50,7 @@ pub mod append {
 
 /// RaftVote (Ottla-specific): Raft's RequestVote.
 pub mod vote {
+    use metadata::record::QuorumGeneration;
     use protocol::ErrorCode;
 
     use crate::raft::{
@@ -67,6 +71,8 @@ pub mod vote {
             last: Option<Position> { 0.. },
             /// Whether the leader is transferring its leadership to the candidate.
             leadership_transfer: bool { 0.. },
+            /// The sender's quorum generation, which must be the target's.
+            generation: QuorumGeneration { 0.., tag 10150 },
         }
 
         response RaftVoteResponse {
@@ -84,6 +90,7 @@ pub mod vote {
 /// entries.
 pub mod snapshot {
     use bytes::Bytes;
+    use metadata::record::QuorumGeneration;
     use protocol::ErrorCode;
 
     use crate::raft::{
@@ -105,6 +112,8 @@ pub mod snapshot {
             bytes: Bytes { 0.. },
             /// Whether this is the last chunk.
             last: bool { 0.. },
+            /// The sender's quorum generation, which must be the target's.
+            generation: QuorumGeneration { 0.., tag 10150 },
         }
 
         response RaftSnapshotResponse {

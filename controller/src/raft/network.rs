@@ -53,6 +53,8 @@ pub(crate) struct Network {
     pub(super) listed: Arc<BTreeMap<BrokerId, VoterEndpoint>>,
     pub(super) published: Arc<Published>,
     pub(super) election_timeout: Duration,
+    /// The source of the quorum generation in each request.
+    pub(super) published: Arc<Published>,
     /// This node's Raft metrics, set once openraft has started.
     pub(super) metrics: Arc<OnceLock<Receiver<RaftMetrics<TypeConfig>>>>,
 }
@@ -146,6 +148,7 @@ impl Peer {
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
         let message = |_: &Link| RaftVoteRequest {
             cluster_id: self.network.cluster_id.to_string(),
+            generation: self.network.published.current().image.generation(),
             target: self.target,
             pre_vote,
             ballot: (&request.vote).into(),
@@ -167,6 +170,7 @@ impl Peer {
             let end = bytes.len().min(position + SNAPSHOT_CHUNK_BYTES);
             let message = |_: &Link| RaftSnapshotRequest {
                 cluster_id: self.network.cluster_id.to_string(),
+                generation: self.network.published.current().image.generation(),
                 target: self.target,
                 ballot: vote.into(),
                 description: (&snapshot.meta).into(),
@@ -198,6 +202,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let is_followed_since = |at: &_| self.network.is_followed_since(&request.vote, *at);
         let message = |link: &Link| RaftAppendRequest {
             cluster_id: self.network.cluster_id.to_string(),
+            generation: self.network.published.current().image.generation(),
             target: self.target,
             ballot: (&request.vote).into(),
             previous: request.prev_log_id.map(Into::into),

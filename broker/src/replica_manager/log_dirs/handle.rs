@@ -256,7 +256,7 @@ impl LogDirHandle {
     }
 
     /// Removes a partition that is about to be deleted from the sync queue.
-    pub(super) fn cancel_sync(&self, partition: &TopicPartition) {
+    pub(crate) fn cancel_sync(&self, partition: &TopicPartition) {
         let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
         sync_queue.remove(partition);
     }

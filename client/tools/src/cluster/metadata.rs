@@ -11,6 +11,7 @@ use std::{io::BufWriter, path::PathBuf};
 use clap::Args;
 use controller::blocking;
 
+pub(super) use self::stopped::read as read_stopped;
 use self::tree::{Limits, Node};
 use crate::{
     Context, Error,

@@ -110,6 +110,7 @@ impl ClusterImage {
             DirectoryId::LOST => directory == DirectoryId::ZERO,
             _ => !broker.has_online(current),
         };
+        let is_lost = is_lost && !self.awaits_log_reports(partition);
         let elr = &partition.elr;
         let marks_empty = is_lost && self.metadata_version() >= MetadataVersion::REASSIGNMENT;
         let empty = || [without(&partition.empty_replicas, broker.id), vec![broker.id]].concat();

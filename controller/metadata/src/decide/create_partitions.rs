@@ -78,6 +78,7 @@ impl ClusterImage {
         let Some(additional) = additional.ok().filter(|more| *more > 0) else {
             return Err(not_an_increase(topic, current, request.count));
         };
+        self.check_no_kept_logs(&topic.name)?;
         reserve_partitions(budget, additional)?;
         let indexes = (current..request.count).map(PartitionIndex);
         let Some(assignments) = &request.assignments else {

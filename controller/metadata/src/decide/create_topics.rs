@@ -144,6 +144,7 @@ impl TopicCreator<'_> {
                 format!("Topic '{name}' already exists."),
             ));
         }
+        self.image.check_no_kept_logs(name)?;
         match collision_key(name.as_str()).and_then(|key| self.by_collision_key.get(&key)) {
             None => Ok(()),
             Some(other) => Err(Refusal::new(

@@ -133,6 +133,15 @@ impl ClusterImage {
         {
             return invalid(&reason);
         }
+        if name == MetadataVersion::FEATURE
+            && *level < MetadataVersion::QUORUM_GENERATION.level()
+            && self.generation().is_recovered()
+        {
+            return invalid(
+                "The quorum was recovered, and a lower level cannot record the generation that \
+                 keeps the old controllers out.",
+            );
+        }
         if *level < current
             && *upgrade_type == UpgradeType::SafeDowngrade
             && self.loses_metadata(update)

@@ -110,6 +110,10 @@ impl ClusterImage {
         let partition = topic
             .partition(index)
             .ok_or_else(|| unknown(format!("Unable to find partition {}:{index}.", topic.name)))?;
+        if self.awaits_log_reports(partition) {
+            let message = "The partition has had no leader since the quorum was recovered.";
+            return Err(Refusal::new(ErrorCode::LeaderNotAvailable, message));
+        }
         let may_lead = |id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
         let reassignment = Reassignment { topic_id, index, partition, config, may_lead: &may_lead };
         let Some(replicas) = &target.replicas else {
@@ -124,7 +128,7 @@ impl ClusterImage {
     }
 
     /// The record that completes a partition's reassignment, if `change` makes that possible.
-    pub(super) fn completion_after(
+    pub(crate) fn completion_after(
         &self,
         change: &PartitionChangeRecord,
         settings: &Settings,

@@ -25,8 +25,8 @@ const KAFKA_METADATA_LOG: &str = "__cluster_metadata-0";
 /// How many subdirectories are searched for a tip.
 const SUBDIRECTORIES_MAX: usize = 100;
 
-/// Blocks.
-pub(super) fn load(dir: &Path, broker_keys: &[&ConfigDef]) -> Result<Loaded, Error> {
+/// Reads the store in a `metadata.log.dir`, and returns it with that directory. Blocks.
+pub(in crate::cluster) fn read(dir: &Path) -> Result<(&Path, StoredMetadata), Error> {
     let is_store = dir.ends_with(STORE) && dir.join("CURRENT").exists();
     let dir = match dir.parent().filter(|_| is_store) {
         Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
@@ -39,8 +39,12 @@ pub(super) fn load(dir: &Path, broker_keys: &[&ConfigDef]) -> Result<Loaded, Err
     let read = store.map_err(controller::Error::from).and_then(|store| inspection::read(&store));
     check_stopped(dir)?;
     let unformatted = || Error::Usage(format!("{} is not formatted", dir.display()));
-    let stored = read.map_err(explain)?.ok_or_else(unformatted)?;
+    Ok((dir, read.map_err(explain)?.ok_or_else(unformatted)?))
+}
 
+/// Blocks.
+pub(super) fn load(dir: &Path, broker_keys: &[&ConfigDef]) -> Result<Loaded, Error> {
+    let (dir, stored) = read(dir)?;
     let image = &stored.image;
     let key = |name: &str| broker_keys.iter().copied().find(|def| def.name == name);
     let mut records = image.redacted_cluster_records(key);

@@ -1,0 +1,127 @@
+//! The APIs of disaster recovery (Ottla extensions): QuorumGeneration, MetadataBackup, ReportLogs
+//! and ManageRecovery.
+
+use std::sync::Arc;
+
+use controller::{
+    Controller,
+    backup::{Backup, MetadataBackupRequest, MetadataBackupResponse},
+    generation::{
+        ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
+        QuorumGenerationResponse, ReportLogsRequest, ReportLogsResponse,
+    },
+};
+use protocol::ErrorCode;
+use tokio::time::Instant;
+
+use crate::{
+    api::{
+        Broker, RequestContext,
+        active_controller::{controller_for_cluster_action, decide_or_forward},
+    },
+    network::ListenerKind,
+    runtime::blocking,
+    security::{Operation, Resource},
+};
+
+pub(super) async fn generation(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: QuorumGenerationRequest,
+) -> QuorumGenerationResponse {
+    let result = match context.connection.kind {
+        ListenerKind::Controller => controller_for_cluster_action(&broker, &context)
+            .and_then(|controller| controller.exchange_generations(&request)),
+        ListenerKind::Broker if !is_cluster_action_allowed(&broker, &context) => {
+            Err(ErrorCode::ClusterAuthorizationFailed)
+        }
+        ListenerKind::Broker if request.cluster_id != broker.cluster.cluster_id => {
+            Err(ErrorCode::InconsistentClusterId)
+        }
+        ListenerKind::Broker => Ok(broker.cluster.generation.accepted()),
+    };
+    QuorumGenerationResponse {
+        error_code: result.err().unwrap_or(ErrorCode::None),
+        generation: result.unwrap_or_default(),
+    }
+}
+
+/// A backup has every secret of the cluster, so it needs the permission of a broker.
+pub(super) async fn backup(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: MetadataBackupRequest,
+) -> MetadataBackupResponse {
+    let refusal = |error_code| MetadataBackupResponse { error_code, ..Default::default() };
+    if !is_cluster_action_allowed(&broker, &context) {
+        return refusal(ErrorCode::ClusterAuthorizationFailed);
+    }
+    let (backup, is_current) = match (context.connection.kind, broker.controller()) {
+        (ListenerKind::Controller, Err(error_code)) => return refusal(error_code),
+        (ListenerKind::Controller, Ok(controller)) => {
+            (controller.backup(broker.env.clock.now()), controller.is_active())
+        }
+        (ListenerKind::Broker, _) => {
+            let is_current =
+                request.catch_up && broker.read_barrier.wait(Instant::now()).await.is_ok();
+            (published_image(&broker), is_current)
+        }
+    };
+    match blocking::spawn(move || backup.encode()).await {
+        Ok(file) => MetadataBackupResponse { error_code: ErrorCode::None, is_current, file },
+        Err(_) => refusal(ErrorCode::UnknownServerError),
+    }
+}
+
+fn published_image(broker: &Broker) -> Backup {
+    let cluster = &broker.cluster;
+    // The index is published after the image, so the image is at least this new.
+    let index = cluster.metadata.index();
+    Backup {
+        cluster_id: cluster.cluster_id.clone(),
+        node_id: cluster.node_id,
+        taken_at: broker.env.clock.now(),
+        index,
+        committed_index: index,
+        last_term: None,
+        term: u64::try_from(cluster.active_controller.term()).unwrap_or(0),
+        image: cluster.metadata.owned_image(),
+        latest_generation: cluster.generation.accepted(),
+    }
+}
+
+pub(super) async fn report_logs(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: ReportLogsRequest,
+) -> ReportLogsResponse {
+    let result =
+        async { controller_for_cluster_action(&broker, &context)?.report_logs(request).await };
+    ReportLogsResponse { error_code: result.await.err().unwrap_or(ErrorCode::None) }
+}
+
+pub(super) async fn manage(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: ManageRecoveryRequest,
+) -> ManageRecoveryResponse {
+    let decide = async |controller: &Controller, request: ManageRecoveryRequest| {
+        let operation = match request.actions().is_empty() {
+            true => Operation::Describe,
+            false => Operation::Alter,
+        };
+        if !broker.authorize(&context, operation, Resource::Cluster) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
+        }
+        controller.manage_recovery(&request).await
+    };
+    let is_visible = |image: &::metadata::ClusterImage, response: &ManageRecoveryResponse| {
+        !response.error_code.is_none() || *image.recovery() == response.recovery
+    };
+    let result = decide_or_forward(&broker, &context, request, decide, is_visible).await;
+    result.unwrap_or_else(|error_code| ManageRecoveryResponse { error_code, ..Default::default() })
+}
+
+fn is_cluster_action_allowed(broker: &Broker, context: &RequestContext) -> bool {
+    broker.authorize(context, Operation::ClusterAction, Resource::Cluster)
+}

@@ -1,0 +1,90 @@
+//! The reasons why a recovery is refused or fails.
+
+use std::path::PathBuf;
+
+use metadata::{MetadataVersion, generation::AdvanceError, record::QuorumGeneration};
+use protocol::BrokerId;
+
+/// Why a recovery is refused or has failed. After a refusal nothing has changed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoverError {
+    /// The node lacks the controller role.
+    #[error("this node is not a controller: add controller to process.roles, or use another node")]
+    NotController,
+    /// A process has locked one of the node's directories.
+    #[error("a running node uses {}: stop it first", .0.display())]
+    Running(PathBuf),
+    /// A directory, a store or a backup belongs to another cluster or node.
+    #[error("{what} belongs to {found}, not {expected}")]
+    Foreign {
+        /// The directory, the store or the backup.
+        what: String,
+        /// Its cluster or node.
+        found: String,
+        /// The cluster or node that is recovered.
+        expected: String,
+    },
+    /// The node is unformatted, and nothing names the cluster.
+    #[error("this node is not formatted: give --backup, --survivor or --cluster-id")]
+    UnknownCluster,
+    /// Only a formatted node can rejoin.
+    #[error("this node is not formatted: format it with --no-initial-controllers to join a quorum")]
+    Unformatted,
+    /// The store cannot be read.
+    #[error(
+        "the controller's store cannot be used: {source}. To recover from another copy of the \
+         metadata, move {} away first",
+        path.display()
+    )]
+    Unreadable {
+        /// The store's directory.
+        path: PathBuf,
+        /// The fault.
+        source: controller::Error,
+    },
+    /// A backup is to be restored over existing metadata.
+    #[error(
+        "{} already has metadata, which a restore does not replace: pass the file as --survivor to \
+         use the newer of the two, or move the directory away",
+        .0.display()
+    )]
+    NotEmpty(PathBuf),
+    /// The quorum still works.
+    #[error(
+        "the quorum still has an active controller, according to {0}, so it needs no recovery: \
+         change its voters instead, or stop all of its controllers first"
+    )]
+    QuorumIsActive(String),
+    /// No usable copy of the metadata was found.
+    #[error(
+        "no copy of the metadata was found: give a stopped controller's directory or a backup with \
+         --survivor, or a running broker with --bootstrap"
+    )]
+    NoMetadata,
+    /// The cluster's level cannot record a generation.
+    #[error(
+        "the cluster's metadata.version is {0}, and a recovery raises it to {} for good, so that \
+         brokers of older versions of ottla cannot run. Upgrade all brokers, and add --upgrade",
+        MetadataVersion::QUORUM_GENERATION
+    )]
+    NeedsUpgrade(MetadataVersion),
+    /// A broker that was declared lost does not exist.
+    #[error("broker {0} is not in the metadata, so it cannot be declared lost")]
+    UnknownBroker(BrokerId),
+    /// The controller is to rejoin, but no recovery has replaced its quorum.
+    #[error(
+        "this controller has quorum generation {0}, and no newer one is known to this node or to \
+         the configured controllers: start the recovered controller first"
+    )]
+    NotSuperseded(QuorumGeneration),
+    /// A counter would overflow.
+    #[error(transparent)]
+    Advance(#[from] AdvanceError),
+    /// A directory is unusable.
+    #[error(transparent)]
+    Storage(#[from] storage::Error),
+    /// A store failed during the rewrite.
+    #[error(transparent)]
+    Controller(#[from] controller::Error),
+}

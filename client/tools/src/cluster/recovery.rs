@@ -1,0 +1,268 @@
+//! `ottla cluster recovery`: the state of a disaster recovery, and the steps that complete it.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use client::Cluster;
+use controller::generation::{ManageRecoveryRequest, ManageRecoveryResponse};
+use metadata::generation::KeptTopic;
+use protocol::{BrokerId, ErrorCode, TopicId};
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Context, Error,
+    connect::Connect,
+    output::{Output, Table, ids_cell, ignore_broken_pipe},
+    printable::printable,
+    time::rfc3339,
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  ottla cluster recovery
+  ottla cluster recovery give-up 2 3
+  ottla cluster recovery adopt orders
+  ottla cluster recovery discard scratch
+  ottla cluster recovery finish";
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
+pub(super) struct Recovery {
+    #[command(subcommand)]
+    step: Option<Step>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+struct Common {
+    #[command(flatten)]
+    connect: Connect,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Debug, Subcommand)]
+enum Step {
+    /// Elect leaders without these brokers. Records that only they have are lost.
+    #[command(after_help = "Examples:\n  ottla cluster recovery give-up 2 3")]
+    GiveUp {
+        /// The `node.id` of each broker.
+        #[arg(value_name = "ID", required = true)]
+        ids: Vec<i32>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Add a topic that the recovered metadata lacks, from its kept logs.
+    #[command(after_help = "Examples:\n  ottla cluster recovery adopt orders")]
+    Adopt {
+        /// The topic's name or id.
+        #[arg(value_name = "TOPIC")]
+        topic: String,
+        /// Delete the topic that has this name now, with its records.
+        #[arg(long)]
+        replace: bool,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Delete the kept logs of a topic.
+    #[command(after_help = "Examples:\n  ottla cluster recovery discard scratch")]
+    Discard {
+        /// The topic's name or id.
+        #[arg(value_name = "TOPIC")]
+        topic: String,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Resume retention, compaction and automatic balancing. Check the topics' settings first.
+    #[command(after_help = "Examples:\n  ottla cluster recovery finish")]
+    Finish {
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Serialize)]
+struct RecoveryView {
+    generation: i32,
+    generation_id: Option<String>,
+    recovered_at: Option<String>,
+    /// Whether retention, compaction and automatic balancing are suspended.
+    open: bool,
+    awaited_brokers: Vec<i32>,
+    lost_brokers: Vec<i32>,
+    waiting_partition_count: i32,
+    waiting_partitions: Vec<WaitingView>,
+    kept_topics: Vec<KeptView>,
+    /// The names that no new topic may take.
+    reserved_names: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct WaitingView {
+    topic: String,
+    partition: i32,
+    reason: String,
+}
+
+#[derive(Serialize)]
+struct KeptView {
+    topic: String,
+    topic_id: String,
+    state: &'static str,
+    partitions: i32,
+    brokers: Vec<i32>,
+    end_offsets: i64,
+}
+
+impl Recovery {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let mut request = ManageRecoveryRequest::default();
+        let Common { connect, output } = match self.step {
+            None => self.common,
+            Some(Step::GiveUp { ids, common }) => {
+                request.lost_brokers = ids.into_iter().map(BrokerId).collect();
+                common
+            }
+            Some(Step::Adopt { topic, replace, common }) => {
+                (request.adopt, request.replace) = (Some(topic), replace);
+                common
+            }
+            Some(Step::Discard { topic, common }) => {
+                request.discard = Some(topic);
+                common
+            }
+            Some(Step::Finish { common }) => {
+                request.finish = true;
+                common
+            }
+        };
+        let sent = async { send(&connect.cluster(false).await?, &request).await };
+        let view = RecoveryView::of(&connect.within(sent).await?);
+        ignore_broken_pipe(output.print_text(&mut *context.output, &view, RecoveryView::text))
+    }
+}
+
+/// Sends ManageRecovery, and retries while no controller is active.
+async fn send(
+    cluster: &Cluster,
+    request: &ManageRecoveryRequest,
+) -> Result<ManageRecoveryResponse, Error> {
+    let deadline = Instant::now() + cluster.options().retry_for;
+    loop {
+        let response = cluster.any().await?.call(request).await.map_err(explain)?;
+        match response.error_code {
+            ErrorCode::None => return Ok(response),
+            ErrorCode::NotController if Instant::now() < deadline => sleep(RETRY_PAUSE).await,
+            code => {
+                let message = response.error_message.map(|text| printable(&text).into());
+                return Err(
+                    client::Error::Answer { subject: "recovery".into(), code, message }.into()
+                );
+            }
+        }
+    }
+}
+
+/// Adds a tip to the error of a server without the APIs of disaster recovery.
+pub(super) fn explain(error: client::Error) -> Error {
+    match error {
+        client::Error::UnsupportedVersion { .. } => Error::from(error)
+            .with_tip("this may be another Kafka implementation, or an older version of Ottla"),
+        error => error.into(),
+    }
+}
+
+impl RecoveryView {
+    fn of(response: &ManageRecoveryResponse) -> Self {
+        let recovery = &response.recovery;
+        let is_recovered = recovery.generation.is_recovered();
+        let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect();
+        let kept = |kept: &KeptTopic| KeptView {
+            topic: kept.name.to_string(),
+            topic_id: kept.topic_id.to_string(),
+            state: match kept.current_id {
+                TopicId::ZERO => "unknown topic",
+                id if id == kept.topic_id => "not a replica",
+                _ => "name in use",
+            },
+            partitions: kept.partitions,
+            brokers: ids(&kept.brokers),
+            end_offsets: kept.end_offsets,
+        };
+        let waiting = response.waiting_partitions.iter().map(|waiting| WaitingView {
+            topic: waiting.topic.to_string(),
+            partition: waiting.partition.0,
+            reason: waiting.reason.clone(),
+        });
+        Self {
+            generation: recovery.generation.number,
+            generation_id: is_recovered.then(|| recovery.generation.id.to_string()),
+            recovered_at: is_recovered.then(|| rfc3339(recovery.recovered_at.0)),
+            open: recovery.is_open,
+            awaited_brokers: ids(&response.awaited_brokers),
+            lost_brokers: ids(&recovery.lost_brokers),
+            waiting_partition_count: response.waiting_partition_count,
+            waiting_partitions: waiting.collect(),
+            kept_topics: response.kept_topics.iter().map(kept).collect(),
+            reserved_names: recovery.reserved_names.iter().map(ToString::to_string).collect(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let Some(at) = &self.recovered_at else {
+            return "quorum generation 0: the quorum was never recovered\n".to_owned();
+        };
+        let mut text = format!("quorum generation {}, recovered at {at}\n", self.generation);
+        text += match self.open {
+            true => "retention, compaction and automatic balancing are suspended until `finish`\n",
+            false => "the recovery is finished\n",
+        };
+        text += &format!(
+            "brokers that have not reported their logs: {}\nbrokers declared lost: {}\n\
+             partitions that wait for a leader: {}\n",
+            ids_cell(&self.awaited_brokers),
+            ids_cell(&self.lost_brokers),
+            self.waiting_partition_count
+        );
+        if !self.waiting_partitions.is_empty() && self.awaited_brokers.is_empty() {
+            let mut table = Table::new(["PARTITION", "REASON"]);
+            for WaitingView { topic, partition, reason } in &self.waiting_partitions {
+                table.row([format!("{}-{partition}", printable(topic)), printable(reason)]);
+            }
+            text += &format!("\n{table}");
+        }
+        if !self.kept_topics.is_empty() {
+            let mut table = Table::new([
+                "KEPT LOGS OF",
+                "TOPIC ID",
+                "STATE",
+                "PARTITIONS",
+                "END OFFSETS",
+                "BROKERS",
+            ]);
+            for kept in &self.kept_topics {
+                table.row([
+                    printable(&kept.topic),
+                    kept.topic_id.clone(),
+                    kept.state.to_owned(),
+                    kept.partitions.to_string(),
+                    kept.end_offsets.to_string(),
+                    ids_cell(&kept.brokers),
+                ]);
+            }
+            text += &format!("\n{table}");
+        }
+        let is_listed = |name: &&String| self.kept_topics.iter().any(|kept| kept.topic == **name);
+        for name in self.reserved_names.iter().filter(|name| !is_listed(name)) {
+            text += &format!(
+                "the name {} is reserved, but no broker reports its logs\n",
+                printable(name)
+            );
+        }
+        text
+    }
+}

@@ -1,0 +1,339 @@
+//! The operator's view of a recovery, and the decisions that only the operator can make.
+
+use protocol::{
+    BrokerId, DirectoryId, ErrorCode, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId,
+    TopicName,
+};
+
+use super::{
+    advance::{advanced_epoch, sorted},
+    reports::{Holders, INTERNAL_TOPICS, LogReports, Obstacle, Survey},
+};
+use crate::{
+    ClusterImage, Decision, MetadataRecord, Refusal, ResourceType, Settings,
+    record::{ConfigRecord, PartitionRecord, RecoveryRecord, RemoveTopicRecord, TopicRecord},
+    validate_topic_name,
+};
+
+/// The most partitions that an adopted topic may have.
+const ADOPTED_PARTITIONS_MAX: i32 = 100_000;
+
+/// A decision of the operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RecoveryAction {
+    /// Stop waiting for the reports of these brokers, and for logs that they cannot read.
+    GiveUpOn(Vec<BrokerId>),
+    /// Add a topic to the metadata, with its kept logs as the replicas.
+    Adopt {
+        /// The topic's name, or its id.
+        topic: String,
+        /// Whether to delete an existing topic of that name.
+        replace: bool,
+    },
+    /// Delete the kept logs of the topic with this name or id.
+    Discard(String),
+    /// Resume retention, compaction and automatic balancing.
+    Finish,
+}
+
+protocol::wire_struct! {
+    /// A partition that has had no leader since the recovery.
+    WaitingPartition {
+        topic: TopicName { 0.. },
+        partition: PartitionIndex { 0.. },
+        reason: String { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// The kept logs of one topic.
+    KeptTopic {
+        name: TopicName { 0.. },
+        topic_id: TopicId { 0.. },
+        /// The id of the topic that has this name in the metadata; zero if there is none.
+        current_id: TopicId { 0.. },
+        partitions: i32 { 0.. },
+        brokers: Vec<BrokerId> { 0.. },
+        /// The sum, over the partitions, of the highest log end offset.
+        end_offsets: i64 { 0.. },
+    }
+}
+
+impl ClusterImage {
+    /// The partitions that await log reports, each with the reason.
+    #[must_use]
+    pub fn waiting_partitions(&self, reports: &LogReports) -> Vec<WaitingPartition> {
+        let (survey, mut waiting) = (Survey::new(self, reports), Vec::new());
+        let is_complete = self.awaited_brokers(reports).is_empty();
+        for topic in self.topics().iter() {
+            for (index, _) in topic.partitions().filter(|(_, it)| self.awaits_log_reports(it)) {
+                let holders = survey.logs.get(&(topic.id, index));
+                let reason = match holders.map_or(Err(Obstacle::NoLog), |it| self.best_holders(it))
+                {
+                    _ if !is_complete => "not all brokers have reported".to_owned(),
+                    Ok(_) => "its election is due".to_owned(),
+                    Err(Obstacle::NoLog) => "no broker has a log of it".to_owned(),
+                    Err(Obstacle::Unreadable(id)) => format!("broker {id} cannot read its log"),
+                    Err(Obstacle::Inactive(id)) => {
+                        format!("broker {id} has the most complete log, and is fenced")
+                    }
+                };
+                waiting.push(WaitingPartition {
+                    topic: topic.name.clone(),
+                    partition: index,
+                    reason,
+                });
+            }
+        }
+        waiting
+    }
+
+    /// The topics that have kept logs, by name.
+    #[must_use]
+    pub fn kept_topics(&self, reports: &LogReports) -> Vec<KeptTopic> {
+        let survey = Survey::new(self, reports);
+        let summary = |(topic_id, name): (TopicId, &TopicName)| {
+            let current_id = self.topics().get(name.as_str()).map_or(TopicId::ZERO, |it| it.id);
+            let mut kept =
+                KeptTopic { name: name.clone(), topic_id, current_id, ..KeptTopic::default() };
+            for (_, holders) in survey.partitions_of(topic_id) {
+                let logs = || holders.iter().filter(|(_, log)| log.is_kept);
+                let ends = logs().filter_map(|(_, log)| Some(log.position?.log_end_offset.0));
+                kept.end_offsets = kept.end_offsets.saturating_add(ends.max().unwrap_or(0));
+                kept.partitions += i32::from(logs().next().is_some());
+                kept.brokers.extend(logs().map(|(id, _)| *id));
+            }
+            KeptTopic { brokers: sorted(kept.brokers.iter().copied()), ..kept }
+        };
+        let mut topics: Vec<_> = survey.kept_topics().into_iter().map(summary).collect();
+        topics.sort_by(|one, other| one.name.cmp(&other.name));
+        topics
+    }
+
+    /// Decides an action of the operator.
+    pub fn act_on_recovery(
+        &self,
+        action: &RecoveryAction,
+        reports: &LogReports,
+        settings: &Settings,
+    ) -> Decision<Result<(), Refusal>> {
+        let records = match action {
+            _ if !self.generation().is_recovered() => {
+                Err(refusal("The quorum was never recovered."))
+            }
+            RecoveryAction::GiveUpOn(brokers) => self.give_up_on(brokers, reports, settings),
+            RecoveryAction::Adopt { topic, replace } => {
+                self.adopt(topic, *replace, reports, settings)
+            }
+            RecoveryAction::Discard(topic) => self.discard(topic, reports),
+            RecoveryAction::Finish if self.recovery().is_collecting => {
+                Err(self.incomplete(reports))
+            }
+            RecoveryAction::Finish => {
+                Ok(vec![RecoveryRecord { is_open: false, ..self.recovery().clone() }.into()])
+            }
+        };
+        match records {
+            Ok(records) => Decision { records, response: Ok(()) },
+            Err(refusal) => Decision::unchanged(Err(refusal)),
+        }
+    }
+
+    fn give_up_on(
+        &self,
+        brokers: &[BrokerId],
+        reports: &LogReports,
+        settings: &Settings,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        let recovery = self.recovery();
+        let is_known = |id: &BrokerId| {
+            self.brokers().get(*id).is_some()
+                || recovery.expected_brokers.contains(id)
+                || recovery.lost_brokers.contains(id)
+        };
+        if let Some(id) = brokers.iter().find(|id| !is_known(id)) {
+            let message = format!("Broker {id} is neither registered nor expected.");
+            return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
+        }
+        let lost_brokers = sorted(recovery.lost_brokers.iter().chain(brokers).copied());
+        let record = MetadataRecord::from(RecoveryRecord { lost_brokers, ..recovery.clone() });
+        let mut image = self.clone();
+        image.replay(&record);
+        Ok([record].into_iter().chain(image.apply_log_reports(reports, settings).records).collect())
+    }
+
+    fn adopt(
+        &self,
+        topic: &str,
+        replace: bool,
+        reports: &LogReports,
+        settings: &Settings,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        if !self.awaited_brokers(reports).is_empty() {
+            return Err(self.incomplete(reports));
+        }
+        let survey = Survey::new(self, reports);
+        let (id, name) = find_kept(&survey, topic)?.ok_or_else(|| no_kept_logs(topic))?;
+        let mut records = Vec::new();
+        match self.topics().get(name.as_str()) {
+            Some(existing) if existing.id == id => {
+                return Err(refusal(format!(
+                    "Topic '{name}' is in the metadata. Its kept logs are on brokers that are not \
+                     among its replicas, and can only be discarded."
+                )));
+            }
+            Some(existing) if replace => {
+                records.push(RemoveTopicRecord { topic_id: existing.id }.into());
+            }
+            Some(existing) => {
+                let message = format!(
+                    "Another topic, with id {}, has the name '{name}'. Delete it, or replace it.",
+                    existing.id
+                );
+                return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+            }
+            None => {}
+        }
+        let mut image = self.clone();
+        records.iter().for_each(|record| image.replay(record));
+        let adoption = image.adoption(&survey, id, name)?;
+        adoption.iter().for_each(|record| image.replay(record));
+        records.extend(adoption);
+        records.extend(image.elections(&survey, settings));
+        records.push(self.releasing(name).into());
+        Ok(records)
+    }
+
+    fn discard(&self, topic: &str, reports: &LogReports) -> Result<Vec<MetadataRecord>, Refusal> {
+        if self.recovery().is_collecting {
+            return Err(self.incomplete(reports));
+        }
+        let survey = Survey::new(self, reports);
+        let Some((id, name)) = find_kept(&survey, topic)? else {
+            // The logs were removed by hand, or their brokers are gone.
+            let reserved = self.recovery().reserved_names.iter().find(|it| it.as_str() == topic);
+            let name = reserved.ok_or_else(|| no_kept_logs(topic))?;
+            return Ok(vec![self.releasing(name).into()]);
+        };
+        let mut partitions = self.topics().by_id(id).into_iter().flat_map(|it| it.partitions());
+        if let Some((index, _)) = partitions.find(|(_, it)| self.awaits_log_reports(it)) {
+            return Err(refusal(format!(
+                "Partition {name}-{index} has no leader yet, and may need a kept log."
+            )));
+        }
+        let mut record = self.releasing(name);
+        record.discarded_topics.push(id);
+        Ok(vec![record.into()])
+    }
+
+    /// The records that add the reported partitions of a topic, and the topic if it is unknown.
+    pub(super) fn adoption(
+        &self,
+        survey: &Survey<'_>,
+        topic_id: TopicId,
+        name: &TopicName,
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
+        validate_topic_name(name.as_str())?;
+        let last = survey.partitions_of(topic_id).next_back();
+        let (last, mut holders) = last.ok_or_else(|| no_kept_logs(name.as_str()))?;
+        let known = self.topics().by_id(topic_id);
+        if topic_id == TopicId::ZERO
+            || last.0 >= ADOPTED_PARTITIONS_MAX
+            || known.is_some_and(|topic| topic.name != *name)
+        {
+            return Err(refusal(format!("The kept logs of '{name}' do not form a valid topic.")));
+        }
+        let mut records = Vec::new();
+        if known.is_none() {
+            records.push(TopicRecord { name: name.clone(), topic_id }.into());
+            records.extend(adopted_configs(name));
+        }
+        for index in (0..=last.0).skip(known.map_or(0, |topic| topic.partition_count())) {
+            // A partition whose logs are all lost starts empty, on the brokers of another one.
+            let own = survey.logs.get(&(topic_id, PartitionIndex(index)));
+            holders = own.unwrap_or(holders);
+            let epoch = self.adopted_epoch(own).ok_or_else(|| {
+                refusal(format!("The leader epoch of {name}-{index} would overflow."))
+            })?;
+            let directory = |log_directory| own.map_or(DirectoryId::ZERO, |_| log_directory);
+            let partition = PartitionRecord {
+                topic_id,
+                partition: PartitionIndex(index),
+                replicas: holders.iter().map(|(id, _)| *id).collect(),
+                directories: holders.iter().map(|(_, log)| directory(log.directory)).collect(),
+                leader_epoch: LeaderEpoch(epoch),
+                partition_epoch: PartitionEpoch(epoch),
+                ..PartitionRecord::default()
+            };
+            records.push(partition.into());
+        }
+        Ok(records)
+    }
+
+    /// An epoch beyond any that the partition had in an earlier generation.
+    fn adopted_epoch(&self, holders: Option<&Holders<'_>>) -> Option<i32> {
+        let epochs = holders.into_iter().flatten().filter_map(|(_, log)| log.position);
+        let last = epochs.map(|position| position.last_epoch.0).max().unwrap_or(0);
+        Some(advanced_epoch(last, 1)?.max(advanced_epoch(0, self.generation().number)?))
+    }
+
+    fn releasing(&self, name: &TopicName) -> RecoveryRecord {
+        let mut record = self.recovery().clone();
+        record.reserved_names.retain(|reserved| reserved != name);
+        record
+    }
+
+    fn incomplete(&self, reports: &LogReports) -> Refusal {
+        let awaited: Vec<_> = self.awaited_brokers(reports).iter().map(|id| id.0).collect();
+        refusal(format!(
+            "Brokers {awaited:?} have not reported their logs. Start them, or declare them lost."
+        ))
+    }
+}
+
+/// The topic's configuration is lost, so it gets one that deletes nothing. An internal topic gets
+/// the settings of its automatic creation that its correctness depends on.
+fn adopted_configs(name: &TopicName) -> impl Iterator<Item = MetadataRecord> {
+    let configs: &[(&str, &str)] = match INTERNAL_TOPICS.contains(&name.as_str()) {
+        true => &[
+            ("cleanup.policy", "compact"),
+            ("compression.type", "producer"),
+            ("segment.bytes", "104857600"),
+            ("unclean.leader.election.enable", "false"),
+        ],
+        false => &[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")],
+    };
+    configs.iter().map(move |(key, value)| {
+        MetadataRecord::from(ConfigRecord {
+            resource_type: ResourceType::Topic.code(),
+            resource_name: name.to_string(),
+            name: (*key).to_owned(),
+            value: Some((*value).to_owned()),
+        })
+    })
+}
+
+/// The topic with kept logs that has this name or id.
+fn find_kept<'a>(
+    survey: &Survey<'a>,
+    topic: &str,
+) -> Result<Option<(TopicId, &'a TopicName)>, Refusal> {
+    let kept = survey.kept_topics().into_iter();
+    let mut found = kept.filter(|(id, name)| name.as_str() == topic || id.to_string() == topic);
+    match (found.next(), found.next()) {
+        (Some((one, _)), Some((other, _))) => Err(refusal(format!(
+            "Several topics named '{topic}' have kept logs. Give an id, such as {one} or {other}."
+        ))),
+        (found, _) => Ok(found),
+    }
+}
+
+fn no_kept_logs(topic: &str) -> Refusal {
+    let message = format!("No broker has reported kept logs of topic '{topic}'.");
+    Refusal::new(ErrorCode::UnknownTopicOrPartition, message)
+}
+
+fn refusal(message: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::InvalidRequest, message)
+}

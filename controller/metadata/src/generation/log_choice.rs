@@ -1,0 +1,88 @@
+//! Selects, from the logs of one partition, those that have every committed record.
+//!
+//! The log whose last record has the highest leader epoch, and then the longest, has all records
+//! that were committed up to that epoch. One case remains, as in figure 8 of the Raft paper: a later
+//! leader may have committed older records without writing one of its own, so that the highest
+//! epoch belongs to records that were never committed. High watermarks reveal that case.
+
+use protocol::{LeaderEpoch, Offset};
+
+protocol::wire_struct! {
+    /// The end of a replica's log.
+    #[derive(Copy, Eq)]
+    LogPosition {
+        /// The leader epoch of the last record; -1 if the log has no records.
+        last_epoch: LeaderEpoch { 0.. },
+        /// The first offset of that epoch in the log.
+        last_epoch_start: Offset { 0.. },
+        log_end_offset: Offset { 0.. },
+        high_watermark: Offset { 0.. },
+    }
+}
+
+impl LogPosition {
+    /// Orders logs by how much of the partition's history they have.
+    #[must_use]
+    pub fn rank(&self) -> (LeaderEpoch, Offset) {
+        (self.last_epoch, self.log_end_offset)
+    }
+
+    /// Whether this log lacks offsets that `other` knows to be committed, although it ranks higher.
+    fn lacks_committed_of(&self, other: &Self) -> bool {
+        if other.last_epoch < LeaderEpoch(0) {
+            // Retention has emptied the other log.
+            return self.log_end_offset < other.high_watermark;
+        }
+        // If records of the higher epoch are committed, an unclean election has overruled `other`.
+        let is_uncommitted = self.high_watermark <= self.last_epoch_start;
+        self.last_epoch > other.last_epoch
+            && is_uncommitted
+            && self.last_epoch_start < other.high_watermark
+    }
+}
+
+/// The rank of the most complete logs. Logs of equal rank have the same records.
+pub(super) fn best_rank(logs: &[LogPosition]) -> Option<(LeaderEpoch, Offset)> {
+    let is_complete = |log: &&LogPosition| !logs.iter().any(|other| log.lacks_committed_of(other));
+    let best = logs.iter().filter(is_complete).map(LogPosition::rank).max();
+    best.or_else(|| logs.iter().map(LogPosition::rank).max())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The best of logs given as (last epoch, its start, log end, high watermark).
+    fn best(logs: &[(i32, i64, i64, i64)]) -> Option<(i32, i64)> {
+        let position = |&(epoch, start, end, high_watermark): &(i32, i64, i64, i64)| LogPosition {
+            last_epoch: LeaderEpoch(epoch),
+            last_epoch_start: Offset(start),
+            log_end_offset: Offset(end),
+            high_watermark: Offset(high_watermark),
+        };
+        let logs: Vec<_> = logs.iter().map(position).collect();
+        best_rank(&logs).map(|(epoch, end)| (epoch.0, end.0))
+    }
+
+    #[test]
+    fn later_epoch_wins_over_a_longer_log() {
+        assert_eq!(best(&[(1, 0, 90, 10), (2, 10, 12, 10), (2, 10, 11, 10)]), Some((2, 12)));
+        assert_eq!(best(&[]), None);
+    }
+
+    #[test]
+    fn uncommitted_epoch_loses_to_records_committed_after_it() {
+        assert_eq!(best(&[(2, 5, 9, 5), (1, 0, 6, 6)]), Some((1, 6)));
+    }
+
+    #[test]
+    fn records_committed_after_an_unclean_election_win() {
+        assert_eq!(best(&[(2, 5, 9, 7), (1, 0, 20, 20)]), Some((2, 9)));
+    }
+
+    #[test]
+    fn log_emptied_by_retention_wins_only_over_logs_that_end_before_it() {
+        assert_eq!(best(&[(-1, 50, 50, 50), (1, 0, 10, 10)]), Some((-1, 50)));
+        assert_eq!(best(&[(-1, 50, 50, 50), (1, 0, 60, 10)]), Some((1, 60)));
+    }
+}

@@ -1,0 +1,273 @@
+//! Elects leaders from the logs that the brokers report after a recovery.
+//!
+//! The reports of all brokers are awaited, not only those of a partition's replicas: a reassignment
+//! that the recovered metadata lacks may have moved the partition to any broker. A broker reports
+//! only after it has applied an image in which the partition has no leader, so its log no longer
+//! changes.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use protocol::{BrokerEpoch, BrokerId, DirectoryId, Offset, PartitionIndex, TopicId, TopicName};
+
+use super::{
+    advance::sorted,
+    log_choice::{LogPosition, best_rank},
+};
+use crate::{
+    ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, Partition, Settings,
+    record::{PartitionChangeRecord, RecoveryRecord},
+};
+
+/// The limit on the elections of one decision. The next report continues with the rest.
+const ELECTIONS_PER_DECISION_MAX: usize = 5000;
+
+/// Kafka's internal topics. Clients cannot use their names, so their kept logs are always adopted.
+pub(super) const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+
+protocol::wire_struct! {
+    /// One log of a broker.
+    ReportedLog {
+        topic: TopicName { 0.. },
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+        directory: DirectoryId { 0.. },
+        /// Whether the log is set aside, because the metadata does not assign it to the broker.
+        is_kept: bool { 0.. },
+        /// Null if the broker cannot read the log.
+        position: Option<LogPosition> { 0.. },
+    }
+}
+
+/// The latest report of each broker. Clones share the reports.
+#[derive(Clone, Debug, Default)]
+pub struct LogReports(BTreeMap<BrokerId, (BrokerEpoch, Arc<[ReportedLog]>)>);
+
+impl LogReports {
+    /// Replaces a broker's report, unless that is from a later registration.
+    pub fn insert(&mut self, broker: BrokerId, epoch: BrokerEpoch, logs: Vec<ReportedLog>) {
+        if self.0.get(&broker).is_none_or(|(known, _)| *known <= epoch) {
+            self.0.insert(broker, (epoch, logs.into()));
+        }
+    }
+
+    /// The reports of the current registrations. A restart may have shortened a broker's logs.
+    fn current<'a>(
+        &'a self,
+        image: &ClusterImage,
+    ) -> impl Iterator<Item = (BrokerId, &'a [ReportedLog])> {
+        self.0.iter().filter_map(move |(id, (epoch, logs))| {
+            let broker = image.brokers().get(*id).filter(|broker| broker.epoch == *epoch)?;
+            let is_lost = !broker.is_active() && image.recovery().lost_brokers.contains(id);
+            (!is_lost).then_some((*id, &**logs))
+        })
+    }
+}
+
+/// The logs of one partition, each with its broker.
+pub(super) type Holders<'a> = Vec<(BrokerId, &'a ReportedLog)>;
+
+/// The current reports, by partition.
+pub(super) struct Survey<'a> {
+    pub(super) reporters: Vec<BrokerId>,
+    pub(super) logs: BTreeMap<(TopicId, PartitionIndex), Holders<'a>>,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) fn new(image: &ClusterImage, reports: &'a LogReports) -> Self {
+        let mut survey = Self { reporters: Vec::new(), logs: BTreeMap::new() };
+        let discarded = &image.recovery().discarded_topics;
+        for (broker, logs) in reports.current(image) {
+            survey.reporters.push(broker);
+            for log in logs.iter().filter(|log| !log.is_kept || !discarded.contains(&log.topic_id))
+            {
+                let holders = survey.logs.entry((log.topic_id, log.partition)).or_default();
+                if holders.last().is_none_or(|(last, _)| *last != broker) {
+                    holders.push((broker, log));
+                }
+            }
+        }
+        survey
+    }
+
+    /// The name of each topic that has kept logs.
+    pub(super) fn kept_topics(&self) -> BTreeMap<TopicId, &'a TopicName> {
+        let kept = self.logs.values().flatten().map(|(_, log)| *log).filter(|log| log.is_kept);
+        kept.map(|log| (log.topic_id, &log.topic)).collect()
+    }
+
+    /// The reported partitions of a topic, in ascending order.
+    pub(super) fn partitions_of(
+        &self,
+        id: TopicId,
+    ) -> impl DoubleEndedIterator<Item = (PartitionIndex, &Holders<'a>)> {
+        let range = (id, PartitionIndex(0))..=(id, PartitionIndex(i32::MAX));
+        self.logs.range(range).map(|((_, index), holders)| (*index, holders))
+    }
+}
+
+/// Why a partition cannot be elected although all brokers have reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    NoLog,
+    Unreadable(BrokerId),
+    Inactive(BrokerId),
+}
+
+impl ClusterImage {
+    /// The brokers whose reports are missing. Nothing is elected or adopted without them.
+    #[must_use]
+    pub fn awaited_brokers(&self, reports: &LogReports) -> Vec<BrokerId> {
+        let recovery = self.recovery();
+        let reporters: Vec<_> = reports.current(self).map(|(id, _)| id).collect();
+        let registered = self.brokers().iter().map(|broker| broker.id);
+        let all = registered.chain(recovery.expected_brokers.iter().copied());
+        sorted(all.filter(|id| !reporters.contains(id) && !recovery.lost_brokers.contains(id)))
+    }
+
+    /// Acts on the reports once they are complete: adopts the kept logs that certainly belong to
+    /// the cluster, reserves the names of the others, and elects leaders.
+    pub fn apply_log_reports(&self, reports: &LogReports, settings: &Settings) -> Decision<()> {
+        if !self.generation().is_recovered() || !self.awaited_brokers(reports).is_empty() {
+            return Decision::unchanged(());
+        }
+        let survey = Survey::new(self, reports);
+        let (mut image, mut records) = (self.clone(), Vec::new());
+        let mut reserved = self.recovery().reserved_names.clone();
+        for (id, name) in survey.kept_topics() {
+            let existing = image.topics().get(name.as_str()).map(|topic| topic.id);
+            let is_internal = INTERNAL_TOPICS.contains(&name.as_str());
+            // A topic never loses partitions, so further ones with its id were created later.
+            if existing == Some(id) || existing.is_none() && is_internal {
+                let adoption = image.adoption(&survey, id, name).unwrap_or_default();
+                adoption.iter().for_each(|record| image.replay(record));
+                records.extend(adoption);
+            } else if existing.is_none() {
+                reserved.push(name.clone());
+            }
+        }
+        records.extend(image.elections(&survey, settings));
+        let recovery = RecoveryRecord {
+            is_collecting: false,
+            expected_brokers: Vec::new(),
+            reserved_names: sorted(reserved),
+            ..self.recovery().clone()
+        };
+        if recovery != *self.recovery() {
+            records.push(recovery.into());
+        }
+        Decision { records, response: () }
+    }
+
+    /// The records that elect a leader for each waiting partition that can have one.
+    pub(super) fn elections(
+        &self,
+        survey: &Survey<'_>,
+        settings: &Settings,
+    ) -> Vec<MetadataRecord> {
+        let elections = survey.logs.iter().filter_map(|((topic_id, index), holders)| {
+            let partition = self.topics().partition(*topic_id, *index);
+            let partition = partition.filter(|partition| self.awaits_log_reports(partition))?;
+            let best = self.best_holders(holders).ok()?;
+            let change = PartitionChangeRecord {
+                topic_id: *topic_id,
+                partition: *index,
+                ..Default::default()
+            };
+            let mut changes = election(change, partition, holders, &best, &survey.reporters);
+            let leader = changes.last()?.leader;
+            let whole = PartitionChangeRecord { leader, ..changes.first()?.clone() };
+            changes.extend(self.completion_after(&whole, settings));
+            Some(changes)
+        });
+        elections.take(ELECTIONS_PER_DECISION_MAX).flatten().map(MetadataRecord::from).collect()
+    }
+
+    /// The active brokers that have the most complete log.
+    pub(super) fn best_holders(&self, holders: &Holders<'_>) -> Result<Vec<BrokerId>, Obstacle> {
+        let mut readable = Vec::new();
+        for (id, log) in holders {
+            let is_online = self.brokers().get(*id).is_some_and(|it| it.has_online(log.directory));
+            match log.position.filter(|_| is_online) {
+                Some(position) => readable.push((*id, position)),
+                None if self.recovery().lost_brokers.contains(id) => {}
+                None => return Err(Obstacle::Unreadable(*id)),
+            }
+        }
+        let positions: Vec<_> = readable.iter().map(|(_, position)| *position).collect();
+        let rank = best_rank(&positions).ok_or(Obstacle::NoLog)?;
+        let best = readable.iter().filter(|(_, position)| position.rank() == rank);
+        let (active, inactive): (Vec<_>, Vec<_>) =
+            best.map(|(id, _)| *id).partition(|id| self.brokers().is_active(*id));
+        match inactive.first() {
+            Some(id) if active.is_empty() => Err(Obstacle::Inactive(*id)),
+            _ => Ok(active),
+        }
+    }
+}
+
+/// The changes that make one of `best` the leader. `change` only names the partition.
+fn election(
+    change: PartitionChangeRecord,
+    partition: &Partition,
+    holders: &Holders<'_>,
+    best: &[BrokerId],
+    reporters: &[BrokerId],
+) -> Vec<PartitionChangeRecord> {
+    let log_of = |id: BrokerId| holders.iter().find(|(at, _)| *at == id).map(|(_, log)| *log);
+    let replicas = with_best_holders(partition, best, |id| log_of(id)?.position);
+    let directory = |id: &BrokerId| match log_of(*id).filter(|log| log.position.is_some()) {
+        Some(log) => log.directory,
+        None => partition.directory(*id).unwrap_or_default(),
+    };
+    let isr: Vec<_> = replicas.iter().copied().filter(|id| best.contains(id)).collect();
+    let leader = isr.first().copied();
+    // If the replicas have changed, a later reassignment has replaced the one in the metadata.
+    let is_replaced = replicas != partition.replicas;
+    let cleared = |ids: &[BrokerId]| (is_replaced && !ids.is_empty()).then(Vec::new);
+    let assignment = PartitionChangeRecord {
+        directories: Some(replicas.iter().map(directory).collect()),
+        adding_replicas: cleared(&partition.adding_replicas),
+        removing_replicas: cleared(&partition.removing_replicas),
+        previous_replicas: cleared(&partition.previous_replicas),
+        empty_replicas: cleared(&partition.empty_replicas),
+        replicas: Some(replicas.clone()),
+        ..change.clone()
+    };
+    let is_known = |id: &BrokerId| {
+        reporters.contains(id) && log_of(*id).is_none_or(|it| it.position.is_some())
+    };
+    if replicas.iter().all(is_known) {
+        // The ISR comes first, so that the election counts as a clean one.
+        let isr = PartitionChangeRecord { isr: Some(isr), ..assignment };
+        return vec![isr, PartitionChangeRecord { leader, ..change }];
+    }
+    // A lost replica may have had more records, so this is an unclean election.
+    vec![PartitionChangeRecord {
+        isr: Some(leader.into_iter().collect()),
+        leader,
+        leader_recovery_state: Some(LeaderRecoveryState::Recovering),
+        ..assignment
+    }]
+}
+
+/// The replicas, changed so that they include one of `best`. A broker that a lost reassignment had
+/// added takes the place of one that it had removed, whose log is empty.
+fn with_best_holders(
+    partition: &Partition,
+    best: &[BrokerId],
+    position_of: impl Fn(BrokerId) -> Option<LogPosition>,
+) -> Vec<BrokerId> {
+    let mut replicas = partition.replicas.clone();
+    let is_vacant = |id: BrokerId| {
+        !best.contains(&id) && position_of(id).is_some_and(|at| at.log_end_offset == Offset(0))
+    };
+    for holder in best.iter().filter(|id| !partition.replicas.contains(id)) {
+        if let Some(vacant) = replicas.iter_mut().find(|id| is_vacant(**id)) {
+            *vacant = *holder;
+        }
+    }
+    if !replicas.iter().any(|id| best.contains(id)) {
+        replicas.extend(best.first());
+    }
+    replicas
+}

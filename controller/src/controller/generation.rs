@@ -1,0 +1,119 @@
+//! The APIs of disaster recovery: generations, log reports, the operator's actions and backups.
+
+use metadata::{Refusal, record::QuorumGeneration};
+use protocol::{ErrorCode, Timestamp};
+
+use super::{Controller, locked};
+use crate::{
+    backup::Backup,
+    generation::{
+        ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest, ReportLogsRequest,
+        WAITING_PARTITIONS_MAX,
+    },
+};
+
+impl Controller {
+    /// Handles QuorumGeneration. If the sender's generation is newer, this controller stops.
+    ///
+    /// # Errors
+    /// INCONSISTENT_CLUSTER_ID.
+    pub fn exchange_generations(
+        &self,
+        request: &QuorumGenerationRequest,
+    ) -> Result<QuorumGeneration, ErrorCode> {
+        if *request.cluster_id != *self.cluster_id {
+            return Err(ErrorCode::InconsistentClusterId);
+        }
+        self.generation_guard.admits(request.generation);
+        Ok(self.quorum.generation().unwrap_or_default())
+    }
+
+    /// Checks the generation of a Raft request. A request of another cluster is refused later, with
+    /// a warning.
+    pub(super) fn check_generation(
+        &self,
+        cluster_id: &str,
+        generation: QuorumGeneration,
+    ) -> Result<(), ErrorCode> {
+        let is_admitted =
+            *cluster_id != *self.cluster_id || self.generation_guard.admits(generation);
+        if is_admitted { Ok(()) } else { Err(ErrorCode::InconsistentVoterSet) }
+    }
+
+    /// Handles ReportLogs. The reports are kept in memory only: brokers repeat them.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER, STALE_BROKER_EPOCH.
+    pub async fn report_logs(&self, request: ReportLogsRequest) -> Result<(), ErrorCode> {
+        self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
+        let ReportLogsRequest { broker_id, broker_epoch, logs } = request;
+        let image = self.image();
+        if image.brokers().get(broker_id).is_none_or(|broker| broker.epoch != broker_epoch) {
+            return Err(ErrorCode::StaleBrokerEpoch);
+        }
+        let reports = {
+            let mut reports = locked(&self.log_reports);
+            reports.insert(broker_id, broker_epoch, logs);
+            reports.clone()
+        };
+        if image.apply_log_reports(&reports, &self.settings).records.is_empty() {
+            return Ok(());
+        }
+        self.decide(move |image, context| image.apply_log_reports(&reports, context.settings)).await
+    }
+
+    /// Handles ManageRecovery.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER; INVALID_REQUEST for several actions.
+    pub async fn manage_recovery(
+        &self,
+        request: &ManageRecoveryRequest,
+    ) -> Result<ManageRecoveryResponse, ErrorCode> {
+        let (mut actions, reports) = (request.actions(), locked(&self.log_reports).clone());
+        let result = match actions.pop() {
+            Some(_) if !actions.is_empty() => return Err(ErrorCode::InvalidRequest),
+            Some(action) => {
+                let reports = reports.clone();
+                self.decide(move |image, context| {
+                    image.act_on_recovery(&action, &reports, context.settings)
+                })
+                .await?
+            }
+            None => {
+                self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;
+                Ok(())
+            }
+        };
+        let (image, mut response) = (self.image(), ManageRecoveryResponse::default());
+        if let Err(Refusal { error, message }) = result {
+            (response.error_code, response.error_message) = (error, Some(message));
+        } else if image.generation().is_recovered() {
+            let mut waiting = image.waiting_partitions(&reports);
+            response.waiting_partition_count = i32::try_from(waiting.len()).unwrap_or(i32::MAX);
+            waiting.truncate(WAITING_PARTITIONS_MAX);
+            response.waiting_partitions = waiting;
+            response.recovery = image.recovery().clone();
+            response.awaited_brokers = image.awaited_brokers(&reports);
+            response.kept_topics = image.kept_topics(&reports);
+        }
+        Ok(response)
+    }
+
+    /// The metadata that this controller has applied, whether or not it is active.
+    #[must_use]
+    pub fn backup(&self, now: Timestamp) -> Backup {
+        let applied = self.published.current();
+        Backup {
+            cluster_id: self.cluster_id.to_string(),
+            node_id: self.key.node_id,
+            taken_at: now,
+            index: applied.index(),
+            committed_index: applied.index(),
+            last_term: applied.last.map(|last| last.term),
+            term: self.quorum.info().term,
+            latest_generation: applied.image.generation(),
+            image: applied.image.clone(),
+        }
+    }
+}

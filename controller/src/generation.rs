@@ -1,0 +1,108 @@
+//! The APIs of quorum generations, all Ottla-specific. A disaster recovery starts a new generation,
+//! and nodes of different generations do not work together.
+
+pub(crate) mod guard;
+
+pub use self::{exchange::*, manage::*, report::*};
+
+/// QuorumGeneration: the first request on a broker's connection to a controller. Controllers also
+/// send it, to find out whether they were superseded.
+mod exchange {
+    use metadata::record::QuorumGeneration;
+    use protocol::ErrorCode;
+
+    protocol::api! {
+        key QuorumGeneration, versions 0..=0, flexible 0..;
+
+        /// Announces the sender's generation. A controller of an older one stops.
+        request QuorumGenerationRequest {
+            cluster_id: String { 0.. },
+            generation: QuorumGeneration { 0.. },
+        }
+
+        /// The generation of the controller's log, or the one that the broker has accepted.
+        response QuorumGenerationResponse {
+            error_code: ErrorCode { 0.. },
+            /// Generation 0 also for a controller without a log.
+            generation: QuorumGeneration { 0.. },
+        }
+    }
+}
+
+/// ReportLogs: a broker reports the logs that a recovery needs to know.
+mod report {
+    use metadata::generation::ReportedLog;
+    use protocol::{BrokerEpoch, BrokerId, ErrorCode};
+
+    protocol::api! {
+        key ReportLogs, versions 0..=0, flexible 0..;
+
+        /// Replaces the broker's previous report.
+        request ReportLogsRequest {
+            broker_id: BrokerId { 0.. },
+            broker_epoch: BrokerEpoch { 0.. },
+            /// The replicas of partitions that await reports, and then the kept logs.
+            logs: Vec<ReportedLog> { 0.. },
+        }
+
+        response ReportLogsResponse {
+            error_code: ErrorCode { 0.. },
+        }
+    }
+}
+
+/// ManageRecovery: describes the last recovery, after an optional action.
+mod manage {
+    use metadata::{
+        generation::{KeptTopic, RecoveryAction, WaitingPartition},
+        record::RecoveryRecord,
+    };
+    use protocol::{BrokerId, ErrorCode};
+
+    /// The most waiting partitions that a response names.
+    pub const WAITING_PARTITIONS_MAX: usize = 100;
+
+    protocol::api! {
+        key ManageRecovery, versions 0..=0, flexible 0..;
+
+        /// At most one action. Without one, nothing changes.
+        request ManageRecoveryRequest {
+            lost_brokers: Vec<BrokerId> { 0.. },
+            /// The name or id of a topic to adopt.
+            adopt: Option<String> { 0.. },
+            /// Whether `adopt` deletes an existing topic of that name.
+            replace: bool { 0.. },
+            /// The name or id of a topic whose kept logs are to be deleted.
+            discard: Option<String> { 0.. },
+            finish: bool { 0.. },
+        }
+
+        /// The state after the action.
+        response ManageRecoveryResponse {
+            error_code: ErrorCode { 0.. },
+            error_message: Option<String> { 0.. },
+            recovery: RecoveryRecord { 0.. },
+            /// The brokers whose log reports are missing.
+            awaited_brokers: Vec<BrokerId> { 0.. },
+            waiting_partition_count: i32 { 0.. },
+            /// The first [`WAITING_PARTITIONS_MAX`] of them.
+            waiting_partitions: Vec<WaitingPartition> { 0.. },
+            kept_topics: Vec<KeptTopic> { 0.. },
+        }
+    }
+
+    impl ManageRecoveryRequest {
+        /// The actions in the request.
+        #[must_use]
+        pub fn actions(&self) -> Vec<RecoveryAction> {
+            let (lost, replace) = (self.lost_brokers.clone(), self.replace);
+            let actions = [
+                (!lost.is_empty()).then_some(RecoveryAction::GiveUpOn(lost)),
+                self.adopt.clone().map(|topic| RecoveryAction::Adopt { topic, replace }),
+                self.discard.clone().map(RecoveryAction::Discard),
+                self.finish.then_some(RecoveryAction::Finish),
+            ];
+            actions.into_iter().flatten().collect()
+        }
+    }
+}
