@@ -1,6 +1,8 @@
 //! A simulated machine: its disk, stores, clock and network address, and the node process that runs
 //! on it.
 
+mod recover;
+
 use std::{
     collections::BTreeMap,
     fmt,

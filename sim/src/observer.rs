@@ -35,7 +35,7 @@ use std::{
 };
 
 use broker::observer::{Event, ReplicaId};
-use controller::{HardState, Milestone};
+use controller::{HardState, Milestone, rebuild::RebuiltQuorum};
 use metadata::{ClusterImage, MetadataRecord, config::Overrides};
 use protocol::{
     BrokerId, Offset, TopicName, TopicPartition, api::fetch::PartitionData, records::BatchHeader,
@@ -125,7 +125,17 @@ impl Observer {
 
     /// Records that the controller of a stopped node lost its store.
     pub fn controller_store_lost(&self, controller: BrokerId) {
-        self.model().quorum.voter_lost_disk(controller);
+        self.model().history_of(controller).quorum.voter_lost_disk(controller);
+    }
+
+    /// Records that a stopped controller has become the only voter of a new quorum generation.
+    pub(crate) fn quorum_recovered(&self, controller: BrokerId, quorum: &RebuiltQuorum) {
+        self.check(|model| model.quorum_recovered(controller, quorum));
+    }
+
+    /// Records that a stopped controller of a former generation has emptied its store.
+    pub(crate) fn controller_rejoined(&self, controller: BrokerId) {
+        self.model().controller_rejoined(controller);
     }
 
     /// Records an injected disk fault, so that the damage is not reported as a violation.
@@ -225,6 +235,11 @@ impl ProcessObserver {
         });
     }
 
+    /// Like [`Self::check`], on the metadata history that this node's controller has.
+    fn check_controller(&self, check: impl FnOnce(&mut Model) -> CheckResult) {
+        self.check(|model| check(model.history_of(self.broker)));
+    }
+
     /// Reads a replica's log from the disk, if it exists.
     fn read_log(&self, replica: ReplicaId) -> Option<DiskLog> {
         let files = self.files.partition(&self.directory(replica)?, replica.topic)?;
@@ -302,45 +317,45 @@ impl controller::Observer for ProcessObserver {
         records: &[MetadataRecord],
         image: &ClusterImage,
     ) {
-        self.check(|model| model.applied(node, term, index, records, image));
+        self.check_controller(|model| model.applied(node, term, index, records, image));
     }
 
     fn restored(&self, node: BrokerId, _: u64, index: u64, image: &ClusterImage) {
-        self.check(|model| model.restored(node, index, image));
+        self.check_controller(|model| model.restored(node, index, image));
     }
 
     fn vowed(&self, node: BrokerId, hard_state: HardState) {
-        self.check(|model| model.on_hard_state(node, hard_state));
+        self.check_controller(|model| model.on_hard_state(node, hard_state));
     }
 
     fn remembered(&self, node: BrokerId, hard_states: &[HardState]) {
-        self.check(|model| model.on_recovered(node, hard_states));
+        self.check_controller(|model| model.on_recovered(node, hard_states));
     }
 
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
-        self.check(|model| model.reached(node, milestone, index));
+        self.check_controller(|model| model.reached(node, milestone, index));
     }
 
     fn voters_appended(&self, _: BrokerId, index: u64, voters: &[BrokerId]) {
-        self.check(|model| {
+        self.check_controller(|model| {
             model.quorum.voters_appended(index, voters);
             Ok(())
         });
     }
 
     fn voters_applied(&self, _: BrokerId, index: u64, voters: &[BrokerId]) {
-        self.check(|model| {
+        self.check_controller(|model| {
             model.quorum.voters_applied(index, voters);
             Ok(())
         });
     }
 
     fn active(&self, node: BrokerId, term: u64) {
-        self.check(|model| model.active(node, term));
+        self.check_controller(|model| model.active(node, term));
     }
 
     fn acknowledged(&self, node: BrokerId, after: i64) {
-        self.check(|model| model.acknowledged(node, after));
+        self.check_controller(|model| model.acknowledged(node, after));
     }
 }
 

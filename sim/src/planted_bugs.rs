@@ -175,6 +175,10 @@ planted_bugs! {
     offset_fetch_ignores_pending_offsets,
     removed_leader_stays_active,
     lease_assumes_sole_voter_is_leader,
+    recovery_trusts_stale_isr,
+    recovery_keeps_producer_ids,
+    recovery_deletes_unknown_logs,
+    broker_accepts_older_generation,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -29,6 +29,7 @@ mod quorum;
 mod raw_producer;
 mod reassignment;
 mod rebalances;
+mod recovery;
 mod recreation;
 mod replaced_disk;
 mod scale;
@@ -217,6 +218,14 @@ scenarios! {
     }
     TWO_SPARE_CONTROLLERS on (voter_changes::one_voter_and_two_spares) {
         voter_changes::wiped_first_voter_does_not_lead_from_its_old_log,
+    }
+    RECOVERY on (three_brokers) {
+        recovery::stale_survivor_elects_the_most_complete_log,
+        recovery::old_controllers_return_and_stop,
+        recovery::old_backup_is_restored_and_loses_no_log,
+    }
+    RECOVERY_SWARMS on (recovery::several_voters) {
+        recovery::recovery_swarm,
     }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,

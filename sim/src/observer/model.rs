@@ -1,6 +1,8 @@
 //! The observer's model of the cluster, and how each event changes it. An event is first checked
 //! against the state before it, then applied; some checks run again on the new state.
 
+mod generations;
+
 use std::collections::BTreeMap;
 
 use broker::observer::{Event, ReplicaId};
@@ -8,6 +10,7 @@ use controller::{HardState, Milestone};
 use metadata::{
     ClusterImage, MetadataRecord, MetadataVersion, Partition as Decided,
     config::{Overrides, TopicConfig},
+    record::QuorumGeneration,
 };
 use protocol::{
     BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, api::fetch::PartitionData,
@@ -38,6 +41,7 @@ pub(crate) struct Model {
     /// The static configuration, which is the same on all nodes.
     static_config: Overrides,
     pub(crate) quorum: Quorum,
+    former: Vec<generations::FormerHistory>,
     pub(crate) machines: BTreeMap<BrokerId, Machine>,
     /// All topics, including deleted ones.
     pub(crate) topics: BTreeMap<TopicId, Topic>,
@@ -58,10 +62,12 @@ pub(crate) struct Machine {
     is_damaged: bool,
     /// The index of the broker's published image.
     pub(crate) published: Option<i64>,
+    /// The latest generation that the broker has published since its disk was new.
+    generation: QuorumGeneration,
 }
 
 /// A topic, with the weakest configuration that it ever had, since brokers apply changes late.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Topic {
     name: TopicName,
     pub(crate) min_insync_replicas: usize,
@@ -155,7 +161,7 @@ impl Model {
         machine.is_up = false;
         machine.published = None;
         machine.epoch_at_end = epoch.unwrap_or(machine.epoch_at_end);
-        self.quorum.progress.remove(&broker);
+        self.history_of(broker).quorum.progress.remove(&broker);
         for (losses, replica) in replicas_on(&mut self.partitions, broker) {
             if exit_kind != ExitKind::Clean {
                 losses.stopped_uncleanly(broker, exit_kind == ExitKind::PowerLost);
@@ -166,7 +172,8 @@ impl Model {
     }
 
     pub(crate) fn wiped(&mut self, broker: BrokerId) {
-        self.machines.entry(broker).or_default().is_damaged = false;
+        let machine = self.machines.entry(broker).or_default();
+        (machine.is_damaged, machine.generation) = (false, QuorumGeneration::default());
         for partition in self.partitions.values_mut() {
             if partition.replicas.remove(&broker).is_some() {
                 partition.losses.stopped_uncleanly(broker, true);
@@ -419,7 +426,12 @@ impl Model {
     ) -> CheckResult {
         let machine = self.machines.entry(broker).or_default();
         let before = machine.published.replace(index);
-        invariant::published_prefix::check(&self.quorum, broker, before, index, image.digest())
+        let generation = std::mem::replace(&mut machine.generation, image.generation());
+        let (quorum, digest) = (self.quorum_of(image), image.digest());
+        generations::check_published(broker, generation, image.generation())
+            .and_then(|()| {
+                invariant::published_prefix::check(quorum, broker, before, index, digest)
+            })
             .map_err(|finding| self.violation(finding, None))
     }
 

@@ -1,0 +1,17 @@
+//! A recovery elects leaders from its stale ISR.
+//!
+//! A replica that left the ISR after the survivor's last entry lacks committed records. As the leader
+//! it makes the other replicas truncate them.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::LEADER_COMPLETENESS;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::RecoveryTrustsStaleIsr,
+    title: "A recovery elects leaders from its stale ISR",
+    tier: Tier::A,
+    hunting_ground: "stale_survivor_elects_the_most_complete_log",
+    properties: &[LEADER_COMPLETENESS],
+};

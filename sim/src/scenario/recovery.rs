@@ -1,0 +1,297 @@
+//! Scenarios in which the quorum loses its majority for good, and is recovered.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use broker::recover::RecoverOptions;
+use controller::{
+    backup::{Backup, MetadataBackupRequest},
+    generation::{ManageRecoveryRequest, ManageRecoveryResponse},
+};
+use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
+use protocol::ErrorCode;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    cluster::as_violation,
+    group_fixture::require,
+    partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to},
+};
+use crate::{
+    cluster_spec::ClusterSpec,
+    convergence,
+    invariant::{self, AckGuarantee},
+    machine::Machine,
+    nemesis::{self, CLUSTER_FAULTS, FaultKind, schedule::FaultSchedule},
+    property::{ACKED_RECORDS_PRESENT, UNIQUE_PRODUCER_IDS},
+    workload::{
+        Flush, StopSignal,
+        consume::{read_everything, read_log},
+        create,
+        produce::{ProducerWorkload, Writer},
+        producer_ids::ProducerIdWorkload,
+        small_topic,
+    },
+    world::World,
+};
+
+/// The length of each period of faults in the swarm.
+const FAULT_TIME: Duration = Duration::from_secs(12);
+
+/// How long the operator repeats a step.
+const STEP_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The survivor's ISR lists a replica that has since fallen behind, and that replica is the first
+/// to return. It must not lead.
+pub(super) async fn stale_survivor_elects_the_most_complete_log(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(5).await?;
+    let (survivor, lost) = survivor_and_others(&world);
+    let index = world.cast.applied();
+    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    survivor.kill();
+    let behind = world.leader(&fixture.partition).await?;
+    behind.stop().await?;
+    fixture.write(5).await?;
+
+    let complete: Vec<_> = world.brokers().filter(|it| it.id() != behind.id()).collect();
+    lost.iter().chain(complete.iter().copied()).for_each(Machine::kill);
+    sleep_up_to(2).await;
+    survivor.recover_quorum(RecoverOptions::default()).await?;
+    for machine in [&survivor, &behind] {
+        machine.start();
+        machine.wait_until_serving().await?;
+    }
+    sleep(Duration::from_secs(3)).await;
+    let leader = world.cast.leader_of(&fixture.partition);
+    ensure!(leader.is_none(), "{leader:?} leads before all replicas have reported");
+    complete.into_iter().for_each(Machine::start);
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await
+}
+
+/// Two of the old controllers return while the recovered one is down. They form a majority, but no
+/// broker follows them, and they stop. Then they join the new quorum.
+pub(super) async fn old_controllers_return_and_stop(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(5).await?;
+    let (survivor, lost) = survivor_and_others(&world);
+    survivor.stop().await?;
+    let refusal = survivor.recover_quorum(RecoverOptions::default()).await;
+    ensure!(refusal.is_err(), "a quorum with a majority was recovered");
+    lost.iter().for_each(Machine::kill);
+    recover(&survivor, RecoverOptions::default()).await?;
+    survivor.start();
+    wait_for_reports(&world).await?;
+    fixture.write(5).await?;
+    world.wait_for_metadata_propagation().await?;
+
+    // The brokers must remember the generation by themselves.
+    let restarted = world.followers(&fixture.partition).await?.remove(0);
+    survivor.kill();
+    restarted.kill();
+    let isolations: Vec<_> =
+        lost.iter().map(|it| world.isolate_from(it, world.brokers())).collect();
+    lost.iter().for_each(Machine::start);
+    sleep(Duration::from_secs(5)).await;
+    restarted.start();
+    drop(isolations);
+    for old in &lost {
+        let error = old.wait_for_exit_error().await?;
+        ensure!(error.contains("--rejoin"), "an old controller exited with: {error}");
+    }
+    sleep_up_to(2).await;
+    survivor.start();
+    for old in &lost {
+        old.rejoin_quorum().await?;
+    }
+    nemesis::heal(&world).await?;
+    grow_quorum(&world).await?;
+    survivor.kill();
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await
+}
+
+/// All controllers are lost, and the backup predates a topic and a block of producer ids. The
+/// topic's logs are kept until the operator adopts them.
+pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let request = MetadataBackupRequest { catch_up: true };
+    let backup = Backup::decode(&fixture.cluster.any().await?.call(&request).await?.file)?;
+    fixture.write(5).await?;
+    let topic = small_topic("later", 1, Flush::Sometime).replication_factor(3);
+    let later = create(&fixture.cluster, topic).await?.remove(0);
+    let cluster = fixture.cluster.clone();
+    let sent = send(&world.history, cluster, &later, 100..105, reliable_options()).await;
+    ensure!(sent.iter().all(|(_, result)| result.is_ok()), "a send failed: {sent:?}");
+
+    // One broker meets the older metadata when it starts, and the others while they run.
+    let restarted = world.any_broker();
+    restarted.kill();
+    let (target, others) = survivor_and_others(&world);
+    others.iter().for_each(Machine::kill);
+    target.replace()?;
+    let mut options = RecoverOptions::default();
+    options.restore = Some(("backup".to_owned(), backup));
+    recover(&target, options).await?;
+    target.start();
+    restarted.start();
+    let kept = wait_for_reports(&world).await?.kept_topics;
+    let is_kept =
+        matches!(&kept[..], [only] if only.name == later.topic && only.brokers.len() == 3);
+    require(is_kept, ACKED_RECORDS_PRESENT, &format!("the kept logs are {kept:?}"))?;
+    let creation = create(&fixture.cluster, small_topic("later", 1, Flush::Sometime)).await;
+    let is_unknown = world.cast.leader_epoch_of(&later).is_none();
+    ensure!(is_unknown, "a new topic took the name of the kept logs: {creation:?}");
+
+    let adopt = ManageRecoveryRequest { adopt: Some("later".to_owned()), ..Default::default() };
+    manage(&world, &adopt).await?;
+    manage(&world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await?;
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await?;
+    let log = read_log(&world.history, &fixture.cluster, &later).await?;
+    let values = log.iter().filter_map(|record| record.value.as_ref());
+    let is_complete = values.eq(sent.iter().map(|(value, _)| value));
+    require(is_complete, ACKED_RECORDS_PRESENT, "the adopted topic lacks records")
+}
+
+/// A random shape with several voters.
+pub(super) fn several_voters() -> ClusterSpec {
+    let has_several =
+        |spec: &ClusterSpec| spec.nodes.iter().filter(|it| it.is_controller).count() > 1;
+    std::iter::repeat_with(ClusterSpec::random).find(has_several).expect("the iterator is endless")
+}
+
+/// Acknowledged records survive the recovery from a stale store, with random faults before it,
+/// while the survivor is down, during the rewrite, and while the brokers report their logs.
+pub(super) async fn recovery_swarm(world: World) -> Result<()> {
+    let flush =
+        if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
+    // With corrupt or unreadable logs the operator has to decide which brokers to give up on.
+    let needs_operator = [FaultKind::BitRot, FaultKind::IoError, FaultKind::FullDisk];
+    let kinds = CLUSTER_FAULTS.iter().copied().filter(|kind| !needs_operator.contains(kind));
+    let faults = FaultSchedule::random(&kinds.collect::<Vec<_>>(), flush);
+    world.start().await?;
+    let (cluster, stop) = (world.client().await?, StopSignal::default());
+    let topic = small_topic("orders", thread_rng().gen_range(1..5), flush);
+    let partitions = create(&cluster, topic).await?;
+    let writers = [Writer { patience: Duration::from_secs(600), ..Writer::SAFE }];
+    let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
+    let id_requester = ProducerIdWorkload::start(&world, &stop);
+
+    for _ in 0..thread_rng().gen_range(1..=2) {
+        faults.run(&world, FAULT_TIME).await?;
+        nemesis::heal(&world).await?;
+        convergence::wait_for_convergence(&world).await?;
+        lose_quorum_and_recover(&world, &faults).await?;
+        faults.run(&world, FAULT_TIME).await?;
+        nemesis::heal(&world).await?;
+        wait_for_reports(&world).await?;
+        grow_quorum(&world).await?;
+    }
+    manage(&world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await?;
+    convergence::wait_for_convergence(&world).await?;
+    stop.stop();
+    let (sends, ids) = (producers.finish().await?, id_requester.finish().await?);
+    convergence::wait_for_quiescence(&world).await?;
+    let logs = read_everything(&world.history, &cluster, &partitions).await?;
+    let records = invariant::records::check(&sends, &logs, &AckGuarantee::Kept);
+    as_violation(ACKED_RECORDS_PRESENT, records)?;
+    as_violation(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids))
+}
+
+/// Leaves the survivor running, and the other controllers ready to join it.
+async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Result<()> {
+    let (survivor, lost) = survivor_and_others(world);
+    let index = world.cast.applied();
+    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    survivor.kill();
+    let reservation = survivor.try_reserve();
+    faults.run(world, FAULT_TIME).await?;
+    world.network.heal();
+    world.machines().iter().for_each(Machine::recover);
+    lost.iter().chain([&survivor]).for_each(Machine::kill);
+    sleep_up_to(2).await;
+    drop(reservation);
+
+    let mut options = RecoverOptions::default();
+    options.use_own_store = thread_rng().gen_bool(0.7);
+    if thread_rng().gen_bool(0.3) {
+        // The rewrite loses power, unless the command ends first. It is run again in either case.
+        survivor.disk().crash_after(thread_rng().gen_range(0..4));
+        _ = survivor.recover_quorum(options.clone()).await;
+        survivor.lose_power();
+        survivor.recover();
+    }
+    recover(&survivor, options).await?;
+    survivor.start();
+    for old in &lost {
+        repeat("the rejoin", || old.rejoin_quorum()).await?;
+        old.start();
+    }
+    Ok(())
+}
+
+/// A random controller, and the others.
+fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
+    let mut controllers: Vec<_> = world.controllers().cloned().collect();
+    controllers.shuffle(&mut thread_rng());
+    (controllers.remove(0), controllers)
+}
+
+/// Repeats the recovery until the brokers have noticed that no controller is active.
+async fn recover(machine: &Machine, options: RecoverOptions) -> Result<()> {
+    repeat("the recovery", || machine.recover_quorum(options.clone())).await
+}
+
+async fn grow_quorum(world: &World) -> Result<()> {
+    for id in world.controllers().map(Machine::id) {
+        let add = || async move {
+            let is_voter = world.cast.voters().contains(&id) || world.add_voter(id).await?;
+            is_voter.then_some(()).context("refused")
+        };
+        repeat("the addition of a voter", add).await?;
+    }
+    Ok(())
+}
+
+/// Waits until every broker has reported and every partition has had a leader.
+async fn wait_for_reports(world: &World) -> Result<ManageRecoveryResponse> {
+    let describe = || async {
+        let state = manage(world, &ManageRecoveryRequest::default()).await?;
+        let is_complete = state.recovery.generation.is_recovered()
+            && !state.recovery.is_collecting
+            && state.waiting_partition_count == 0;
+        ensure!(is_complete, "{state:?}");
+        Ok(state)
+    };
+    repeat("the log reports", describe).await
+}
+
+async fn manage(world: &World, request: &ManageRecoveryRequest) -> Result<ManageRecoveryResponse> {
+    let call = || async {
+        let response = world.client().await?.any().await?.call(request).await?;
+        ensure!(response.error_code == ErrorCode::None, "{response:?}");
+        Ok(response)
+    };
+    repeat("ManageRecovery", call).await
+}
+
+/// Repeats a step of the operator until it succeeds.
+async fn repeat<T, F>(name: &str, step: impl Fn() -> F) -> Result<T>
+where
+    F: Future<Output = Result<T>>,
+{
+    let mut last = None;
+    let attempts = async {
+        loop {
+            sleep(Duration::from_millis(200)).await;
+            match step().await {
+                Ok(value) => return value,
+                Err(error) => last = Some(error),
+            }
+        }
+    };
+    let result = timeout(STEP_TIME_MAX, attempts).await;
+    result.with_context(|| format!("{name} did not succeed: {last:?}"))
+}
