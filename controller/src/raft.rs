@@ -236,7 +236,6 @@ impl Quorum {
             published: published.clone(),
             election_timeout: config.election_timeout,
             metrics: Arc::default(),
-            published: published.clone(),
         };
         let raft =
             Raft::new(config.key, Arc::new(raft_config), network.clone(), log.clone(), machine)

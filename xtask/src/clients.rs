@@ -11,6 +11,7 @@ mod kill;
 mod metadata_quorum;
 mod mirror_maker;
 mod reassign_partitions;
+mod recovery;
 mod shipped_config;
 mod tour;
 pub(crate) mod transactions;
@@ -23,6 +24,7 @@ pub(crate) use kill::kill_under_load;
 pub(crate) use metadata_quorum::metadata_quorum;
 pub(crate) use mirror_maker::mirror_maker;
 pub(crate) use reassign_partitions::reassign_partitions;
+pub(crate) use recovery::recovery;
 pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 

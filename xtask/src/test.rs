@@ -72,6 +72,7 @@ const STEPS: &[Step] = &[
     Step { name: "admin tools, telemetry", level: Full, run: clients::admin_tools },
     Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
+    Step { name: "disaster recovery", level: Full, run: clients::recovery },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Standard, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },

@@ -10,7 +10,7 @@ mod sources;
 mod survey;
 mod target;
 
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use controller::{
     backup::Backup,
@@ -89,10 +89,11 @@ pub async fn plan(
     let cluster_id =
         sources::cluster_id(target.cluster_id.as_deref(), options.cluster_id, &sources)?;
 
+    let voters: Vec<_> = target.voters.values().cloned().collect();
     let unreachable =
-        survey::collect(config, env, &cluster_id, &target.voters, &options.brokers, &mut sources)
-            .await?;
+        survey::collect(config, env, &cluster_id, &voters, &options.brokers, &mut sources).await?;
     let sources = sources::newest_first(sources);
+    check_no_majority(&target, &sources)?;
     let is_required = |source: &Source| match source.origin {
         Origin::Restore(_) => true,
         Origin::OwnStore => options.use_own_store,
@@ -177,6 +178,23 @@ impl Rejoin {
     /// The disk or a store failed.
     pub async fn execute(self) -> Result<Option<PathBuf>, RecoverError> {
         self.target.write_newcomer(self.cluster_id).await
+    }
+}
+
+/// Refuses if this node and the running voters could elect a leader, and so have every committed
+/// entry.
+fn check_no_majority(target: &Target, sources: &[Source]) -> Result<(), RecoverError> {
+    let Some(own) = &target.backup else { return Ok(()) };
+    let is_peer = |source: &&Source| {
+        matches!(source.origin, Origin::Controller(_))
+            && source.backup.image.generation() == own.image.generation()
+    };
+    let peers: BTreeSet<_> = sources.iter().filter(is_peer).map(|it| it.backup.node_id).collect();
+    let running: Vec<_> = peers.into_iter().filter(|id| target.voters.contains_key(id)).collect();
+    let votes = running.len() + usize::from(target.voters.contains_key(&own.node_id));
+    match !running.is_empty() && votes > target.voters.len() / 2 {
+        true => Err(RecoverError::MajorityIsLeft(running.iter().map(|id| id.0).collect())),
+        false => Ok(()),
     }
 }
 

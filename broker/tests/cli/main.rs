@@ -34,6 +34,7 @@ mod probe;
 mod process;
 mod produce;
 mod reassign;
+mod recover;
 mod topics;
 mod transactions;
 mod versions;

@@ -53,8 +53,6 @@ pub(crate) struct Network {
     pub(super) listed: Arc<BTreeMap<BrokerId, VoterEndpoint>>,
     pub(super) published: Arc<Published>,
     pub(super) election_timeout: Duration,
-    /// The source of the quorum generation in each request.
-    pub(super) published: Arc<Published>,
     /// This node's Raft metrics, set once openraft has started.
     pub(super) metrics: Arc<OnceLock<Receiver<RaftMetrics<TypeConfig>>>>,
 }

@@ -56,6 +56,12 @@ pub enum RecoverError {
          change its voters instead, or stop all of its controllers first"
     )]
     QuorumIsActive(String),
+    /// The quorum can elect a leader once this node runs. Holds the ids of the running voters.
+    #[error(
+        "this node and the running controllers {0:?} are a majority of the voters, so the quorum \
+         needs no recovery: start this node, or stop those controllers first"
+    )]
+    MajorityIsLeft(Vec<i32>),
     /// No usable copy of the metadata was found.
     #[error(
         "no copy of the metadata was found: give a stopped controller's directory or a backup with \

@@ -1,6 +1,7 @@
 //! The stopped node whose store a recovery rewrites.
 
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -14,6 +15,7 @@ use controller::{
     rebuild::{self, RebuiltQuorum},
 };
 use metadata::record::QuorumGeneration;
+use protocol::BrokerId;
 use storage::{LogDir, MetaProperties, disk::Lock};
 use store::Store;
 
@@ -39,8 +41,8 @@ pub(super) struct Target {
     pub(super) endpoint: VoterEndpoint,
     /// The store's metadata, if it has any.
     pub(super) backup: Option<Backup>,
-    /// The addresses of the voters in the store.
-    pub(super) voters: Vec<(String, u16)>,
+    /// The voters in the store, with their addresses.
+    pub(super) voters: BTreeMap<BrokerId, (String, u16)>,
     /// The newest generation that the store or a log directory knows.
     pub(super) generation: QuorumGeneration,
     is_metadata_dir_formatted: bool,
@@ -59,7 +61,7 @@ impl Target {
             key: VoterKey { node_id: config.node_id, directory_id: env.entropy.uuid() },
             endpoint: VoterEndpoint { host, port },
             backup: None,
-            voters: Vec::new(),
+            voters: BTreeMap::new(),
             generation: QuorumGeneration::default(),
             is_metadata_dir_formatted: false,
             locks: Vec::new(),
@@ -119,7 +121,8 @@ impl Target {
         let Some(stored) = stored else { return Ok(()) };
         self.check_owner(&path, stored.format.key.node_id, &stored.format.cluster_id)?;
         self.key = stored.format.key;
-        self.voters = stored.voters.values().map(|at| (at.host.clone(), at.port)).collect();
+        let voters = stored.voters.iter();
+        self.voters = voters.map(|(key, at)| (key.node_id, (at.host.clone(), at.port))).collect();
         let backup = Backup::of_store(&stored, self.env.clock.now());
         self.learn(backup.latest_generation);
         self.backup = (backup.image.features().iter().len() > 0).then_some(backup);
@@ -129,7 +132,7 @@ impl Target {
     fn check_owner(
         &mut self,
         path: &Path,
-        node_id: protocol::BrokerId,
+        node_id: BrokerId,
         cluster_id: &str,
     ) -> Result<(), RecoverError> {
         let own_cluster = self.cluster_id.get_or_insert_with(|| cluster_id.to_owned());

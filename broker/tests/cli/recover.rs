@@ -1,0 +1,77 @@
+//! `ottla cluster backup` and `ottla recover` on a single node. `cargo xtask test "disaster
+//! recovery"` has the cases with three.
+
+use std::{fs, os::unix::fs::PermissionsExt};
+
+use serde_json::Value;
+
+use crate::node::{Node, ottla};
+
+/// Runs a command, and returns its exit code and all of its output.
+fn run(line: &str) -> (i32, String) {
+    let output = ottla().args(line.split(' ')).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (output.status.code().unwrap(), text)
+}
+
+#[track_caller]
+fn expect(line: &str, code: i32, part: &str) {
+    let (actual, text) = run(line);
+    assert!(actual == code && text.contains(part), "`{line}` exited with {actual}: {text}");
+}
+
+#[test]
+fn backup_is_restored_and_a_later_topic_is_adopted() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name).display().to_string();
+    let (file, metadata) = (path("backup"), path("metadata"));
+    let dirs = [format!("log.dirs={}", path("logs")), format!("metadata.log.dir={metadata}")];
+    let start = || Node::start_with(&[&dirs[0], &dirs[1]]);
+    let node = start();
+    let listeners = format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://{}", node.controller_address());
+    let recover =
+        format!("recover --set listeners={listeners} --set {} --set {}", dirs[0], dirs[1]);
+    let at = format!("-b {}", node.address());
+    expect(&format!("cluster recovery {at}"), 0, "never recovered");
+    expect(&format!("topic create earlier {at}"), 0, "earlier");
+    expect(&format!("cluster backup {file} {at}"), 0, "topics: 1");
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    expect(&format!("cluster backup {file} {at}"), 2, "exists");
+    expect(&format!("topic create later {at}"), 0, "later");
+    fs::write(path("input"), "kept\n").unwrap();
+    let mut produce = ottla();
+    produce.args(format!("produce later {at}").split(' '));
+    assert!(produce.stdin(fs::File::open(path("input")).unwrap()).status().unwrap().success());
+    expect(&recover, 1, "stop it first");
+    drop(node);
+
+    expect(&format!("cluster backup {} --dir {metadata}", path("offline")), 0, "topics: 2");
+    expect(&format!("{recover} --backup {file} --execute"), 2, "already has metadata");
+    expect(&format!("{recover} --rejoin --execute"), 1, "no newer one is known");
+    expect(&format!("{recover} --survivor {file}"), 0, "This was a dry run");
+    fs::remove_dir_all(&metadata).unwrap();
+    let bytes = fs::read(&file).unwrap();
+    for (content, reason) in [(&bytes[..bytes.len() - 1], "truncated"), (b"text", "not an Ottla")] {
+        fs::write(path("bad"), content).unwrap();
+        expect(&format!("{recover} --backup {} --execute", path("bad")), 2, reason);
+    }
+    expect(&format!("{recover} --backup {file} --cluster-id other --execute"), 2, "belongs to");
+    assert!(fs::metadata(&metadata).is_err(), "a refused restore has written something");
+    expect(&format!("{recover} --backup {file} --execute"), 0, "quorum generation 1");
+    // A second run, as after a crash of the first.
+    expect(&format!("{recover} --execute"), 0, "old-controllers");
+
+    let node = start();
+    let at = format!("-b {}", node.address());
+    let is_reported = || {
+        let state: Value = serde_json::from_str(&run(&format!("cluster recovery -o json {at}")).1)
+            .unwrap_or_default();
+        state["generation"] == 2 && state["reserved_names"][0] == "later"
+    };
+    assert!((0..1000).any(|_| is_reported()), "{}", node.log());
+    expect(&format!("topic create later {at}"), 1, "Adopt or discard");
+    expect(&format!("cluster recovery adopt later {at}"), 0, "suspended");
+    expect(&format!("cluster recovery finish {at}"), 0, "finished");
+    expect(&format!("consume later --from-beginning --exit {at}"), 0, "kept\n");
+    expect(&format!("topic describe earlier {at}"), 0, "earlier");
+}
