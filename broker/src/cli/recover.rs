@@ -61,9 +61,9 @@ pub(super) struct Recover {
     /// Allow metadata.version to rise to 3, which a recovery needs.
     #[arg(long)]
     upgrade: bool,
-    /// Empty the store of a controller of the replaced quorum, so that it can join the new one.
+    /// Empty or format this controller's store, so that it can join the recovered quorum.
     #[arg(long, conflicts_with_all = [
-        "backup", "survivor", "bootstrap", "use_own_store", "cluster_id", "lost_brokers",
+        "backup", "survivor", "bootstrap", "use_own_store", "lost_brokers",
         "new_brokers", "upgrade", "output",
     ])]
     rejoin: bool,
@@ -145,11 +145,15 @@ impl Recover {
         env: &Env,
         process: &mut Process,
     ) -> Result<(), Error> {
-        let rejoin = recover::plan_rejoin(config, env).await.map_err(refusal)?;
+        let rejoin =
+            recover::plan_rejoin(config, env, self.cluster_id.clone()).await.map_err(refusal)?;
         let (id, generation, out) = (config.node_id, rejoin.generation, &mut process.output);
-        writeln!(out, "Quorum generation {generation} has replaced that of controller {id}.")?;
+        writeln!(
+            out,
+            "Controller {id} can join quorum generation {generation} with an empty store."
+        )?;
         if !self.execute {
-            let advice = "Add --execute to empty its store. Its partition logs are kept.";
+            let advice = "Add --execute to write that store. Partition logs are kept.";
             return Ok(writeln!(out, "This was a dry run. {advice}")?);
         }
         if let Some(aside) = rejoin.execute().await.map_err(refusal)? {
@@ -170,15 +174,12 @@ async fn read(path: &Path) -> Result<(String, Backup), Error> {
 
 fn refusal(error: RecoverError) -> Error {
     use RecoverError::{
-        Foreign, NeedsUpgrade, NotController, NotEmpty, Unformatted, UnknownBroker, UnknownCluster,
+        Foreign, NeedsUpgrade, NotController, NotEmpty, UnknownBroker, UnknownCluster,
     };
     match error {
-        NotController
-        | Foreign { .. }
-        | UnknownCluster
-        | Unformatted
-        | NotEmpty(_)
-        | NeedsUpgrade(_) => Error::Usage(error.to_string()),
+        NotController | Foreign { .. } | UnknownCluster | NotEmpty(_) | NeedsUpgrade(_) => {
+            Error::Usage(error.to_string())
+        }
         UnknownBroker(_) => Error::NotFound(error.to_string()),
         _ => Error::Ended(error.to_string()),
     }

@@ -153,13 +153,18 @@ pub struct Rejoin {
     target: Target,
 }
 
-/// Plans to empty the store of a controller whose quorum a recovery has replaced.
+/// Plans to empty the store of a controller whose quorum a recovery has replaced, or to format its
+/// replacement, which needs `cluster_id`.
 ///
 /// # Errors
 /// [`RecoverError`], also if no newer generation is known.
-pub async fn plan_rejoin(config: &BrokerConfig, env: &Env) -> Result<Rejoin, RecoverError> {
+pub async fn plan_rejoin(
+    config: &BrokerConfig,
+    env: &Env,
+    cluster_id: Option<String>,
+) -> Result<Rejoin, RecoverError> {
     let target = Target::open(config, env).await?;
-    let cluster_id = target.cluster_id.clone().ok_or(RecoverError::Unformatted)?;
+    let cluster_id = sources::cluster_id(target.cluster_id.as_deref(), cluster_id, &[])?;
     let own = target.backup.as_ref().map(|backup| backup.image.generation()).unwrap_or_default();
     let reached = survey::newest_generation(config, env, &cluster_id).await;
     let generation =

@@ -34,7 +34,7 @@ impl Machine {
     /// # Errors
     /// No newer generation is known, or the disk failed.
     pub(crate) async fn rejoin_quorum(&self) -> Result<()> {
-        recover::plan_rejoin(&self.shared.config, &self.tool_env()).await?.execute().await?;
+        recover::plan_rejoin(&self.shared.config, &self.tool_env(), None).await?.execute().await?;
         self.note("its controller is a newcomer");
         self.shared.observer.controller_rejoined(self.id());
         Ok(())

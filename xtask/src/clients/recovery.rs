@@ -66,7 +66,7 @@ fn lose_two_of_three(nodes: &mut Nodes) -> Result<()> {
     nodes.spawn(1)?;
     nodes.wait_for_leaders(1)?;
 
-    nodes.format(2, " --no-initial-controllers")?;
+    nodes.run(&nodes.recover(2, &format!(" --rejoin --cluster-id {CLUSTER_ID} --execute")))?;
     nodes.spawn(2)?;
     nodes.spawn(3)?;
     let old = nodes.processes.get_mut(&3).context("node 3 was started")?;
@@ -95,7 +95,7 @@ fn restore(nodes: &mut Nodes) -> Result<()> {
     nodes.run(&nodes.recover(2, &format!(" --backup {} --execute", backup.display())))?;
     nodes.spawn(2)?;
     for node in [1, 3] {
-        nodes.format(node, " --no-initial-controllers --ignore-formatted")?;
+        nodes.retry(&nodes.recover(node, " --rejoin --execute"), |_| true)?;
         nodes.spawn(node)?;
     }
     nodes.wait_for_leaders(2)?;
@@ -124,7 +124,10 @@ impl Nodes {
             Self { binary, directory, first_port: free_ports()?, processes: BTreeMap::new() };
         for node in 1..=NODES {
             fs::write(nodes.config(node), nodes.properties(node))?;
-            nodes.format(node, "")?;
+            nodes.run(&format!(
+                "format -t {CLUSTER_ID} --config {}",
+                nodes.config(node).display()
+            ))?;
             nodes.spawn(node)?;
         }
         Ok(nodes)
@@ -155,10 +158,6 @@ impl Nodes {
             voters.join(","),
             data = self.data(node).display()
         )
-    }
-
-    fn format(&self, node: u16, flags: &str) -> Result<String> {
-        self.run(&format!("format -t {CLUSTER_ID} --config {}{flags}", self.config(node).display()))
     }
 
     fn recover(&self, node: u16, flags: &str) -> String {

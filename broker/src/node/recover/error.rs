@@ -26,11 +26,8 @@ pub enum RecoverError {
         expected: String,
     },
     /// The node is unformatted, and nothing names the cluster.
-    #[error("this node is not formatted: give --backup, --survivor or --cluster-id")]
+    #[error("this node is not formatted: give its cluster's id with --cluster-id")]
     UnknownCluster,
-    /// Only a formatted node can rejoin.
-    #[error("this node is not formatted: format it with --no-initial-controllers to join a quorum")]
-    Unformatted,
     /// The store cannot be read.
     #[error(
         "the controller's store cannot be used: {source}. To recover from another copy of the \
