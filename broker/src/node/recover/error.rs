@@ -67,9 +67,9 @@ pub enum RecoverError {
     NoMetadata,
     /// The cluster's level cannot record a generation.
     #[error(
-        "the cluster's metadata.version is {0}, and a recovery raises it to {} for good, so that \
+        "the cluster's metadata.version is {0}, and a recovery raises it to {needed} for good, so that \
          brokers of older versions of ottla cannot run. Upgrade all brokers, and add --upgrade",
-        MetadataVersion::QUORUM_GENERATION
+        needed = MetadataVersion::QUORUM_GENERATION
     )]
     NeedsUpgrade(MetadataVersion),
     /// A broker that was declared lost does not exist.

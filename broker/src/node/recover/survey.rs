@@ -83,11 +83,11 @@ pub(super) async fn collect(
             match reply {
                 Ok(Err(Active)) => return Err(RecoverError::QuorumIsActive(address)),
                 Ok(Ok(backup)) if is_controller => {
-                    add(sources, Origin::Controller(address), backup)
+                    add(sources, Origin::Controller(address), backup);
                 }
                 Ok(Ok(backup)) => add(sources, Origin::Broker(address), backup),
                 Err(reason) => {
-                    unreachable.push(Unreachable { address, is_controller, broker, reason })
+                    unreachable.push(Unreachable { address, is_controller, broker, reason });
                 }
             }
         }

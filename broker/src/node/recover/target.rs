@@ -125,7 +125,8 @@ impl Target {
         self.voters = voters.map(|(key, at)| (key.node_id, (at.host.clone(), at.port))).collect();
         let backup = Backup::of_store(&stored, self.env.clock.now());
         self.learn(backup.latest_generation);
-        self.backup = (backup.image.features().iter().len() > 0).then_some(backup);
+        let has_metadata = backup.image.features().iter().len() > 0;
+        self.backup = has_metadata.then_some(backup);
         Ok(())
     }
 
