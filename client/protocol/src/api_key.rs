@@ -114,6 +114,8 @@ api_keys! {
     /// Ottla's extension, broker listeners only: returns the offsets and leader epochs of the
     /// broker's replicas.
     DescribeReplicas = 10_007,
+    /// Ottla's extension, controller listener only: a broker's free space and partition sizes.
+    ReportDiskUsage = 10_008,
     /// Ottla's extension, controller listener only: registers a controller with the quorum's leader.
     RaftRegister = 10_009,
     /// Ottla's extension, on every listener: exchanges quorum generations.
@@ -128,6 +130,8 @@ api_keys! {
     ReportLogs = 10_015,
     /// Ottla's extension, on every listener: describes a disaster recovery, or decides a step of it.
     ManageRecovery = 10_016,
+    /// Ottla's extension, on every listener: returns the state of automatic balancing.
+    DescribeBalancer = 10_020,
 }
 
 impl ApiKey {

@@ -190,6 +190,10 @@ bugs! {
     RecoveryDeletesUnknownLogs,
     /// A broker accepts a controller of an older quorum generation.
     BrokerAcceptsOlderGeneration,
+    /// The balancer rebuilds the replicas of a broker as soon as it is fenced.
+    BalancerReactsToRestart,
+    /// The balancer goes on while a rack or over a third of the brokers is down.
+    BalancerIgnoresOutage,
 }
 
 #[cfg(not(museum))]

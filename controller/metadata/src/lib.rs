@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod balance;
 pub mod can_stop;
 pub mod config;
 mod cordon;

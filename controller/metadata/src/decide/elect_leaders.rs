@@ -97,7 +97,7 @@ impl ClusterImage {
             .topics()
             .iter()
             .flat_map(|topic| topic.partitions().map(move |(index, of)| (topic, index, of)))
-            .filter(|(_, _, partition)| preferred_has_space(partition))
+            .filter(|(_, _, it)| !it.has_preferred_leader() && preferred_has_space(it))
             .filter_map(|(topic, index, _)| {
                 let elected =
                     self.elect_leader(&topic.name, index, ElectionType::Preferred, settings);

@@ -1,0 +1,96 @@
+//! The keys of automatic balancing.
+
+use std::{str::FromStr, time::Duration};
+
+use protocol::BrokerId;
+
+use crate::{ClusterImage, config::Overrides};
+
+crate::config_keys! {
+    /// The broker keys of automatic balancing. Only the active controller reads them.
+    pub BALANCER_KEYS;
+
+    /// Whether the active controller moves replicas by itself: it evens out the brokers, fills new
+    /// ones, and rebuilds the replicas of those that are gone.
+    "ottla.balancer.enable": Boolean = "false", high, cluster_wide;
+    /// How long a broker must be fenced or unregistered before the balancer rebuilds its replicas
+    /// on other brokers, in milliseconds; -1 for never. It must exceed the longest restart.
+    "ottla.balancer.broker.gone.ms": Long = "1800000", time_or_forever, cluster_wide;
+    /// How long no broker must have started or stopped, and no operator's reassignment run, before
+    /// the balancer evens out the brokers, in milliseconds. It also checks the balance this often.
+    "ottla.balancer.settle.ms": Long = "60000", at_least(1), cluster_wide;
+    /// The maximum number of partitions that the balancer has a broker copy at the same time.
+    "ottla.balancer.moves.per.broker.max": Int = "8", at_least(1), cluster_wide, low;
+}
+
+/// The settings of automatic balancing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BalancerConfig {
+    /// `ottla.balancer.enable`.
+    pub is_enabled: bool,
+    /// `ottla.balancer.broker.gone.ms`; `None` for never.
+    pub gone_after: Option<Duration>,
+    /// `ottla.balancer.settle.ms`.
+    pub settle_time: Duration,
+    /// `ottla.balancer.moves.per.broker.max`.
+    pub moves_per_broker_max: usize,
+}
+
+impl BalancerConfig {
+    /// The settings of the controller `node`: dynamic values, then static ones, then defaults.
+    #[must_use]
+    pub fn resolve(image: &ClusterImage, node: BrokerId, static_config: &Overrides) -> Self {
+        let values = |key: &str| {
+            let default = BALANCER_KEYS.iter().find(|def| def.name == key);
+            let given = static_config.get(key).map(String::as_str);
+            [image.configs().broker_value(node, key), given, default.and_then(|def| def.default)]
+        };
+        let gone_ms: i64 = first_valid(values("ottla.balancer.broker.gone.ms"));
+        let moves: usize = first_valid(values("ottla.balancer.moves.per.broker.max"));
+        Self {
+            is_enabled: first_valid(values("ottla.balancer.enable")),
+            gone_after: u64::try_from(gone_ms).ok().map(Duration::from_millis),
+            settle_time: Duration::from_millis(first_valid(values("ottla.balancer.settle.ms"))),
+            moves_per_broker_max: moves.max(1),
+        }
+    }
+}
+
+/// A build that did not know a key may have stored any text for it.
+fn first_valid<T: FromStr>(values: [Option<&str>; 3]) -> T {
+    let mut values = values.into_iter().flatten();
+    let parsed = values.find_map(|text| text.trim().to_ascii_lowercase().parse().ok());
+    parsed.expect("every key has a valid default")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ResourceType, record::ConfigRecord};
+
+    #[test]
+    fn valid_dynamic_value_overrides_static_value_and_default() {
+        let mut image = ClusterImage::default();
+        let defaults = BalancerConfig::resolve(&image, BrokerId(1), &Overrides::new());
+        assert!(!defaults.is_enabled);
+        assert_eq!(defaults.gone_after, Some(Duration::from_mins(30)));
+
+        for (key, value) in [("enable", " TRUE"), ("broker.gone.ms", "-1"), ("settle.ms", "soon")] {
+            let record = ConfigRecord {
+                resource_type: ResourceType::Broker.code(),
+                resource_name: String::new(),
+                name: format!("ottla.balancer.{key}"),
+                value: Some(value.to_owned()),
+            };
+            image.replay(&record.into());
+        }
+        let given = [("enable", "false"), ("settle.ms", "5")];
+        let given = given.map(|(key, value)| (format!("ottla.balancer.{key}"), value.to_owned()));
+        let config = BalancerConfig::resolve(&image, BrokerId(1), &given.into());
+        let settle_time = Duration::from_millis(5);
+        let expected =
+            BalancerConfig { is_enabled: true, gone_after: None, settle_time, ..defaults };
+        assert_eq!(config, expected);
+    }
+}
