@@ -12,6 +12,7 @@ mod lifecycle;
 mod listeners;
 mod metadata_publisher;
 pub mod recover;
+mod usage_reporter;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 

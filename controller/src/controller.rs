@@ -5,6 +5,7 @@
 
 mod administration;
 mod generation;
+mod balancing;
 mod operations;
 mod reassignments;
 mod voters;
@@ -40,6 +41,7 @@ use tokio::{
 
 use crate::{
     Error, Formatted, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
+    auto_balancer::{AutoBalancer, Balancing},
     balancer::Balancer,
     decision_counts::DecisionCounter,
     downgrades::Downgrades,
@@ -174,6 +176,7 @@ pub struct Controller {
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,
     sessions: Arc<Mutex<Sessions>>,
+    balancing: Arc<Balancing>,
     cluster_id: Arc<str>,
     key: VoterKey,
     /// The initial voters, if they were given when this node was formatted.
@@ -308,6 +311,17 @@ impl Controller {
             controllers: config.other_controllers.clone(),
         };
         tasks.push(tokio::spawn(generation_watch.run()));
+        let balancing = Arc::<Balancing>::default();
+        let auto_balancer = AutoBalancer {
+            node: config.node_id,
+            settings: settings.clone(),
+            quorum: quorum.clone(),
+            published: published.clone(),
+            proposer: proposer.clone(),
+            sessions: sessions.clone(),
+            shared: balancing.clone(),
+        };
+        tasks.push(tokio::spawn(auto_balancer.run()));
         if let Some(interval) = config.leader_balance_interval {
             let (quorum, proposer) = (quorum.clone(), proposer.clone());
             let sessions = sessions.clone();
@@ -373,6 +387,7 @@ impl Controller {
             proposer,
             disconnects,
             sessions,
+            balancing,
             cluster_id,
             key: format.key,
             is_initial_voter: discovers_voters || !initial_voters.is_empty(),

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 pub mod backup;
+mod auto_balancer;
 mod balancer;
 pub mod blocking;
 mod controller;
@@ -25,6 +26,7 @@ pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
 mod recovery;
+mod usage_reports;
 mod voter_changes;
 
 pub use controller::{Controller, ControllerConfig, ControllerEnv};

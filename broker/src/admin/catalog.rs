@@ -254,6 +254,20 @@ metrics! {
         SLOW_LOG_DIRS: Gauge = "ottla_slow_log_directories";
     }
 
+    "Controllers: automatic balancing" {
+        /// 1 for the balancer's state, and 0 for the others: `off` (also on a standby controller),
+        /// `idle`, `waiting`, `paused`, `repairing`, `balancing` or `blocked`.
+        BALANCER_STATE: Gauge = "ottla_balancer_state" { state };
+        /// The balancer's reassignments in progress.
+        BALANCER_MOVES_IN_PROGRESS: Gauge = "ottla_balancer_moves_in_progress";
+        /// Planned moves that have not started.
+        BALANCER_MOVES_QUEUED: Gauge = "ottla_balancer_moves_queued";
+        /// Replicas of gone brokers that the balancer cannot rebuild.
+        BALANCER_BLOCKED_REPLICAS: Gauge = "ottla_balancer_blocked_replicas";
+        /// Reassignments started by this controller's balancer.
+        BALANCER_MOVES_STARTED: Counter = "ottla_balancer_moves_started";
+    }
+
     "Controllers: the quorum" {
         /// The index of the last metadata log entry that this controller has applied.
         CONTROLLER_APPLIED_OFFSET: Gauge =

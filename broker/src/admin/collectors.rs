@@ -2,6 +2,7 @@
 //!
 //! Gauges such as leadership and lag are computed on demand. The metrics are declared in `catalog`.
 
+mod balancer;
 mod controllers;
 mod groups;
 mod logs;
@@ -44,6 +45,7 @@ pub(super) async fn scrape(
     }
     if let Ok(controller) = broker.controller() {
         controllers::write(controller, &mut page);
+        balancer::write(controller, &mut page);
     }
     requests::write(&broker.metrics, &mut page);
     page.finish()

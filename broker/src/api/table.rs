@@ -124,12 +124,14 @@ static APIS: &[Api] = &[
     api!(cluster_events::handle, Both).forwardable(),
     api!(describe_metadata::handle, Brokers),
     api!(describe_replicas::handle, Brokers),
+    api!(report_disk_usage::handle, Controllers),
     api!(quorum::register, Controllers),
     api!(recovery::generation, Both),
     api!(recovery::backup, Both),
     api!(probe_broker::handle, Brokers).long_polling(),
     api!(recovery::report_logs, Controllers),
     api!(recovery::manage, Both).forwardable(),
+    api!(describe_balancer::handle, Both).forwardable(),
 ];
 
 impl Api {

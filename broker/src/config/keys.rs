@@ -16,7 +16,7 @@ mod transaction;
 use metadata::config::ConfigDef;
 
 /// The tables of keys, each with its heading in `docs/configuration.md`.
-pub(super) const TABLES: [(&str, &[ConfigDef]); 12] = [
+pub(super) const TABLES: [(&str, &[ConfigDef]); 13] = [
     ("Node", server::SERVER),
     ("Network", network::NETWORK),
     ("Log storage and topic defaults", log::LOG),
@@ -28,6 +28,7 @@ pub(super) const TABLES: [(&str, &[ConfigDef]); 12] = [
     ("Security", security::SECURITY),
     ("Quotas", quota::QUOTA),
     ("Tiered storage", remote::REMOTE),
+    ("Automatic balancing", metadata::balance::BALANCER_KEYS),
     ("Ottla's own keys", ottla::OTTLA),
 ];
 

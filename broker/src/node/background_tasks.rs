@@ -12,7 +12,7 @@ use tokio::{
 };
 use tracing::error;
 
-use super::metadata_publisher::BrokerMetadataPublisher;
+use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
 use crate::{
     admin::hanging_transactions,
     api::Broker,
@@ -69,6 +69,10 @@ pub(super) fn start(
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }
     tasks.push(supervisor.spawn("log reporter", move || Arc::clone(&reporter).report_logs()));
+    let measured = Arc::clone(broker);
+    tasks.push(
+        supervisor.spawn("disk usage report", move || usage_reporter::run(Arc::clone(&measured))),
+    );
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

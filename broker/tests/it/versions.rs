@@ -17,6 +17,7 @@ use protocol::{
         delete_groups::DeleteGroupsRequest,
         delete_records::DeleteRecordsRequest,
         delete_topics::DeleteTopicsRequest,
+        describe_balancer::DescribeBalancerRequest,
         describe_cluster::{DescribeClusterRequest, ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS},
         describe_configs::DescribeConfigsRequest,
         describe_groups::DescribeGroupsRequest,
@@ -138,6 +139,7 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_013, 0, 0),
                     (10_016, 0, 0)
                 ]
+                &[(10_005, 0, 0), (10_006, 0, 0), (10_007, 0, 0), (10_013, 0, 0), (10_020, 0, 0)]
             ]
             .concat()
         );
@@ -212,6 +214,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
         controller::failover::probe_broker::ProbeBrokerRequest::default(),
     )
     .await;
+    call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
 }
 
 #[tokio::test]

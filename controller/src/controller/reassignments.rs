@@ -1,6 +1,6 @@
 //! The reassignment APIs, which brokers forward to the active controller.
 
-use metadata::{Decision, DiskUsage};
+use metadata::Decision;
 use protocol::{
     ErrorCode,
     api::{
@@ -24,7 +24,7 @@ impl Controller {
         &self,
         request: AlterPartitionReassignmentsRequest,
     ) -> Result<AlterPartitionReassignmentsResponse, ErrorCode> {
-        let usage = DiskUsage::default();
+        let usage = self.disk_usage();
         let full = locked(&self.sessions).full_log_dirs().clone();
         self.decide(move |image, context| {
             image.alter_partition_reassignments(&request, &usage, &full, context.settings)

@@ -134,6 +134,7 @@ impl Layout {
             format!("offsets.topic.replication.factor={replicas}"),
             format!("transaction.state.log.replication.factor={replicas}"),
             format!("transaction.state.log.min.isr={min_isr}"),
+            "ottla.balancer.enable=true".to_owned(),
         ];
         settings.extend(self.sets.iter().cloned());
         settings

@@ -167,6 +167,12 @@ impl LogDirHandle {
         *self.space.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The bytes that fit before produce requests are refused, as of the last check.
+    pub(crate) fn bytes_until_low(&self) -> Option<u64> {
+        let free = self.space()?.free.saturating_sub(self.disk_space.reserve());
+        Some(if self.disk_space_state() == DiskSpaceState::Normal { free } else { 0 })
+    }
+
     /// Whether the disk has enough free space for compaction. Blocks.
     pub(crate) fn has_space_to_compact(&self) -> bool {
         self.dir

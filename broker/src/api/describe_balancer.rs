@@ -1,0 +1,33 @@
+//! DescribeBalancer (an Ottla extension): the state of automatic balancing. Forwarded to the active
+//! controller.
+
+use std::sync::Arc;
+
+use controller::Controller;
+use protocol::{
+    ErrorCode,
+    api::describe_balancer::{DescribeBalancerRequest, DescribeBalancerResponse},
+};
+
+use crate::{
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    security::{Operation, Resource},
+};
+
+pub(super) async fn handle(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: DescribeBalancerRequest,
+) -> DescribeBalancerResponse {
+    let describe = async |controller: &Controller, request: DescribeBalancerRequest| {
+        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
+        }
+        controller.describe_balancer(&request).await
+    };
+    let result = decide_or_forward(&broker, &context, request, describe, |_, _| true).await;
+    result.unwrap_or_else(|error_code| DescribeBalancerResponse {
+        error_code,
+        ..DescribeBalancerResponse::default()
+    })
+}
