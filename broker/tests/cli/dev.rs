@@ -1,5 +1,7 @@
 //! `ottla dev`: a cluster of three processes, and its behaviour when one is killed.
 
+mod balancing;
+
 use std::{
     io::{BufRead as _, BufReader, Read as _},
     net::TcpListener,

@@ -1,8 +1,10 @@
 //! `ottla cluster`: shows the cluster id, the brokers and the finalized features.
 
 mod backup;
+mod balancing;
 mod can_stop;
 mod current;
+mod decommission;
 mod events;
 mod liveness;
 mod log_dirs;
@@ -10,6 +12,7 @@ mod metadata;
 mod quorum;
 mod reassignments;
 mod recovery;
+mod rebalance;
 mod source;
 mod status;
 mod unregister;
@@ -73,6 +76,10 @@ enum Action {
     Backup(backup::Backup),
     /// Show or complete a disaster recovery: lost brokers, waiting partitions and kept logs.
     Recovery(recovery::Recovery),
+    /// Even out replicas, leaders and bytes over the brokers: shows a plan, then executes it.
+    Rebalance(rebalance::Rebalance),
+    /// Move all replicas off a broker, running or dead, and unregister it once it is down.
+    Decommission(decommission::Decommission),
     /// Unregister brokers that were removed permanently.
     Unregister(unregister::Unregister),
     /// Enable the features of a new release, once every node runs it.
@@ -120,6 +127,8 @@ impl Cluster {
             Some(Action::Reassignments(reassignments)) => {
                 Box::pin(reassignments.run(context)).await
             }
+            Some(Action::Rebalance(rebalance)) => Box::pin(rebalance.run(context)).await,
+            Some(Action::Decommission(command)) => Box::pin(command.run(context)).await,
             Some(Action::Unregister(unregister)) => {
                 unregister.connect.clone().within(unregister.run(context)).await
             }

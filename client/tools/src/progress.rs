@@ -44,6 +44,21 @@ impl Progress {
         self.bar.inc(by);
     }
 
+    /// Raises the completed bytes to `position`, unless there are more already.
+    pub(crate) fn advance_to(&self, position: u64) {
+        self.bar.set_position(position.max(self.position()));
+    }
+
+    /// The completed bytes.
+    pub(crate) fn position(&self) -> u64 {
+        self.bar.position()
+    }
+
+    /// Whether nothing is drawn.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.bar.is_hidden()
+    }
+
     /// Replaces the message.
     pub(crate) fn set_message(&self, message: impl Into<Cow<'static, str>>) {
         self.bar.set_message(message);

@@ -1,8 +1,9 @@
 //! `ottla cluster status`: the cluster's health on one screen.
 //!
-//! It uses only standard Kafka APIs, so it also works against Apache Kafka, whose nodes report no
-//! version.
+//! It needs only standard Kafka APIs, so it also works against Apache Kafka, which has no balancer
+//! and whose nodes report no version.
 
+mod balancer;
 mod health;
 mod probe;
 mod transactions;
@@ -12,12 +13,13 @@ use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster};
-use futures_util::future::{join_all, join4};
+use futures_util::future::{join_all, join5};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use self::{
+    balancer::BalancerView,
     health::{DegradedPartition, Health},
     probe::{LogDir, Probe},
     versions::{NodeVersion, Versions},
@@ -91,6 +93,8 @@ struct StatusView {
     /// The nodes that responded run different builds. This is normal during an upgrade, and so is
     /// not among the problems.
     mixed_versions: bool,
+    /// `None` if the cluster has no balancer, or no active controller.
+    balancer: Option<BalancerView>,
 }
 
 #[derive(Serialize)]
@@ -184,8 +188,11 @@ impl Status {
         let hanging = Box::pin(transactions::find_hanging(&cluster, &topics, limit));
         let voters = quorum.as_ref().map(|liveness| &liveness.quorum);
         let versions = Box::pin(Versions::fetch(&described.brokers, voters, limit));
-        let (probes, min_isr_by_topic, hanging, versions) =
-            join4(join_all(probes), min_isr_by_topic, hanging, versions).await;
+        let balancer = Box::pin(async {
+            if stale { None } else { BalancerView::fetch(&cluster, limit).await }
+        });
+        let (probes, min_isr_by_topic, hanging, versions, balancer) =
+            join5(join_all(probes), min_isr_by_topic, hanging, versions, balancer).await;
         let hanging_transactions = hanging.unwrap_or_else(|cause| {
             context.warn(format!("the search for hanging transactions failed: {cause}"));
             None
@@ -208,6 +215,7 @@ impl Status {
             stale,
             problems: Vec::new(),
             mixed_versions: versions.are_mixed(),
+            balancer,
         };
         view.problems = view.find_problems(&probes);
         Ok((view, health.degraded.len()))
@@ -228,7 +236,7 @@ pub(super) async fn min_isr_by_topic(
     Ok(min_isr_by_topic)
 }
 
-fn counted(count: usize, noun: &str) -> String {
+pub(super) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -336,6 +344,7 @@ impl StatusView {
         if let Some(controller) = &self.controller {
             text.push_str(&format!("{}\n", controller.line()));
         }
+        text.extend(self.balancer.iter().map(BalancerView::lines));
         if self.stale {
             text.push_str(
                 "no active controller: metadata cannot change, and failed leaders are not \

@@ -8,7 +8,9 @@ use crate::{Context, Error, connect::Connect, outcomes::Outcomes, output::Output
 
 const EXAMPLES: &str = "\
 Examples:
-  ottla cluster unregister 4";
+  ottla cluster unregister 4
+
+The broker's replicas stay assigned to it. `ottla cluster decommission` moves them first.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
