@@ -179,6 +179,8 @@ planted_bugs! {
     recovery_keeps_producer_ids,
     recovery_deletes_unknown_logs,
     broker_accepts_older_generation,
+    balancer_reacts_to_restart,
+    balancer_ignores_outage,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -152,6 +152,8 @@ properties! {
     UNIQUE_PRODUCER_IDS: "unique-producer-ids" = "producer ids",
     /// A recreated topic holds no record of the deleted one.
     RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",
+    /// The balancer moves nothing in an even cluster, during a restart, or during a large outage.
+    BALANCER_RESTRAINT: "balancer-restraint" = "balancer-restraint",
 }
 
 /// The name of the property with this id.

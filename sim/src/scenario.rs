@@ -1,6 +1,7 @@
 //! The scenarios, grouped by cluster shape. Each combines workloads, faults and checks.
 
 mod acks_one;
+mod balancing;
 mod client_library;
 mod cluster;
 mod compaction;
@@ -255,6 +256,12 @@ scenarios! {
         transaction_failover::epoch_overflow_survives_coordinator_failover,
         transaction_failover::pending_offset_waits_for_its_marker,
     }
+    BALANCING on (balancing::four_brokers) {
+        balancing::balancer_fills_new_broker_and_then_rests,
+        balancing::balancer_ignores_rolling_restart,
+        balancing::balancer_rebuilds_replicas_of_gone_broker,
+        balancing::balancer_pauses_while_a_rack_is_down,
+    }
     THREE_BROKERS on (|| scale::with_brokers(3)) {
         scale::failover_with_3_brokers,
     }
@@ -300,6 +307,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     RACKS,
     FIVE_BROKERS,
     REASSIGNMENTS,
+    BALANCING,
     FIVE_CONTROLLERS,
     INITIAL_CONTROLLERS,
     SNAPSHOTS,
