@@ -6,6 +6,7 @@
 
 mod api_snapshot;
 mod applications;
+mod balancing;
 mod bench;
 mod clients;
 mod cluster;

@@ -79,8 +79,18 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} fenced brokers"
-          description: "`ottla cluster events` gives the cause. Unregister a broker that will not return."
+          description: "`ottla cluster events` gives the cause. Decommission a broker that will not return."
           runbook: docs/operations.md#node-and-network-failures
+
+      - alert: OttlaBalancerStopped
+        expr: max by (cluster, state) (ottla_balancer_state{job="ottla", state=~"paused|blocked"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The balancer of cluster {{ $labels.cluster }} is {{ $labels.state }}"
+          description: "It cannot rebuild or move replicas. `ottla cluster status` gives the reason."
+          runbook: docs/balancing.md#its-state
 
       - alert: OttlaNodeRestarting
         expr: changes(process_start_time_seconds{job="ottla"}[30m]) > 3

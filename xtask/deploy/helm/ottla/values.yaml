@@ -1,5 +1,6 @@
 # The number of pods. Each is a broker, and its ordinal is its node id. Change it with `helm upgrade`,
-# not with `kubectl scale`. Replicas do not move between brokers, so do not remove one that has any.
+# not with `kubectl scale`. New brokers are filled automatically. Before you lower it, empty each
+# broker that goes with `ottla cluster decommission ID`.
 replicas: 3
 
 # The number of pods, from ordinal 0, that are also controllers: 1, 3, 5 or 7. It is fixed at the

@@ -38,6 +38,7 @@ the quorum would stop one of its voters, and the restart backoff would keep the 
   "transaction.state.log.replication.factor" $factor
   "transaction.state.log.min.isr" $minIsr
   "initial.broker.registration.timeout.ms" "2147483647"
+  "ottla.balancer.enable" "true"
 -}}
 {{- $reserved := list
   "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners" "controller.listener.names"
