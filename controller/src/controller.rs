@@ -4,8 +4,8 @@
 //! right response field, and authorizes the request.
 
 mod administration;
-mod generation;
 mod balancing;
+mod generation;
 mod operations;
 mod reassignments;
 mod voters;

@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 
-pub mod backup;
 mod auto_balancer;
+pub mod backup;
 mod balancer;
 pub mod blocking;
 mod controller;

@@ -39,6 +39,10 @@ impl Health {
             }
         }
         health.pause = match image.check_reassignment_level() {
+            // The replica lists may be older than the logs, and a move would delete one.
+            Ok(()) if image.recovery().is_open => {
+                Some("a disaster recovery is open: see `ottla cluster recovery`".to_owned())
+            }
             Ok(()) => health.outage(image),
             Err(_) => Some("metadata.version is too low: run `ottla cluster upgrade`".to_owned()),
         };
