@@ -312,6 +312,10 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     INITIAL_CONTROLLERS,
     SNAPSHOTS,
     QUORUM_FAULTS,
+    SPARE_CONTROLLERS,
+    ONE_SPARE_CONTROLLER,
+    TWO_SPARE_CONTROLLERS,
+    RECOVERY,
 ];
 
 /// Three combined nodes that shrink the ISR quickly.
@@ -340,8 +344,13 @@ const TRANSACTION_CAMPAIGN: &str = "transactions";
 const OPERATIONS_CAMPAIGN: &str = "operations";
 
 /// Those swarms. One that is listed twice runs twice as often.
-const OPERATION_SWARMS: &[&[Scenario]] =
-    &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, CLUSTER_OPERATIONS, TRANSACTION_OPERATIONS];
+const OPERATION_SWARMS: &[&[Scenario]] = &[
+    CLUSTER_OPERATIONS,
+    GROUP_OPERATIONS,
+    CLUSTER_OPERATIONS,
+    TRANSACTION_OPERATIONS,
+    RECOVERY_SWARMS,
+];
 
 /// Returns the named scenario. Without a name the seed picks one, and half of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions, and

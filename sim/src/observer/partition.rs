@@ -51,7 +51,7 @@ pub(crate) struct Partition {
     pub(crate) replication_factor_min: Option<usize>,
     /// The brokers that a reassignment removed, and that have not been in the ISR since. Each may
     /// delete its log at any time.
-    removed: BTreeSet<BrokerId>,
+    pub(super) removed: BTreeSet<BrokerId>,
 }
 
 /// One process of one broker.

@@ -241,7 +241,7 @@ fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
 
 /// Repeats the recovery until the brokers have noticed that no controller is active.
 async fn recover(machine: &Machine, options: RecoverOptions) -> Result<()> {
-    repeat("the recovery", || machine.recover_quorum(options.clone())).await
+    Box::pin(repeat("the recovery", || machine.recover_quorum(options.clone()))).await
 }
 
 async fn grow_quorum(world: &World) -> Result<()> {

@@ -27,7 +27,7 @@ fn unsupported_level_is_rejected() {
     assert_eq!(
         update_error(&cluster, "metadata.version", 9, upgrade),
         "Invalid update version 9 for feature metadata.version. The controller only supports \
-         versions 1-2"
+         versions 1-3"
     );
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
@@ -48,7 +48,7 @@ fn downgrade_requires_a_downgrade_type() {
     let message = update_error(&cluster, "metadata.version", 0, UpgradeType::Upgrade);
     assert!(message.contains("without setting the upgrade type"), "{message}");
     let message = update_error(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
-    assert!(message.contains("only supports versions 1-2"), "{message}");
+    assert!(message.contains("only supports versions 1-3"), "{message}");
     let message = update_error(&cluster, "share.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("by a downgrade"), "{message}");
 }
@@ -157,6 +157,6 @@ fn request_and_response_follow_the_api_version() {
     assert_eq!(send(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
     assert_eq!(send(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
     assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(send(2, 2, UPGRADE, false), (0, ErrorCode::None, 0));
+    assert_eq!(send(2, 3, UPGRADE, false), (0, ErrorCode::None, 0));
     assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
 }
