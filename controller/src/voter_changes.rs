@@ -9,7 +9,7 @@ pub(crate) mod configured;
 pub(crate) mod registration;
 mod rules;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use client::net::Net;
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -139,16 +139,24 @@ impl VoterChanges {
         self.write(MemberChange::Forget(keys)).await
     }
 
-    /// Records this node's endpoint if it is the only voter. A standalone node was often formatted
-    /// with an address that its new observers cannot use, and no other leader would correct it.
+    /// Records the leader's own endpoint, which no other controller can do. A standalone node was
+    /// often formatted with an address that its new observers cannot use, and a voter that has
+    /// moved can be elected before it has registered.
     async fn update_own_endpoint(&self, endpoint: &VoterEndpoint) -> Result<(), Refusal> {
         let info = self.quorum.info();
-        let is_outdated = info.voters.get(&self.key).is_some_and(|own| own.endpoint != *endpoint);
-        if !is_outdated || info.voters.len() > 1 || info.observers.is_empty() {
+        let own = info.voters.get(&self.key).map(|own| &own.endpoint);
+        let Some(VoterEndpoint { host, port }) = own.filter(|own| *own != endpoint) else {
             return Ok(());
-        }
-        let _writing = self.begin_write().await?;
-        self.write(MemberChange::SetEndpoint(self.key, endpoint.clone())).await
+        };
+        rules::check_level(self.published.current().image.metadata_version())?;
+        let is_outdated = if info.voters.len() == 1 {
+            !info.observers.is_empty()
+        } else {
+            // The log may have an alias on purpose, so only a refusal shows that this node has moved.
+            let connected = timeout(REQUEST_TIMEOUT, self.net.connect(host, *port)).await;
+            matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+        };
+        if is_outdated { self.set_endpoint(self.key, endpoint).await } else { Ok(()) }
     }
 
     /// Blocks changes of the members while `metadata.version` is lowered below their level.

@@ -2,7 +2,7 @@
 //!
 //! A metadata poll of a frozen controller times out only after seconds, while its successor may
 //! already have made this broker a leader. As soon as a poll is overdue, this task therefore asks all
-//! configured controllers whether they are active. A node with a controller of its own learns that
+//! known controllers whether they are active. A node with a controller of its own learns that
 //! from the quorum.
 
 use std::{sync::Arc, time::Duration};
@@ -40,7 +40,9 @@ impl ControllerSearch {
             while self.is_current() {
                 sleep(CHECK_INTERVAL).await;
             }
-            let queries: Vec<_> = self.controllers.iter().map(|at| self.query(at)).collect();
+            let voters = self.cluster.active_controller.voters();
+            let others = self.controllers.iter().filter(|at| !voters.contains(at));
+            let queries: Vec<_> = voters.iter().chain(others).map(|at| self.query(at)).collect();
             let _timed_out = timeout(SEARCH_TIME, join_all(queries)).await;
         }
     }

@@ -127,6 +127,8 @@ impl GenerationWatch {
             None => quorum.generation().is_some() && !quorum.has_live_leader(),
         };
         nodes.extend(self.controllers.iter().cloned());
+        let voters = quorum.voter_members().into_iter().map(|voter| voter.endpoint);
+        nodes.extend(voters.filter(|at| !self.controllers.contains(at)));
         if is_needed { nodes } else { Vec::new() }
     }
 

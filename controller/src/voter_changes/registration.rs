@@ -70,10 +70,17 @@ impl Registration {
         let _panic_guard = changes.quorum.panic_guard("the controller registration task");
         let (started_at, mut hints, mut logged) = (Instant::now(), Vec::new(), None);
         let mut superseded = (BTreeSet::new(), started_at);
+        let mut endpoint_checked = None;
         loop {
-            let result = if changes.quorum.leading_term().is_some() {
+            let result = if let Some(term) = changes.quorum.leading_term() {
                 self.joins = false;
-                self.maintain_members(&mut superseded).await;
+                let state = Some((term, changes.quorum.info().observers.len()));
+                if endpoint_checked != state
+                    && changes.update_own_endpoint(&self.endpoint).await.is_ok()
+                {
+                    endpoint_checked = state;
+                }
+                self.forget_superseded_observers(&mut superseded).await;
                 Ok(())
             } else if self.needs_registration(started_at) {
                 self.register(&mut hints).await
@@ -89,10 +96,9 @@ impl Registration {
         }
     }
 
-    /// The leader's upkeep of the members. `superseded` has the observers that looked superseded in
-    /// the last round, and since when. A step that fails is repeated in the next round.
-    async fn maintain_members(&self, superseded: &mut (BTreeSet<VoterKey>, Instant)) {
-        let _ = self.changes.update_own_endpoint(&self.endpoint).await;
+    /// `superseded` has the observers that looked superseded in the last round, and since when. A
+    /// failed write is repeated in the next round.
+    async fn forget_superseded_observers(&self, superseded: &mut (BTreeSet<VoterKey>, Instant)) {
         let keys = self.changes.superseded_observers();
         if keys != superseded.0 || keys.is_empty() {
             *superseded = (keys, Instant::now());
