@@ -233,6 +233,7 @@ impl Quorum {
             links: Arc::new(Links::new(net, latencies.clone())),
             cluster_id: config.cluster_id.clone(),
             listed: Arc::new(config.listed.clone()),
+            moved: Arc::default(),
             published: published.clone(),
             election_timeout: config.election_timeout,
             metrics: Arc::default(),

@@ -114,12 +114,29 @@ impl VoterChanges {
     ) -> Result<(), Refusal> {
         rules::check_cluster_id(&self.cluster_id, Some(cluster_id))?;
         rules::check_target(key, endpoint)?;
-        self.quorum.leading_term().ok_or_else(not_controller)?;
+        if self.quorum.leading_term().is_none() {
+            self.follow_moved_voter(key, endpoint).await;
+            return Err(not_controller());
+        }
         let is_reached = self.quorum.info().member(&key).is_some_and(|member| {
             member.endpoint == *endpoint
                 || member.silent_for.is_some_and(|silence| silence < OBSERVER_SILENCE_MAX)
         });
         if is_reached { Ok(()) } else { self.set_endpoint(key, endpoint).await }
+    }
+
+    /// Uses a voter's new address before the log has it, because electing a leader that could
+    /// record the address may need that voter.
+    async fn follow_moved_voter(&self, key: VoterKey, endpoint: &VoterEndpoint) {
+        let Some(voter) = self.quorum.info().voters.remove(&key) else { return };
+        let current = self.quorum.endpoint_of(key, &voter.endpoint);
+        if current == *endpoint || self.identify(key, endpoint).await.is_err() {
+            return;
+        }
+        let at_current = timeout(OBSERVER_SILENCE_MAX, self.identify(key, &current)).await;
+        if !matches!(at_current, Ok(Ok(_))) {
+            self.quorum.record_move(key, voter.endpoint, endpoint.clone());
+        }
     }
 
     /// The observers that a new disk of their node seems to have replaced.

@@ -28,6 +28,9 @@ use crate::{
 
 const FILE_NAME: &str = "controllers.properties";
 
+/// The most addresses that are collected from files and standby controllers.
+const ADDRESSES_MAX: usize = 32;
+
 /// How long a write may delay the metadata. It then goes on in the background.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -60,33 +63,32 @@ impl VoterAddresses {
         let (disk, dirs) = (Arc::clone(&self.disk), self.dirs.clone());
         let reading = blocking::spawn(move || {
             // A directory that was offline has an older list.
-            let mut all = Vec::new();
-            for address in dirs.iter().flat_map(|dir| read(&*disk, &dir.join(FILE_NAME))) {
-                if !all.contains(&address) {
-                    all.push(address);
-                }
-            }
-            all
+            extended(Vec::new(), dirs.iter().flat_map(|dir| read(&*disk, &dir.join(FILE_NAME))))
         });
         active.set_voters(reading.await.expect("reading a file doesn't panic"));
     }
 
-    /// Takes the voters from a response of the active controller. Another may be out of date.
+    /// Takes the voters from a response. A standby controller may be out of date, so its voters are
+    /// only tried in addition: one of them may be a leader that has moved.
     pub(super) async fn update(
         &mut self,
         response: &MetadataPollResponse,
         active: &ActiveController,
     ) {
+        let voters = response.current_voters.iter().map(|voter| &voter.endpoint);
+        let addresses: Vec<_> = voters.map(|at| (at.host.clone(), at.port)).collect();
         if !response.is_active {
+            active.set_voters(extended(active.voters(), addresses));
             return;
         }
         self.compare_with_configuration(response);
-        let voters = response.current_voters.iter().map(|voter| &voter.endpoint);
-        let addresses: Vec<_> = voters.map(|at| (at.host.clone(), at.port)).collect();
-        if addresses.is_empty() || addresses == self.written {
+        if addresses.is_empty() {
             return;
         }
         active.set_voters(addresses.clone());
+        if addresses == self.written {
+            return;
+        }
         let (disk, dirs, text) = (Arc::clone(&self.disk), self.dirs.clone(), format(&addresses));
         self.written = addresses;
         let writing = blocking::spawn(move || {
@@ -112,6 +114,16 @@ impl VoterAddresses {
         }
         self.compared = voters;
     }
+}
+
+/// Appends the addresses that `known` lacks, and drops the oldest beyond the limit.
+fn extended(mut known: Vec<Address>, more: impl IntoIterator<Item = Address>) -> Vec<Address> {
+    for address in more {
+        if !known.contains(&address) {
+            known.push(address);
+        }
+    }
+    known.split_off(known.len().saturating_sub(ADDRESSES_MAX))
 }
 
 fn read(disk: &dyn Disk, path: &Path) -> Vec<Address> {
@@ -142,6 +154,14 @@ fn parse(text: &str) -> Option<Vec<Address>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn further_addresses_are_appended_once_and_limited() {
+        let at = |port| ("host".to_owned(), port);
+        assert_eq!(extended(vec![at(2), at(1)], [at(1), at(3)]), [at(2), at(1), at(3)]);
+        let many = extended(Vec::new(), (0..100).map(at));
+        assert_eq!((many.len(), many.last()), (ADDRESSES_MAX, Some(&at(99))));
+    }
 
     #[test]
     fn addresses_round_trip_and_malformed_files_are_skipped() {

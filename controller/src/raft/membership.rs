@@ -13,8 +13,10 @@ use openraft_rt::WatchReceiver;
 
 use super::{
     Quorum, QuorumInfo, Rejected, VoterEndpoint, VoterKey,
+    network::Moved,
     type_config::{Membership, Payload, TypeConfig},
 };
+use crate::controller::locked;
 
 /// One change of the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +73,19 @@ impl Quorum {
     /// The address at which this node contacts a member.
     pub(crate) fn endpoint_of(&self, key: VoterKey, in_log: &VoterEndpoint) -> VoterEndpoint {
         self.network.endpoint_of(key, in_log)
+    }
+
+    /// Contacts a member at `to` for as long as the log has `from`.
+    pub(crate) fn record_move(&self, key: VoterKey, from: VoterEndpoint, to: VoterEndpoint) {
+        locked(&self.network.moved).insert(key, Moved { from, to });
+    }
+
+    /// The recorded moves that the log still lacks. Forgets the others.
+    pub(crate) fn pending_moves(&self) -> Vec<(VoterKey, VoterEndpoint)> {
+        let info = self.info();
+        let mut moved = locked(&self.network.moved);
+        moved.retain(|key, moved| info.member(key).is_some_and(|it| it.endpoint == moved.from));
+        moved.iter().map(|(key, moved)| (*key, moved.to.clone())).collect()
     }
 
     /// Closes the connections to nodes that are no longer members.

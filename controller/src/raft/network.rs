@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::Future,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
@@ -34,7 +34,7 @@ use super::{
     type_config::{LogId, Snapshot, TypeConfig, Vote, VoterEndpoint, VoterKey},
     watch::Receiver,
 };
-use crate::published::Published;
+use crate::{controller::locked, published::Published};
 
 /// The size of a snapshot chunk.
 const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
@@ -44,6 +44,13 @@ const SNAPSHOT_HEDGE_AFTER: Duration = Duration::from_secs(20);
 /// The hedge delay grows by one election timeout for each this many bytes of entries.
 const BYTES_PER_HEDGE_INTERVAL: usize = 128 << 10;
 
+/// A member's new address, which applies as long as the log has the old one.
+#[derive(Clone, Debug)]
+pub(super) struct Moved {
+    pub from: VoterEndpoint,
+    pub to: VoterEndpoint,
+}
+
 /// openraft's factory for [`Peer`] clients.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
@@ -51,6 +58,8 @@ pub(crate) struct Network {
     pub(super) cluster_id: Arc<str>,
     /// The configured addresses: see [`Network::endpoint_of`].
     pub(super) listed: Arc<BTreeMap<BrokerId, VoterEndpoint>>,
+    /// The new addresses that members have reported while no leader could record them.
+    pub(super) moved: Arc<Mutex<BTreeMap<VoterKey, Moved>>>,
     pub(super) published: Arc<Published>,
     pub(super) election_timeout: Duration,
     /// This node's Raft metrics, set once openraft has started.
@@ -63,7 +72,10 @@ impl Network {
     pub(super) fn endpoint_of(&self, key: VoterKey, in_log: &VoterEndpoint) -> VoterEndpoint {
         let initial = &self.published.current().initial_voters;
         let is_initial = initial.is_empty() || initial.contains(&key);
-        self.listed.get(&key.node_id).filter(|_| is_initial).unwrap_or(in_log).clone()
+        let listed = self.listed.get(&key.node_id).filter(|_| is_initial);
+        let moved = locked(&self.moved);
+        let moved = moved.get(&key).filter(|moved| moved.from == *in_log).map(|moved| &moved.to);
+        listed.or(moved).unwrap_or(in_log).clone()
     }
 
     /// Whether a quorum has acknowledged this node, as the leader with this vote, after `then`.

@@ -80,6 +80,10 @@ impl Registration {
                 {
                     endpoint_checked = state;
                 }
+                for (key, endpoint) in changes.quorum.pending_moves() {
+                    // A failed write is repeated in the next round.
+                    let _ = changes.set_endpoint(key, &endpoint).await;
+                }
                 self.forget_superseded_observers(&mut superseded).await;
                 Ok(())
             } else if self.needs_registration(started_at) {
