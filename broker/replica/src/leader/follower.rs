@@ -57,7 +57,9 @@ impl Follower {
         let caught_up_at = if offset >= leader_end_offset {
             Some(now)
         } else {
-            let last = self.last_fetch.filter(|last| offset >= last.leader_end_offset);
+            // A fetch from before a restart may be arbitrarily far behind the log end.
+            let last = self.last_fetch.filter(|_| broker_epoch == self.broker_epoch);
+            let last = last.filter(|last| offset >= last.leader_end_offset);
             last.map(|last| last.at)
         };
         self.stalled_at = self.stalled_at.filter(|at| *at == offset && offset < leader_end_offset);
@@ -132,6 +134,14 @@ mod tests {
         assert!(follower.is_isr_candidate);
         assert!(follower.is_caught_up(Offset(30), at(1100), LAG));
         assert!(!follower.is_caught_up(Offset(30), at(1101), LAG), "last caught up at 1000 ms");
+    }
+
+    #[test]
+    fn fetch_from_before_a_restart_makes_no_isr_candidate() {
+        let mut follower = Follower::default();
+        fetch(&mut follower, 10, 10, 0);
+        follower.update_fetch_state(BrokerEpoch(2), Offset(10), Offset(9000), at(50));
+        assert!(!follower.is_isr_candidate);
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl<'a> Fetch<'a> {
         pass: &mut PassThrottles<'a>,
     ) -> Result<PartitionResult, ErrorCode> {
         let mut throttling = Throttling::InSync(kind);
-        if partition.is_follower_in_sync(follower) {
+        if partition.is_follower_in_isr(follower) {
             let result = self.read_bytes(partition, &spec, requested).await?;
             return Ok(PartitionResult { throttling, ..result });
         }

@@ -235,6 +235,11 @@ impl Partition {
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
     }
 
+    /// As a leader: whether a follower is in the committed ISR.
+    pub(crate) fn is_follower_in_isr(&self, follower: BrokerId) -> bool {
+        self.state().replica.leader().is_ok_and(|leader| leader.isr().contains(&follower))
+    }
+
     /// As a leader: whether the high watermark waits for a follower, or is about to.
     pub(crate) fn is_follower_in_sync(&self, follower: BrokerId) -> bool {
         let state = self.state();
