@@ -400,7 +400,8 @@ impl ReplicaFetcher {
                 }
             }
         }
-        partition.maybe_request_sync().then_some(partition)
+        let waits = partition.maybe_request_sync() && self.partitions.may_wait_for_sync(key);
+        waits.then_some(partition)
     }
 
     async fn process_partition(

@@ -160,6 +160,13 @@ impl FetcherPartitions {
         }
     }
 
+    /// Whether this fetcher may pause for a partition's sync. ISR members must not wait for that of
+    /// a replica outside the ISR, which may cover a whole segment.
+    pub(super) fn may_wait_for_sync(&self, key: Key) -> bool {
+        self.lane != Lane::InSync
+            || self.shared.entries().get(&key).is_some_and(|entry| entry.policy.is_in_isr)
+    }
+
     /// Waits until a partition is added after the last call of this method or
     /// [`FetcherPartitions::all`].
     pub(super) async fn wait_for_added(&self) {
