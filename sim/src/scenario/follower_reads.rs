@@ -25,7 +25,7 @@ pub(super) fn three_racks() -> ClusterSpec {
 }
 
 /// A consumer reads each record once and in order, from its rack whenever that replica is in the
-/// ISR. Its follower crashes, then the leader does, and then its follower is cut off from the cluster.
+/// ISR. Its follower crashes, then it is cut off from the cluster, and then the leader crashes.
 pub(super) async fn consumer_reads_from_its_rack_through_failovers(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let partition = fixture.partition.clone();
@@ -41,6 +41,16 @@ pub(super) async fn consumer_reads_from_its_rack_through_failovers(world: World)
     world.wait_for_isr_size(&partition, 3).await?;
     reader.read_all(&fixture, Some(nearby.id())).await.context("after the follower's return")?;
 
+    let isolation = world.isolate_from_nodes(&nearby);
+    world.wait_for_isr_size(&partition, 2).await?;
+    fixture.cluster = world.client_of(&world.leader(&partition).await?).await?;
+    fixture.write(10).await?;
+    reader.read_all(&fixture, None).await.context("with the follower cut off")?;
+    drop(isolation);
+    world.wait_for_isr_size(&partition, 3).await?;
+    world.wait_for_metadata_propagation().await?;
+    fixture.cluster = world.client().await?;
+
     let leader = world.leader(&partition).await?;
     leader.kill();
     let is_nearby_leader =
@@ -50,13 +60,6 @@ pub(super) async fn consumer_reads_from_its_rack_through_failovers(world: World)
     let expected = (!is_nearby_leader).then(|| nearby.id());
     reader.read_all(&fixture, expected).await.context("after the election")?;
     world.wait_for_isr_size(&partition, 3).await?;
-
-    let isolation = world.isolate_from_nodes(&nearby);
-    world.wait_for_isr_size(&partition, 2).await?;
-    fixture.cluster = world.client_of(&world.leader(&partition).await?).await?;
-    fixture.write(10).await?;
-    reader.read_all(&fixture, None).await.context("with the follower cut off")?;
-    drop(isolation);
 
     let log = fixture.final_log().await?;
     let contents = |records: &[ConsumerRecord]| -> Vec<_> {
