@@ -137,12 +137,17 @@ tests:
         values: 1x80
       - series: 'ottla_transaction_oldest_age_seconds{job="ottla", cluster="c", instance="n1"}'
         values: 1200+15x80
+      - series: 'ottla_balancer_state{job="ottla", cluster="c", instance="n1", state="paused"}'
+        values: 1x80
+      - series: 'ottla_balancer_state{job="ottla", cluster="other", instance="n2", state="balancing"}'
+        values: 1x80
     promql_expr_test:
       - eval_time: 20m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - { labels: '{alertname="OttlaUnderReplicatedPartitions"}', value: 1 }
           - { labels: '{alertname="OttlaBrokerFenced"}', value: 1 }
+          - { labels: '{alertname="OttlaBalancerStopped"}', value: 1 }
           - { labels: '{alertname="OttlaNodeRestarting"}', value: 1 }
           - { labels: '{alertname="OttlaQuorumUnstable"}', value: 1 }
           - { labels: '{alertname="OttlaMetadataLag"}', value: 1 }
