@@ -247,7 +247,10 @@ impl<T> PartitionQueue<T> {
             RetryDecision::Retry => {}
             RetryDecision::RetryInNewEpoch => batch.sequence = None,
         }
-        self.failures += 1;
+        // The batches in flight fail together, and count as one failure.
+        if self.retry_at.is_none_or(|at| at <= now) {
+            self.failures += 1;
+        }
         self.retry_at =
             Some(now + settings.backoff.for_error(&error).after(self.failures, entropy));
         batch.failures += 1;

@@ -19,7 +19,11 @@ use crate::{
     machine::Machine,
     net::SLOWNESS_MAX,
     property::{NO_FALSE_FAILOVER, ONE_COORDINATOR, TIMELY_FAILOVER},
-    workload::{Flush, create, sender::Sender, small_topic},
+    workload::{
+        Flush, create,
+        sender::{Sender, Sending},
+        small_topic,
+    },
     world::World,
 };
 
@@ -89,6 +93,10 @@ impl Fixture {
 
     /// Writes one record to each partition with acks=all.
     async fn write_everywhere(&mut self) -> Result<()> {
+        wait_for_acks(self.queue_everywhere().await?).await
+    }
+
+    async fn queue_everywhere(&mut self) -> Result<Vec<Sending>> {
         let mut sends = Vec::new();
         for partition in &self.partitions {
             self.written += 1;
@@ -97,10 +105,7 @@ impl Fixture {
                 .with_partition(partition.partition);
             sends.push(self.sender.queue(record, Some(partition.clone())).await?);
         }
-        for send in sends {
-            send.delivery().await.context("a record was not acknowledged")?;
-        }
-        Ok(())
+        Ok(sends)
     }
 
     fn leads(&self, id: BrokerId) -> bool {
@@ -145,7 +150,13 @@ pub(super) async fn unresponsive_broker_is_replaced_within_3_s(world: World) -> 
     }
     let (id, since) = (victim.id(), Instant::now());
     let writing = async {
-        fixture.write_everywhere().await?;
+        // The records are spread out, so that the producer has as many requests in flight as it may.
+        let mut sends = Vec::new();
+        for _ in 0..6 {
+            sends.extend(fixture.queue_everywhere().await?);
+            sleep(Duration::from_millis(20)).await;
+        }
+        wait_for_acks(sends).await?;
         anyhow::Ok(Instant::now())
     };
     let fencing = async {
@@ -285,6 +296,13 @@ pub(super) async fn stalled_disk_loses_its_leaders_within_10_s(world: World) -> 
     fixture.expect_deposed(victim.id(), since, since + SLOW_DISK_TIME_MAX).await?;
     victim.latency().reset();
     fixture.write_everywhere().await
+}
+
+async fn wait_for_acks(sends: Vec<Sending>) -> Result<()> {
+    for send in sends {
+        send.delivery().await.context("a record was not acknowledged")?;
+    }
+    Ok(())
 }
 
 async fn pause(machine: &Machine, time: Duration) {
