@@ -84,7 +84,11 @@ where
         // The oracle predates these fields, and the new name of one.
         ApiKey::WriteTxnMarkers => names.retain(|name| name != "transaction_version"),
         ApiKey::DescribeLogDirs => names.retain(|name| name != "is_cordoned"),
-        ApiKey::BrokerHeartbeat => names.retain(|name| name != "cordoned_log_dirs"),
+        ApiKey::BrokerHeartbeat => {
+            // All but the first are nested in `log_dir_latencies`.
+            let ours = ["cordoned_log_dirs", "directory", "recent_micros", "baseline_micros"];
+            names.retain(|name| !ours.contains(&name.as_str()));
+        }
         ApiKey::ApiVersions => names.retain(|name| name != "cluster_id" && name != "node_id"),
         ApiKey::DeleteGroups => names.retain(|name| name != "error_message"),
         ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
