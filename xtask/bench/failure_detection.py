@@ -167,12 +167,16 @@ def start_producer(cluster: Cluster, client: str, options: argparse.Namespace) -
 
 def resumed_after(cluster: Cluster, topic: str, partition: int, since: float) -> str:
     """The time from `since` to the end of the longest later gap between appends."""
+    until = time.time()
     printed = cluster.command(
         "consume", topic, "-p", str(partition), "--from-beginning", "-e", "-f", "%T\\n"
     )
     times = [int(line) / 1000 for line in printed.split()]
-    times = [since, *(at for at in times if at > since), time.time()]
-    _, end = max(itertools.pairwise(times), key=lambda gap: gap[1] - gap[0])
+    times = [since, *(at for at in times if since < at < until), until]
+    start, end = max(itertools.pairwise(times), key=lambda gap: gap[1] - gap[0])
+    # A client that allows many requests in flight keeps appending while it waits for acks.
+    if end - start < 1:
+        return "no gap"
     return "never" if end == times[-1] else f"{end - since:.2f} s"
 
 
