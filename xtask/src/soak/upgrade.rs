@@ -1,7 +1,9 @@
 //! A rolling upgrade from the released commit to this build, under the soak's producers and
-//! consumers. No acknowledged record may be lost, duplicated or reordered. Transactions must be
-//! refused until the upgrade is finalized, and work afterwards.
+//! consumers. No acknowledged record may be lost, duplicated or reordered. Transactions and
+//! `metadata.version` 3 must be refused until the upgrade is finalized, and work afterwards.
 
+mod commands;
+mod metadata_version;
 mod transactions;
 
 use super::client::Clients;
@@ -76,6 +78,7 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     order.insert(1, controller);
     for id in order {
         transactions::check_unsupported(&nodes)
+            .and_then(|()| metadata_version::check_unsupported(&nodes))
             .with_context(|| format!("before the upgrade of node {id}"))?;
         let process = &mut processes[usize::from(id - 1)];
         stop(&mut process.0).with_context(|| format!("stopping node {id}"))?;
@@ -91,6 +94,8 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     transactions::enable_and_check(&nodes).context("after the upgrade")?;
     context.log.note("transactions enabled: one committed, one aborted")?;
     await_progress(&mut clients).context("with transactions enabled")?;
+    metadata_version::raise_and_reassign(soak, &nodes, &mut clients).context("at level 3")?;
+    context.log.note("metadata.version 3: a replica was removed, copied again and made leader")?;
     Verdict::from_files(&clients.finish()?)
 }
 

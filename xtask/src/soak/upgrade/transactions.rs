@@ -1,12 +1,13 @@
 //! Transactions in a rolling upgrade. A released node cannot replicate their markers, so they stay
 //! disabled until every node is upgraded and `transaction.version` is raised.
 
+use super::commands::{expect_refusal, expect_success};
 use super::{PHASE_TIMEOUT, POLL_INTERVAL, Process};
 use crate::cluster::Nodes;
 use crate::step_log::wait;
 use anyhow::{Context, Result, ensure};
 use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 const TOPIC: &str = "transactions";
@@ -14,8 +15,7 @@ const TOPIC: &str = "transactions";
 const ENABLE: [&str; 4] = ["cluster", "upgrade", "--feature", "transaction.version=2"];
 const PRODUCE: [&str; 4] = ["produce", TOPIC, "--transactional-id", "upgrade"];
 
-/// The exit codes of `ottla` for a request that the cluster refused, and after a signal.
-const REFUSED: i32 = 1;
+/// The exit code of `ottla` after a signal.
 const INTERRUPTED: i32 = 130;
 
 pub(super) fn create_topic(nodes: &Nodes) -> Result<()> {
@@ -83,33 +83,4 @@ fn read_through(nodes: &Nodes, isolation: &str, last_line: &str) -> Result<Strin
         );
         std::thread::sleep(POLL_INTERVAL);
     }
-}
-
-/// Runs a command that must succeed, and returns its output.
-fn expect_success(nodes: &Nodes, words: &[&str], input: &str) -> Result<String> {
-    let Output { status, stdout, stderr } = run(nodes, words, input)?;
-    let (command, error) = (words.join(" "), String::from_utf8_lossy(&stderr));
-    ensure!(status.success(), "`ottla {command}` exited with {status}: {}", error.trim_end());
-    String::from_utf8(stdout).context("ottla's output is not UTF-8")
-}
-
-/// Runs a command that the cluster must refuse, with an error that contains `reason`.
-fn expect_refusal(nodes: &Nodes, words: &[&str], reason: &str) -> Result<()> {
-    let Output { status, stderr, .. } = run(nodes, words, "")?;
-    let (command, error) = (words.join(" "), String::from_utf8_lossy(&stderr));
-    ensure!(
-        status.code() == Some(REFUSED) && error.contains(reason),
-        "`ottla {command}` must fail with {reason:?}, but exited with {status}: {}",
-        error.trim_end()
-    );
-    Ok(())
-}
-
-fn run(nodes: &Nodes, words: &[&str], input: &str) -> Result<Output> {
-    let mut command = nodes.command(words);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().context("starting ottla")?;
-    // The write fails only if the command has exited, and then its status gives the reason.
-    let _ = child.stdin.as_mut().context("ottla has no stdin")?.write_all(input.as_bytes());
-    child.wait_with_output().context("waiting for ottla")
 }

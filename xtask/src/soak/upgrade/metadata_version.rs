@@ -1,0 +1,53 @@
+//! `metadata.version` 3 in a rolling upgrade. A released node cannot read its records, so nothing
+//! may write one until every node is upgraded and the level is raised.
+
+use super::commands::{expect_refusal, expect_success};
+use super::{Clients, PHASE_TIMEOUT, POLL_INTERVAL, RECOVERY_TIMEOUT, Soak, TOPIC, await_progress};
+use crate::cluster::Nodes;
+use anyhow::{Result, ensure};
+use std::time::Instant;
+
+const RAISE: [&str; 4] = ["cluster", "upgrade", "--feature", "metadata.version=3"];
+const CONFIGURE_GROUP: [&str; 5] =
+    ["config", "set", "group", "other", "consumer.session.timeout.ms=50000"];
+
+/// The advice in every refusal for the level.
+const REMEDY: &str = "ottla cluster upgrade";
+
+fn reassign(replicas: &str) -> [&str; 8] {
+    ["topic", "reassign", TOPIC, "--partition", "0", "--replicas", replicas, "--wait"]
+}
+
+/// Checks that the level can be neither raised nor used while a released node runs.
+pub(super) fn check_unsupported(nodes: &Nodes) -> Result<()> {
+    expect_refusal(nodes, &RAISE, "only supports versions 1-2")?;
+    check_disabled(nodes)
+}
+
+fn check_disabled(nodes: &Nodes) -> Result<()> {
+    expect_refusal(nodes, &reassign("2,3"), REMEDY)?;
+    expect_refusal(nodes, &CONFIGURE_GROUP, REMEDY)
+}
+
+/// Raises the level once every node is upgraded. Broker 1 then gives up a partition, copies the log
+/// that both builds have written, and leads it, so that the clients' last reads come from the copy.
+pub(super) fn raise_and_reassign(soak: &Soak, nodes: &Nodes, clients: &mut Clients) -> Result<()> {
+    check_disabled(nodes)?;
+    expect_success(nodes, &RAISE, "")?;
+    expect_success(nodes, &CONFIGURE_GROUP, "")?;
+    let log = soak.file("node-1").join(format!("{TOPIC}-0"));
+    ensure!(log.is_dir(), "{} is missing before the reassignment", log.display());
+
+    expect_success(nodes, &reassign("2,3"), "")?;
+    let deadline = Instant::now() + PHASE_TIMEOUT;
+    while log.exists() {
+        ensure!(Instant::now() < deadline, "{} remains after its removal", log.display());
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    await_progress(clients)?;
+
+    expect_success(nodes, &reassign("1,2,3"), "")?;
+    nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
+    expect_success(nodes, &["topic", "elect", TOPIC], "")?;
+    await_progress(clients)
+}
