@@ -38,6 +38,7 @@ mod full_disk;
 mod group_configs;
 mod groups;
 mod health;
+mod level_3_data;
 mod list_offsets;
 mod log_dir_moves;
 mod log_dirs;

@@ -58,7 +58,7 @@ impl List {
         });
         let kinds: Vec<_> = kinds.collect();
         let admin = Admin::new(self.connect.cluster(false).await?);
-        let listed = admin.list_config_resources(&kinds).await?.into_iter();
+        let listed = admin.list_config_resources(&kinds).await.map_err(explain)?.into_iter();
         let view: Vec<_> =
             listed.map(|it| ResourceView { kind: it.kind.to_string(), name: it.name }).collect();
         self.output.print(&mut *context.output, &view, |view| {
@@ -68,5 +68,14 @@ impl List {
             }
             table
         })
+    }
+}
+
+fn explain(error: client::Error) -> Error {
+    match error {
+        client::Error::UnsupportedVersion { .. } => Error::from(error).with_tip(
+            "this broker is too old; `ottla topic list` and `ottla cluster` work with it",
+        ),
+        _ => error.into(),
     }
 }
