@@ -8,7 +8,6 @@ fn log_dirs_are_shown_and_emptied() {
     let base = node.directory().canonicalize().unwrap();
     let base = base.display();
     let mut session = Session::with(&node);
-    session.replace(&base.to_string(), "");
     let rate = "replica.alter.log.dirs.io.max.bytes.per.second";
     session
         .run("topic create orders")
@@ -27,15 +26,15 @@ fn log_dirs_are_shown_and_emptied() {
     let words = transcript.split_whitespace().collect::<Vec<_>>().join(" ");
     let mut rest = words.as_str();
     for expected in [
-        "orders-0 is moving to /b",
-        "1 /a online yes 1",
-        "1 orders-0 /a /b 0 B",
-        "orders-0 is in /b",
+        "orders-0 is moving to /node/b",
+        "1 /node/a online yes 1",
+        "1 orders-0 /node/a /node/b 0 B",
+        "orders-0 is in /node/b",
         "the target directory is cordoned",
-        "broker 1 has no log directory /c",
+        "broker 1 has no log directory /node/c",
         "broker 7 is down or does not exist",
-        "1 /a online yes 0 0 B",
-        "1 orders-0 /b",
+        "1 /node/a online yes 0 0 B",
+        "1 orders-0 /node/b",
     ] {
         let found = rest.split_once(expected);
         rest = found.unwrap_or_else(|| panic!("no `{expected}` in order in:\n{transcript}")).1;

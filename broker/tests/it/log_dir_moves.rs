@@ -1,6 +1,10 @@
 //! AlterReplicaLogDirs and `cordoned.log.dirs`, on a node with the log directories `a` and `b`.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use client::{
     Admin, Cluster, ClusterOptions, ConfigResource, Endpoint, Env, Error, NewTopic,
@@ -11,7 +15,7 @@ use simdisk::{Call, SimDisk};
 
 use crate::{
     client::{Client, Topic},
-    cluster::wait_for,
+    cluster::{self, wait_for},
     node::{Host, TestNode},
     records::{batch, batch_of_size, sequenced, values},
 };
@@ -30,6 +34,13 @@ struct Fixture {
 
 fn partition(topic: &str) -> TopicPartition {
     TopicPartition { topic: topic.into(), partition: PartitionIndex(0) }
+}
+
+/// The directories of topic `t` in a log directory, including those of moves and deletions.
+fn logs_in(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).unwrap().map(Result::unwrap);
+    let names = entries.map(|entry| entry.file_name().into_string().unwrap());
+    names.filter(|name| name.starts_with("t-")).collect()
 }
 
 async fn admin_of(node: &TestNode) -> Admin {
@@ -94,9 +105,7 @@ impl Fixture {
     }
 
     fn logs_in(&self, dir: &str) -> Vec<String> {
-        let entries = std::fs::read_dir(self.path(dir)).unwrap().map(Result::unwrap);
-        let names = entries.map(|entry| entry.file_name().into_string().unwrap());
-        names.filter(|name| name.starts_with("t-")).collect()
+        logs_in(&self.path(dir))
     }
 
     /// Waits until no move is left, and the directories hold exactly these logs.
@@ -219,4 +228,44 @@ async fn cordoned_directories_receive_no_new_replicas() {
         created.unwrap().pop_first().unwrap().1.err()
     });
     assert!(refusal.await.to_string().contains("log directories cordoned"));
+}
+
+#[tokio::test]
+async fn reassignment_uses_the_preferred_directory_and_removes_a_moving_replica() {
+    let mut hosts = cluster::three_hosts(&[&format!("{RATE}=0")]);
+    let dirs = ["a", "b"].map(|name| hosts[1].log_dir().join(name));
+    hosts[1].set(&format!("log.dirs={},{}", dirs[0].display(), dirs[1].display()));
+    cluster::format(&hosts);
+    let nodes = cluster::start(hosts).await;
+    cluster::wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+    cluster::create_on(&nodes[0], "t", &[&[1]], &[]).await;
+    let admin = admin_of(&nodes[0]).await;
+    let request = async |dir: &Path| {
+        let targets = BTreeMap::from([(partition("t"), dir.display().to_string())]);
+        let results = admin.alter_replica_log_dirs(BrokerId(2), &targets).await.unwrap();
+        results[&partition("t")].as_ref().err().and_then(Error::code)
+    };
+    let reassign = async |replicas: &[i32]| {
+        let replicas = replicas.iter().copied().map(BrokerId).collect();
+        let targets = BTreeMap::from([(partition("t"), Some(replicas))]);
+        let results = admin.alter_partition_reassignments(&targets, Default::default()).await;
+        results.unwrap().pop_first().unwrap().1.unwrap();
+    };
+    let wait_for_logs = async |counts: [usize; 2]| {
+        let found = || dirs.each_ref().map(|dir| logs_in(dir).len());
+        wait_for("broker 2 has the expected logs", async || (found() == counts).then_some(()))
+            .await;
+    };
+
+    wait_for("broker 2 knows the topic", async || {
+        (request(&dirs[1]).await == Some(ErrorCode::ReplicaNotAvailable)).then_some(())
+    })
+    .await;
+    reassign(&[1, 2]).await;
+    // Without the request, the first of two empty directories is chosen.
+    wait_for_logs([0, 1]).await;
+    wait_for("the move starts", async || request(&dirs[0]).await.is_none().then_some(())).await;
+    wait_for_logs([1, 1]).await;
+    reassign(&[1]).await;
+    wait_for_logs([0, 0]).await;
 }

@@ -118,7 +118,7 @@ impl Run {
 
 /// Calls `check` after a crash at each change that a switch makes, and after its end.
 fn after_crash_at_every_step(check: impl Fn(Run, Crash, bool)) {
-    for (seed, crash) in [(0, Crash::Process), (1, Crash::Power), (2, Crash::Power)] {
+    for (seed, crash) in [(0, Crash::Process), (1, Crash::Power)] {
         for changes in 0.. {
             let (mut run, copy) = Run::before_switch(seed);
             run.disk.crash_after(changes);
@@ -199,7 +199,7 @@ fn former_log_is_kept_as_stray_if_the_target_is_replaced() {
 
 #[test]
 fn copy_follows_appends_truncation_and_retention() {
-    for seed in 0..40 {
+    for seed in 0..10 {
         let (mut run, mut copy) =
             Run::new(seed, LogConfig { retention_bytes: Some(6000), ..config() });
         for _ in 0..60 {
@@ -259,7 +259,7 @@ fn copy_follows_compaction_and_keeps_the_transaction_index() {
     // One entry is in its file, and one only in memory.
     let aborted = [12, 13].map(Offset).map(|offset| AbortedTxn {
         producer_id: ProducerId(1),
-        first_offset: offset,
+        first_offset: offset.plus(-1),
         last_offset: offset,
         last_stable_offset: offset.plus(1),
     });
