@@ -224,6 +224,7 @@ scenarios! {
         recovery::stale_survivor_elects_the_most_complete_log,
         recovery::old_controllers_return_and_stop,
         recovery::old_backup_is_restored_and_loses_no_log,
+        recovery::recovery_follows_a_lost_reassignment,
     }
     RECOVERY_SWARMS on (recovery::several_voters) {
         recovery::recovery_swarm,

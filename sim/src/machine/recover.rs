@@ -6,8 +6,9 @@ use anyhow::Result;
 use broker::{
     Env,
     observer::NoopObserver,
-    recover::{self, RecoverOptions},
+    recover::{self, RecoverError, RecoverOptions},
 };
+use store::Stores;
 
 use super::{Machine, Shared};
 
@@ -34,7 +35,14 @@ impl Machine {
     /// # Errors
     /// No newer generation is known, or the disk failed.
     pub(crate) async fn rejoin_quorum(&self) -> Result<()> {
-        recover::plan_rejoin(&self.shared.config, &self.tool_env(), None).await?.execute().await?;
+        let planned = recover::plan_rejoin(&self.shared.config, &self.tool_env(), None).await;
+        if let Err(RecoverError::Unreadable { path, .. }) = &planned
+            && self.has_lost_store()
+        {
+            // As the error advises. The next attempt finds no store.
+            self.shared.stores.destroy(path)?;
+        }
+        planned?.execute().await?;
         self.note("its controller is a newcomer");
         self.shared.observer.controller_rejoined(self.id());
         Ok(())

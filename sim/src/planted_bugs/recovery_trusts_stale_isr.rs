@@ -6,12 +6,12 @@
 use protocol::Bug;
 
 use super::{PlantedBug, Tier};
-use crate::property::LEADER_COMPLETENESS;
+use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS};
 
 pub(super) const BUG: PlantedBug = PlantedBug {
     bug: Bug::RecoveryTrustsStaleIsr,
     title: "A recovery elects leaders from its stale ISR",
     tier: Tier::A,
     hunting_ground: "stale_survivor_elects_the_most_complete_log",
-    properties: &[LEADER_COMPLETENESS],
+    properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
 };

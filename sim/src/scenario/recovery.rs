@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use broker::recover::RecoverOptions;
+use client::{
+    Admin,
+    admin::{ReassignmentOptions, ReassignmentTargets},
+};
 use controller::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
@@ -15,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     cluster::as_violation,
     group_fixture::require,
-    partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to},
+    partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to, topic},
 };
 use crate::{
     cluster_spec::ClusterSpec,
@@ -153,6 +157,39 @@ pub(super) async fn old_backup_is_restored_and_loses_no_log(world: World) -> Res
     let values = log.iter().filter_map(|record| record.value.as_ref());
     let is_complete = values.eq(sent.iter().map(|(value, _)| value));
     require(is_complete, ACKED_RECORDS_PRESENT, "the adopted topic lacks records")
+}
+
+/// The survivor has missed a reassignment, so the only replica that it knows has no log. The
+/// partition continues on the broker that has it.
+pub(super) async fn recovery_follows_a_lost_reassignment(world: World) -> Result<()> {
+    let topic = topic(Flush::Sometime).replication_factor(1);
+    let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
+    let at = fixture.partition.clone();
+    fixture.write(5).await?;
+    let (survivor, lost) = survivor_and_others(&world);
+    let index = world.cast.applied();
+    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    survivor.kill();
+
+    let source = world.leader(&at).await?.id();
+    let target = world.brokers().find(|it| it.id() != source).context("no other broker")?;
+    let targets = ReassignmentTargets::from([(at.clone(), Some(vec![target.id()]))]);
+    let admin = Admin::new(fixture.cluster.clone());
+    let results = admin.alter_partition_reassignments(&targets, ReassignmentOptions::default());
+    results.await?.remove(&at).context("no result for the partition")??;
+    convergence::wait_for_convergence(&world).await?;
+    fixture.write(5).await?;
+
+    lost.iter().for_each(Machine::kill);
+    let mut options = RecoverOptions::default();
+    options.use_own_store = true;
+    recover(&survivor, options).await?;
+    survivor.start();
+    wait_for_reports(&world).await?;
+    let leader = world.leader(&at).await?.id();
+    ensure!(leader == target.id(), "{leader} leads, but {} has the log", target.id());
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await
 }
 
 /// A random shape with several voters.
