@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -14,10 +14,13 @@ use bytes::Bytes;
 use client::{Admin, Cluster, Isolation, OffsetSpec};
 use metadata::config::{Overrides, TopicConfig};
 use protocol::{
-    BrokerId, Offset, ProducerId, TopicPartition,
+    BrokerId, Offset, ProducerId, TopicId, TopicPartition,
     records::{Batch, BatchHeader, Batches, ControlRecord, Record, validate},
 };
-use storage::disk::{Disk, Mode};
+use storage::{
+    disk::{Disk, Mode},
+    formats,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -171,24 +174,38 @@ pub(crate) fn check_all_committed(view: &ClusterView) -> Result<(), Violation> {
 
 /// Checks that the logs of deleted topics and moved replicas are gone, also on brokers that were
 /// offline at the time, and that every move between log directories has ended.
+///
+/// As in Kafka, the log of a topic that was deleted while its broker was down is kept as stray.
 fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
-    let partitions = world.cast.partitions();
+    let (image, partitions) = (world.cast.image(), world.cast.partitions());
     for machine in world.brokers() {
         let assigned = partitions.iter().filter(|(_, one)| one.replicas.contains(&machine.id()));
         let assigned: BTreeSet<String> = assigned.map(|(at, _)| at.to_string()).collect();
-        let logs = machine.logs().into_iter().filter_map(|log| {
-            let name = log.file_name()?.to_str()?.to_owned();
-            let index = name.rsplit_once('-')?.1;
-            (matches!(index, "delete" | "future" | "stray") || index.parse::<u32>().is_ok())
-                .then_some(name)
-        });
-        if let Some(stray) = logs.into_iter().find(|name| !assigned.contains(name)) {
-            let details =
-                format!("node {} still has log {stray}, which is not assigned to it", machine.id());
+        let is_left_over = |log: &PathBuf| {
+            let name = log.file_name().unwrap_or_default().to_string_lossy();
+            match name.rsplit_once('-').map_or("", |(_, suffix)| suffix) {
+                "delete" | "future" | "source" => true,
+                "stray" => topic_id(machine, log)
+                    .is_some_and(|id| image.topics().iter().any(|topic| topic.id == id)),
+                index => index.parse::<u32>().is_ok() && !assigned.contains(&*name),
+            }
+        };
+        if let Some(log) = machine.logs().into_iter().find(is_left_over) {
+            let (id, log) = (machine.id(), log.display());
+            let details = format!("node {id} still has log {log}, which is not assigned to it");
             return Err(Violation { property: DELETION_COMPLETES, partition: None, details });
         }
     }
     Ok(())
+}
+
+/// The topic id that a log's directory records.
+fn topic_id(machine: &Machine, log: &Path) -> Option<TopicId> {
+    let path = log.join(formats::PARTITION_METADATA);
+    let file = machine.files().open(&path, Mode::Read).ok()?;
+    let mut bytes = vec![0; usize::try_from(file.len().ok()?).ok()?];
+    file.read_at(&mut bytes, 0).ok()?;
+    formats::parse_topic_id(&path, &bytes).ok()
 }
 
 fn check_logs_equal(world: &World) -> Result<(), Violation> {
