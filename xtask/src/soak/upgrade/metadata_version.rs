@@ -20,7 +20,8 @@ fn reassign(replicas: &str) -> [&str; 8] {
 
 /// Checks that the level can be neither raised nor used while a released node runs.
 pub(super) fn check_unsupported(nodes: &Nodes) -> Result<()> {
-    expect_refusal(nodes, &RAISE, "only supports versions 1-2")?;
+    // The text of the refusal depends on the build of the active controller.
+    expect_refusal(nodes, &RAISE, "INVALID_UPDATE_VERSION")?;
     check_disabled(nodes)
 }
 
