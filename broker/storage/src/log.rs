@@ -227,10 +227,13 @@ impl Log {
         self.segments.keys().copied()
     }
 
-    /// Whether a rolled segment is not synced yet. Until it is, recovery has to scan it.
+    /// Whether a rolled segment is not synced yet. Until it is, recovery has to scan it, and it is
+    /// not compacted. Its indexes need a sync even if its records were synced before the roll.
     #[must_use]
     pub fn has_unsynced_closed_segment(&self) -> bool {
+        let last_closed = self.segments.values().nth_back(1);
         self.recovery_point < self.active().base_offset
+            || last_closed.is_some_and(|segment| !segment.is_durable())
     }
 
     /// The latest epoch in the leader epoch cache.

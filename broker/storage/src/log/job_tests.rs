@@ -51,6 +51,12 @@ fn append(log: &mut Log, now: Timestamp) {
     log.append(&bytes, &header, now, Vec::new).unwrap();
 }
 
+fn sync(log: &mut Log) {
+    let job = log.begin_sync().unwrap();
+    job.run().unwrap();
+    log.finish_sync(job);
+}
+
 fn set_modified(log: &Log, base_offset: i64, time: Timestamp) {
     OsDisk.set_modified(&log.path.join(file_name(Offset(base_offset), LOG)), time).unwrap();
 }
@@ -61,6 +67,22 @@ fn assert_ages_from(log: &mut Log, modified: Timestamp) {
     let mut delete = |age| log.delete_old_segments(Timestamp(modified.0 + age), end, Vec::new);
     assert_eq!(delete(RETENTION_MS).unwrap(), 0);
     assert_eq!(delete(RETENTION_MS + 1).unwrap(), 1);
+}
+
+#[test]
+fn segment_that_was_synced_before_its_roll_needs_a_sync_to_be_compacted() {
+    let root = tempfile::tempdir().unwrap();
+    let now = Timestamp(0);
+    let mut log = open(root.path(), now);
+    append(&mut log, now);
+    sync(&mut log);
+    log.roll(now, &[]).unwrap();
+    assert!(log.log_to_clean(now, Offset(1)).unwrap().is_none());
+    assert!(log.has_unsynced_closed_segment());
+
+    sync(&mut log);
+    assert!(log.log_to_clean(now, Offset(1)).unwrap().is_some());
+    assert!(!log.has_unsynced_closed_segment());
 }
 
 #[test]
@@ -91,9 +113,7 @@ fn untimestamped_segment_keeps_its_age_across_compaction() {
         log.roll(now, &[]).unwrap();
         set_modified(&log, base_offset, now);
     }
-    let sync = log.begin_sync().unwrap();
-    sync.run().unwrap();
-    log.finish_sync(sync);
+    sync(&mut log);
 
     let now = Timestamp(14_000);
     let config = log.config().clone();
