@@ -224,30 +224,41 @@ fn election(
     // If the replicas have changed, a later reassignment has replaced the one in the metadata.
     let is_replaced = replicas != partition.replicas;
     let cleared = |ids: &[BrokerId]| (is_replaced && !ids.is_empty()).then(Vec::new);
-    let assignment = PartitionChangeRecord {
+    let assign = |replicas: &[BrokerId]| PartitionChangeRecord {
+        replicas: Some(replicas.to_vec()),
         directories: Some(replicas.iter().map(directory).collect()),
+        ..change.clone()
+    };
+    // As in a reassignment, a replica is removed last, under a leader and in a new leader epoch.
+    let vacant = partition.replicas.iter().filter(|id| !replicas.contains(id));
+    let with_vacant: Vec<_> = replicas.iter().chain(vacant).copied().collect();
+    let removal =
+        (with_vacant != replicas).then(|| PartitionChangeRecord { leader, ..assign(&replicas) });
+    let assignment = PartitionChangeRecord {
         adding_replicas: cleared(&partition.adding_replicas),
         removing_replicas: cleared(&partition.removing_replicas),
         previous_replicas: cleared(&partition.previous_replicas),
         empty_replicas: cleared(&partition.empty_replicas),
-        replicas: Some(replicas.clone()),
-        ..change.clone()
+        ..assign(&with_vacant)
     };
     let is_known = |id: &BrokerId| {
         reporters.contains(id) && log_of(*id).is_none_or(|it| it.position.is_some())
     };
-    if replicas.iter().all(is_known) {
+    let mut changes = if replicas.iter().all(is_known) {
         // The ISR comes first, so that the election counts as a clean one.
         let isr = PartitionChangeRecord { isr: Some(isr), ..assignment };
-        return vec![isr, PartitionChangeRecord { leader, ..change }];
-    }
-    // A lost replica may have had more records, so this is an unclean election.
-    vec![PartitionChangeRecord {
-        isr: Some(leader.into_iter().collect()),
-        leader,
-        leader_recovery_state: Some(LeaderRecoveryState::Recovering),
-        ..assignment
-    }]
+        vec![isr, PartitionChangeRecord { leader, ..change }]
+    } else {
+        // A lost replica may have had more records, so this is an unclean election.
+        vec![PartitionChangeRecord {
+            isr: Some(leader.into_iter().collect()),
+            leader,
+            leader_recovery_state: Some(LeaderRecoveryState::Recovering),
+            ..assignment
+        }]
+    };
+    changes.extend(removal);
+    changes
 }
 
 /// The replicas, changed so that they include one of `best`. A broker that a lost reassignment had
