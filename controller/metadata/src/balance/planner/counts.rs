@@ -7,6 +7,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    iter,
     ops::Range,
 };
 
@@ -47,6 +48,8 @@ struct Search {
 struct DeadEnds {
     brokers: BTreeSet<usize>,
     pairs: BTreeSet<(usize, usize)>,
+    /// Whether a rack is closed to a broker's replicas. One scan stands for all brokers of the rack.
+    closed_racks: BTreeMap<(usize, Option<usize>), bool>,
 }
 
 impl Model<'_> {
@@ -136,7 +139,7 @@ impl Model<'_> {
                 if dead_ends.pairs.contains(&(from, to)) {
                     continue;
                 }
-                let Some(mut path) = self.edge(search, from, to) else {
+                let Some(mut path) = self.edge(search, from, to, dead_ends) else {
                     dead_ends.pairs.insert((from, to));
                     continue;
                 };
@@ -159,30 +162,67 @@ impl Model<'_> {
     }
 
     /// The shifts that take one item from one broker, and give one to the other.
-    fn edge(&self, search: Search, from: usize, to: usize) -> Option<Vec<Shift>> {
-        if let Some(shift) = self.best_shift(search, from, to) {
+    fn edge(
+        &self,
+        search: Search,
+        from: usize,
+        to: usize,
+        dead_ends: &mut DeadEnds,
+    ) -> Option<Vec<Shift>> {
+        if !self.is_rack_closed(search, from, to, dead_ends)
+            && let Some(shift) = self.best_shift(search, from, to)
+        {
             return Some(vec![shift]);
         }
         let is_free_in_total =
             search.item == Item::Replica && search.cost == Cost::Free && search.topic.is_none();
-        is_free_in_total.then(|| self.change_of_source(from, to)).flatten()
+        is_free_in_total.then(|| self.change_of_source(search, from, to, dead_ends)).flatten()
+    }
+
+    /// Whether the spread over racks keeps all replicas of `from` out of the rack of `to`.
+    fn is_rack_closed(
+        &self,
+        search: Search,
+        from: usize,
+        to: usize,
+        dead_ends: &mut DeadEnds,
+    ) -> bool {
+        let mut held = self.replicas.by_broker[from].range(self.partitions_of(search.topic));
+        search.item == Item::Replica
+            && *dead_ends.closed_racks.entry((from, self.brokers[to].rack)).or_insert_with(|| {
+                held.all(|&partition| {
+                    self.spend(1);
+                    !self.keeps_rack_spread(Shift { partition, from, to })
+                })
+            })
+    }
+
+    fn partitions_of(&self, topic: Option<usize>) -> Range<usize> {
+        topic.map_or(0..self.partitions.len(), |topic| self.topics[topic].partitions.clone())
     }
 
     /// Lets `to` keep a replica that it was to give away. `from` gives one of that topic instead.
-    fn change_of_source(&self, from: usize, to: usize) -> Option<Vec<Shift>> {
-        self.brokers[to].removed.iter().find_map(|&index| {
+    fn change_of_source(
+        &self,
+        search: Search,
+        from: usize,
+        to: usize,
+        dead_ends: &mut DeadEnds,
+    ) -> Option<Vec<Shift>> {
+        let has_surplus = |topic| self.replicas.has_surplus(topic, from, to);
+        let mut removed =
+            self.scan(&self.brokers[to].removed, self.partitions_of(None), has_surplus);
+        removed.find_map(|index| {
             self.spend(1);
             let partition = &self.partitions[index];
-            if !self.replicas.has_surplus(partition.topic, from, to) {
-                return None;
-            }
-            let search =
-                Search { item: Item::Replica, topic: Some(partition.topic), cost: Cost::Any };
+            let in_topic = Search { topic: Some(partition.topic), cost: Cost::Any, ..search };
             let mut added = partition.replicas.iter().filter(|it| !partition.before.contains(it));
             added.find_map(|&receiver| {
                 let back = Shift { partition: index, from: receiver, to };
-                let instead = self.may_move(back).then(|| self.best_shift(search, from, receiver));
-                Some(vec![back, instead.flatten()?])
+                if self.is_rack_closed(search, from, receiver, dead_ends) || !self.may_move(back) {
+                    return None;
+                }
+                Some(vec![back, self.best_shift(in_topic, from, receiver)?])
             })
         })
     }
@@ -194,15 +234,14 @@ impl Model<'_> {
             (Item::Replica, Cost::Free) => &self.brokers[from].added,
             _ => &holdings.by_broker[from],
         };
-        let Range { start, end } =
-            topic.map_or(0..self.partitions.len(), |topic| self.topics[topic].partitions.clone());
+        let Range { start, end } = self.partitions_of(topic);
         let middle = start + self.changes.wrapping_mul(SCAN_STRIDE).checked_rem(end - start)?;
-        let shifts = held.range(middle..end).chain(held.range(start..middle));
-        let shifts = shifts.map(|&partition| Shift { partition, from, to }).filter(|shift| {
-            let partition = &self.partitions[shift.partition];
+        let may_give = |of: usize| topic.is_some() || holdings.has_surplus(of, from, to);
+        let shifts = self.scan(held, middle..end, may_give);
+        let shifts = shifts.chain(self.scan(held, start..middle, may_give));
+        let shifts = shifts.map(|partition| Shift { partition, from, to }).filter(|shift| {
             self.may_shift(item, *shift)
-                && (cost == Cost::Any || partition.is_copied())
-                && (topic.is_some() || holdings.has_surplus(partition.topic, from, to))
+                && (cost == Cost::Any || self.partitions[shift.partition].is_copied())
         });
         let (source, target) = (&self.brokers[from], &self.brokers[to]);
         // Replicas of this size would even out the bytes along with the counts.
@@ -218,6 +257,27 @@ impl Model<'_> {
                     partition.layout.bytes.abs_diff(ideal_bytes),
                 ),
                 Item::Leader => (partition.before[0] != to, partition.before[0] == from, 0),
+            }
+        })
+    }
+
+    /// The partitions of `held` in `range`. A topic that `includes` rejects is skipped in one step.
+    fn scan(
+        &self,
+        held: &BTreeSet<usize>,
+        range: Range<usize>,
+        includes: impl Fn(usize) -> bool,
+    ) -> impl Iterator<Item = usize> {
+        let mut rest = held.range(range.clone());
+        iter::from_fn(move || {
+            loop {
+                let partition = *rest.next()?;
+                let topic = self.partitions[partition].topic;
+                if includes(topic) {
+                    return Some(partition);
+                }
+                self.spend(1);
+                rest = held.range(self.topics[topic].partitions.end.min(range.end)..range.end);
             }
         })
     }

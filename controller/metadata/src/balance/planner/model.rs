@@ -214,15 +214,21 @@ impl<'a> Model<'a> {
         replicas.filter(|other| **other != except && self.brokers[**other].rack == rack).count()
     }
 
+    /// Whether the partition is spread over the racks at least as well after a shift.
+    pub(super) fn keeps_rack_spread(&self, Shift { partition, from, to }: Shift) -> bool {
+        self.in_rack(partition, to, from) <= self.in_rack(partition, from, from)
+    }
+
     /// Whether a replica may move for balance.
-    pub(super) fn may_move(&self, Shift { partition: index, from, to }: Shift) -> bool {
+    pub(super) fn may_move(&self, shift: Shift) -> bool {
         self.spend(1);
+        let Shift { partition: index, from, to } = shift;
         let (partition, target) = (&self.partitions[index], &self.brokers[to]);
         target.is_open()
             && partition.replicas.contains(&from)
             && !partition.replicas.contains(&to)
             && (partition.is_healthy() || !partition.before.contains(&from))
-            && self.in_rack(index, to, from) <= self.in_rack(index, from, from)
+            && self.keeps_rack_spread(shift)
             && (partition.before.contains(&to) || target.has_headroom(partition.layout.bytes))
     }
 
