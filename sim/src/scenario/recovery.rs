@@ -263,7 +263,7 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
     recover(&survivor, options).await?;
     survivor.start();
     for old in &lost {
-        repeat("the rejoin", || old.rejoin_quorum()).await?;
+        Box::pin(repeat("the rejoin", || old.rejoin_quorum())).await?;
         old.start();
     }
     Ok(())
