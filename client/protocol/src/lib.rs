@@ -15,6 +15,7 @@ mod primitive;
 mod producer_state_entry;
 mod reader;
 pub mod records;
+mod secret;
 mod sink;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ pub use notation::{Message, Request, Stored, Versioned};
 pub use primitive::DECODED_BYTES_PER_BYTE_MAX;
 pub use producer_state_entry::ProducerStateEntry;
 pub use reader::{DecodeError, Reader};
+pub use secret::Secret;
 pub use sink::{Chunks, Sink};
 pub use transaction_protocol::TransactionProtocol;
 pub use wire::{Context, Wire};

@@ -14,7 +14,7 @@ impl MetadataVersion {
     /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
     /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(3);
+    pub const LATEST: Self = Self(4);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
     /// The first level at which partitions can be reassigned.
@@ -32,6 +32,8 @@ impl MetadataVersion {
     pub const QUORUM_GENERATION: Self = Self(3);
     /// The first level with configurations of groups and of client metrics.
     pub const GROUP_AND_CLIENT_CONFIGS: Self = Self(3);
+    /// The first level with ACLs, SCRAM credentials, delegation tokens and client quotas.
+    pub const SECURITY: Self = Self(4);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

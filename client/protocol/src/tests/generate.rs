@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::{
     BrokerEpoch, BrokerId, CorrelationId, ErrorCode, GenerationId, GroupEpoch, GroupId,
     GroupInstanceId, LeaderEpoch, MemberEpoch, MemberId, Offset, PartitionEpoch, PartitionIndex,
-    ProducerEpoch, ProducerId, Sequence, Timestamp, TopicName, TransactionalId, Uuid,
+    ProducerEpoch, ProducerId, Secret, Sequence, Timestamp, TopicName, TransactionalId, Uuid,
 };
 
 /// A value that can be generated.
@@ -226,6 +226,12 @@ impl Generate for Arc<str> {
 impl Generate for Bytes {
     fn generate(choices: &mut Choices, _: i16) -> Self {
         choices.text().into()
+    }
+}
+
+impl<T: Generate> Generate for Secret<T> {
+    fn generate(choices: &mut Choices, version: i16) -> Self {
+        Self::new(T::generate(choices, version))
     }
 }
 

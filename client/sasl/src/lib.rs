@@ -1,0 +1,1 @@
+//! The messages and state machines of the SASL mechanisms, for clients and servers.
