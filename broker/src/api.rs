@@ -13,6 +13,7 @@ mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod api_versions;
 mod assign_replicas_to_dirs;
+mod authorization;
 mod auto_creation;
 mod broker;
 mod broker_heartbeat;

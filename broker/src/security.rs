@@ -1,8 +1,9 @@
-//! Principals and authorization. Every connection is anonymous and every operation is allowed, but
-//! each API already consults the [`Authorizer`].
+//! Principals, authorization with ACLs, and the audit log.
 
+mod audit;
 mod authorizer;
 mod principal;
 
-pub(crate) use authorizer::{Authorizer, Operation, Resource};
+pub(crate) use audit::{Audit, FailedLogin};
+pub(crate) use authorizer::{Authorizer, Operation, Resource, ResourceType};
 pub(crate) use principal::Principal;

@@ -56,7 +56,7 @@ pub(super) fn controller_for_cluster_action<'a>(
     broker: &'a Broker,
     context: &RequestContext,
 ) -> Result<&'a Controller, ErrorCode> {
-    if !broker.authorize(context, Operation::ClusterAction, Resource::Cluster) {
+    if !context.allows(broker, Operation::ClusterAction, Resource::Cluster) {
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     broker.controller()

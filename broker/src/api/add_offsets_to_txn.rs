@@ -38,7 +38,7 @@ async fn add(
     request: AddOffsetsToTxnRequest,
 ) -> Result<(), ErrorCode> {
     transaction_access::check_write(broker, context, &request.transactional_id)?;
-    if !broker.authorize(context, Operation::Read, Resource::Group(request.group_id.as_str())) {
+    if !context.allows(broker, Operation::Read, Resource::Group(request.group_id.as_str())) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
     // Clients look for the group's coordinator only after this request.

@@ -47,7 +47,7 @@ pub(super) async fn handle(
         };
         response.results_by_topic_v3_and_below =
             serve(&broker, &context, transaction).await.topic_results;
-    } else if broker.authorize(&context, Operation::ClusterAction, Resource::Cluster) {
+    } else if context.allows(&broker, Operation::ClusterAction, Resource::Cluster) {
         for transaction in request.transactions {
             response.results_by_transaction.push(serve(&broker, &context, transaction).await);
         }
@@ -132,8 +132,7 @@ fn check_partition(
     // A producer adds `__consumer_offsets` through AddOffsetsToTxn, which authorizes the group.
     let is_allowed = match is_from_producer {
         true => {
-            !is_internal(topic)
-                && broker.authorize(context, Operation::Write, Resource::Topic(topic))
+            !is_internal(topic) && context.allows(broker, Operation::Write, Resource::Topic(topic))
         }
         false => topic.as_str() != TRANSACTIONS_TOPIC,
     };

@@ -25,7 +25,7 @@ pub(super) async fn handle(
     let requested = request.topics.clone();
     let allow_replication_factor_change = request.allow_replication_factor_change;
     let decide = async |controller: &Controller, request: AlterPartitionReassignmentsRequest| {
-        if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.alter_partition_reassignments(request).await

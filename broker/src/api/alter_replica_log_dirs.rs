@@ -37,7 +37,7 @@ pub(super) async fn handle(
             refusal_reason: reason.to_owned(),
         });
     };
-    if broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+    if context.allows(&broker, Operation::Alter, Resource::Cluster) {
         let (image, replicas) = (broker.image(), &broker.replicas);
         for (name, result) in replicas.log_dirs.request_moves(&image, &replicas.partitions, paths) {
             match result {

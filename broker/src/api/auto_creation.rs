@@ -130,5 +130,5 @@ fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
 fn may_create(broker: &Broker, context: &RequestContext, name: &TopicName) -> bool {
     [Resource::Cluster, Resource::Topic(name)]
         .into_iter()
-        .any(|resource| broker.authorize(context, Operation::Create, resource))
+        .any(|resource| context.allows(broker, Operation::Create, resource))
 }

@@ -7,7 +7,6 @@ use controller::Controller;
 use metadata::{ClusterImage, Feature};
 use protocol::{BrokerId, ErrorCode};
 
-use super::RequestContext;
 use crate::{
     cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
     config::{BrokerConfig, dynamic::DynamicConfig},
@@ -19,7 +18,7 @@ use crate::{
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
-    security::{Authorizer, Operation, Resource},
+    security::{Audit, Authorizer},
 };
 
 /// The components that request handlers use, by layer.
@@ -30,6 +29,7 @@ pub(crate) struct Broker {
     pub(crate) config: Arc<BrokerConfig>,
     pub(crate) dynamic_config: Arc<DynamicConfig>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) audit: Arc<Audit>,
     pub(crate) authorizer: Authorizer,
     pub(crate) socket_server: SocketServer,
     pub(crate) cluster: Arc<ClusterView>,
@@ -64,24 +64,5 @@ impl Broker {
     pub(super) fn serves_consumer_protocol(&self) -> bool {
         let level = self.image().features().level(Feature::GROUP_VERSION.name);
         level > 0 && self.config.serves_consumer_protocol
-    }
-
-    /// Whether the request's principal may perform an operation on a resource.
-    pub(super) fn authorize(
-        &self,
-        context: &RequestContext,
-        operation: Operation,
-        resource: Resource<'_>,
-    ) -> bool {
-        self.authorizer.authorize(&context.principal, operation, resource)
-    }
-
-    /// See [`Authorizer::authorized_operations`].
-    pub(super) fn authorized_operations(
-        &self,
-        context: &RequestContext,
-        resource: Resource<'_>,
-    ) -> i32 {
-        self.authorizer.authorized_operations(&context.principal, resource)
     }
 }

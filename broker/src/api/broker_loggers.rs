@@ -34,7 +34,7 @@ pub(super) fn describe(
     context: &RequestContext,
     node: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
+    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
     let own = broker.id();
@@ -90,7 +90,7 @@ fn alter_resource(
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), Refusal> {
-    if !broker.authorize(context, Operation::AlterConfigs, Resource::Cluster) {
+    if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
     // Only a forwarded request has this flag.

@@ -20,7 +20,7 @@ pub(super) async fn handle(
     request: ClusterEventsRequest,
 ) -> ClusterEventsResponse {
     let list_events = async |controller: &Controller, request: ClusterEventsRequest| {
-        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.cluster_events(&request)

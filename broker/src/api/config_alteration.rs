@@ -86,7 +86,7 @@ fn authorize(
     (resource_type, name): (i8, &str),
 ) -> Result<(), ErrorCode> {
     let check = |resource, error| {
-        broker.authorize(context, Operation::AlterConfigs, resource).then_some(()).ok_or(error)
+        context.allows(broker, Operation::AlterConfigs, resource).then_some(()).ok_or(error)
     };
     match ResourceType::from_code(resource_type) {
         Some(ResourceType::Topic) => {

@@ -33,7 +33,7 @@ pub(super) async fn handle(
         });
         if request.include_authorized_operations && described.error_code.is_none() {
             let group = Resource::Group(group_id.as_str());
-            described.authorized_operations = broker.authorized_operations(&context, group);
+            described.authorized_operations = context.authorized_operations(&broker, group);
         }
         groups.push(described);
     }
@@ -51,7 +51,7 @@ fn describe(
     let coordinator = coordinator_of(broker, context, group, Operation::Describe)?;
     let described = coordinator.serve(|shard, _| shard.groups().describe_consumer_group(group))?;
     let may_describe =
-        |topic: &TopicName| broker.authorize(context, Operation::Describe, Resource::Topic(topic));
+        |topic: &TopicName| context.allows(broker, Operation::Describe, Resource::Topic(topic));
     if !assigned_topics(&described).all(may_describe) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }

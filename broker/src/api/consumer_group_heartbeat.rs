@@ -28,8 +28,7 @@ pub(super) async fn handle(
         return error_response(ErrorCode::UnsupportedVersion);
     }
     let mut topics = request.subscribed_topic_names.iter().flatten();
-    if !topics.all(|topic| broker.authorize(&context, Operation::Describe, Resource::Topic(topic)))
-    {
+    if !topics.all(|topic| context.allows(&broker, Operation::Describe, Resource::Topic(topic))) {
         return error_response(ErrorCode::TopicAuthorizationFailed);
     }
     let client = group_access::client_context(&broker, &context);

@@ -31,7 +31,7 @@ pub(super) fn refuse_unknown_paths(
             return true;
         };
         // The reason lists the directories. The controller refuses an unauthorized request.
-        if !broker.authorize(context, Operation::AlterConfigs, Resource::Cluster) {
+        if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
             return true;
         }
         refused.push(AlterConfigsResourceResponse {

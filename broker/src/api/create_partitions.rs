@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let validate_only = request.validate_only;
     let decide = async |controller: &Controller, mut request: CreatePartitionsRequest| {
         let is_authorized =
-            |name: &TopicName| broker.authorize(&context, Operation::Alter, Resource::Topic(name));
+            |name: &TopicName| context.allows(&broker, Operation::Alter, Resource::Topic(name));
         let (allowed, denied): (Vec<_>, Vec<_>) = std::mem::take(&mut request.topics)
             .into_iter()
             .partition(|topic| is_authorized(&topic.name));

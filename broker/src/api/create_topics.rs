@@ -23,7 +23,7 @@ pub(super) async fn handle(
     let validate_only = request.validate_only;
     let decide = async |controller: &Controller, mut request: CreateTopicsRequest| {
         let is_authorized =
-            |resource: Resource<'_>| broker.authorize(&context, Operation::Create, resource);
+            |resource: Resource<'_>| context.allows(&broker, Operation::Create, resource);
         let (allowed, denied): (Vec<_>, Vec<_>) =
             std::mem::take(&mut request.topics).into_iter().partition(|topic| {
                 is_authorized(Resource::Cluster) || is_authorized(Resource::Topic(&topic.name))

@@ -92,7 +92,7 @@ fn delete_on_leader(
     topic: &TopicName,
     requested: &DeleteRecordsPartition,
 ) -> LocalResult {
-    if !broker.authorize(context, Operation::Delete, Resource::Topic(topic)) {
+    if !context.allows(broker, Operation::Delete, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     if is_internal(topic) {

@@ -82,7 +82,7 @@ fn may_delete(
         .name
         .as_ref()
         .or_else(by_id)
-        .is_none_or(|name| broker.authorize(context, Operation::Delete, Resource::Topic(name)))
+        .is_none_or(|name| context.allows(broker, Operation::Delete, Resource::Topic(name)))
 }
 
 fn error_results(

@@ -20,7 +20,7 @@ pub(super) async fn handle(
     request: DescribeBalancerRequest,
 ) -> DescribeBalancerResponse {
     let describe = async |controller: &Controller, request: DescribeBalancerRequest| {
-        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.describe_balancer(&request).await

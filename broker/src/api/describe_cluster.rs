@@ -48,8 +48,8 @@ pub(super) async fn handle(
     }
     let operations = match request.include_cluster_authorized_operations {
         false => i32::MIN,
-        true if !broker.authorize(&context, Operation::Describe, Resource::Cluster) => 0,
-        true => broker.authorized_operations(&context, Resource::Cluster),
+        true if !context.allows(&broker, Operation::Describe, Resource::Cluster) => 0,
+        true => context.authorized_operations(&broker, Resource::Cluster),
     };
     let is_stale = request.catch_up
         && listener_type == BROKERS

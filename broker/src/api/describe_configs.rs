@@ -127,7 +127,7 @@ fn describe_topic_resource(
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
     let topic = TopicName::from(name);
-    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Topic(&topic)) {
+    if !context.allows(broker, Operation::DescribeConfigs, Resource::Topic(&topic)) {
         return Err((ErrorCode::TopicAuthorizationFailed, String::new()));
     }
     if let Err(reason) = ::metadata::validate_topic_name(name) {
@@ -147,7 +147,7 @@ fn describe_group_resource(
     context: &RequestContext,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Group(name)) {
+    if !context.allows(broker, Operation::DescribeConfigs, Resource::Group(name)) {
         return Err((ErrorCode::GroupAuthorizationFailed, String::new()));
     }
     if name.is_empty() {
@@ -161,7 +161,7 @@ fn describe_subscription_resource(
     context: &RequestContext,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
+    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
     if name.is_empty() {
@@ -177,7 +177,7 @@ fn describe_broker_resource(
     context: &RequestContext,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !broker.authorize(context, Operation::DescribeConfigs, Resource::Cluster) {
+    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
         return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
     }
     let image = broker.image();

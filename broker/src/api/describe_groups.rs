@@ -27,7 +27,7 @@ pub(super) async fn handle(
         });
         if request.include_authorized_operations && described.error_code.is_none() {
             let group = Resource::Group(group_id.as_str());
-            described.authorized_operations = broker.authorized_operations(&context, group);
+            described.authorized_operations = context.authorized_operations(&broker, group);
         }
         groups.push(described);
     }

@@ -28,7 +28,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+    if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
         let error_code = ErrorCode::ClusterAuthorizationFailed;
         return DescribeLogDirsResponse { error_code, ..DescribeLogDirsResponse::default() };
     }

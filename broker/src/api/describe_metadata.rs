@@ -27,7 +27,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeMetadataRequest,
 ) -> DescribeMetadataResponse {
-    let may = |operation, resource: Resource<'_>| broker.authorize(&context, operation, resource);
+    let may = |operation, resource: Resource<'_>| context.allows(&broker, operation, resource);
     if !may(Operation::Describe, Resource::Cluster) {
         let error_code = ErrorCode::ClusterAuthorizationFailed;
         return DescribeMetadataResponse { error_code, ..DescribeMetadataResponse::default() };

@@ -51,7 +51,7 @@ fn describe(
     if metadata::validate_topic_name(topic.as_str()).is_err() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if !broker.authorize(context, Operation::Read, Resource::Topic(topic)) {
+    if !context.allows(broker, Operation::Read, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     let partition = broker.replicas.partitions.by_name(&broker.image(), topic, index)?;

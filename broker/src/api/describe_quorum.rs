@@ -21,7 +21,7 @@ pub(super) async fn handle(
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
     let describe = async |controller: &Controller, request: DescribeQuorumRequest| {
-        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.describe_quorum(&request, broker.env.clock.now())

@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let Some(topic) = image.topics().by_id(request.topic_id) else {
         return refusal(ErrorCode::UnknownTopicId);
     };
-    if !broker.authorize(&context, Operation::Describe, Resource::Topic(&topic.name)) {
+    if !context.allows(&broker, Operation::Describe, Resource::Topic(&topic.name)) {
         return refusal(ErrorCode::TopicAuthorizationFailed);
     }
     if request.partitions.len() > PARTITIONS_MAX {

@@ -26,10 +26,8 @@ pub(super) async fn handle(
         image: &broker.image(),
         listener: &context.connection.listener,
         partitions_max: broker.config.described_partitions_max,
-        may_describe: &|name| {
-            broker.authorize(&context, Operation::Describe, Resource::Topic(name))
-        },
-        operations: &|name| broker.authorized_operations(&context, Resource::Topic(name)),
+        may_describe: &|name| context.allows(&broker, Operation::Describe, Resource::Topic(name)),
+        operations: &|name| context.authorized_operations(&broker, Resource::Topic(name)),
     };
     pager.page(request)
 }

@@ -45,6 +45,6 @@ fn describe(
     }
     let mut state = broker.transactions.describe(transactional_id);
     (state.topics)
-        .retain(|it| broker.authorize(context, Operation::Describe, Resource::Topic(&it.topic)));
+        .retain(|it| context.allows(broker, Operation::Describe, Resource::Topic(&it.topic)));
     state
 }

@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let requested = request.topic_partitions.clone().unwrap_or_default();
     let is_preferred = request.election_type == ELECTION_PREFERRED;
     let decide = async |controller: &Controller, request: ElectLeadersRequest| {
-        if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.elect_leaders(request).await

@@ -7,7 +7,7 @@ use std::sync::{
 
 use bytes::Bytes;
 use protocol::{
-    ErrorCode, RequestHeader, Stored,
+    ErrorCode, RequestHeader,
     api::envelope::{EnvelopeRequest, EnvelopeResponse},
 };
 use tracing::debug;
@@ -39,7 +39,7 @@ async fn dispatch_inner(
     envelope: EnvelopeRequest,
 ) -> Result<Bytes, ErrorCode> {
     controller_for_cluster_action(&broker, &outer)?;
-    let principal = envelope.request_principal.and_then(|bytes| Principal::from_bytes(bytes).ok());
+    let principal = envelope.request_principal.and_then(Principal::from_bytes);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let misdirected = Arc::<AtomicBool>::default();
     let context = |header: &RequestHeader| RequestContext {

@@ -92,7 +92,7 @@ async fn fetch(
     let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
     let replica = request.replica_id.max(request.replica_state.replica_id);
     if replica >= BrokerId(0)
-        && !broker.authorize(context, Operation::ClusterAction, Resource::Cluster)
+        && !context.allows(broker, Operation::ClusterAction, Resource::Cluster)
     {
         return (MemoryPermit::default(), error_response(ErrorCode::ClusterAuthorizationFailed));
     }

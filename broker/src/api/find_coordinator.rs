@@ -126,7 +126,7 @@ fn coordinator_of(
     let image = broker.image();
     let partition = match key_type {
         KeyType::Group => {
-            if !broker.authorize(context, Operation::Describe, Resource::Group(key)) {
+            if !context.allows(broker, Operation::Describe, Resource::Group(key)) {
                 return Err(refusal(ErrorCode::GroupAuthorizationFailed));
             }
             group::partition_for(&image, &key.into())

@@ -24,7 +24,7 @@ pub(super) fn coordinator_of(
     group: &GroupId,
     operation: Operation,
 ) -> Result<Arc<Shard<GroupShard>>, ErrorCode> {
-    if !broker.authorize(context, operation, Resource::Group(group.as_str())) {
+    if !context.allows(broker, operation, Resource::Group(group.as_str())) {
         return Err(ErrorCode::GroupAuthorizationFailed);
     }
     broker.groups.shard_for(&broker.image(), group)

@@ -42,7 +42,7 @@ async fn init(
     request: InitProducerIdRequest,
 ) -> Result<(ProducerId, ProducerEpoch), ErrorCode> {
     let Some(id) = request.transactional_id.map(TransactionalId::from) else {
-        if !broker.authorize(context, Operation::IdempotentWrite, Resource::Cluster) {
+        if !context.allows(broker, Operation::IdempotentWrite, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         return Ok((broker.producer_ids.next().await?, ProducerEpoch(0)));

@@ -38,7 +38,7 @@ pub(super) async fn handle(
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
     let failure = |error_code| ListConfigResourcesResponse { error_code, ..Default::default() };
-    if !broker.authorize(&context, Operation::DescribeConfigs, Resource::Cluster) {
+    if !context.allows(&broker, Operation::DescribeConfigs, Resource::Cluster) {
         return failure(ErrorCode::ClusterAuthorizationFailed);
     }
     let wanted: &[i8] = match &request.resource_types[..] {

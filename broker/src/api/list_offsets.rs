@@ -94,7 +94,7 @@ async fn find(
     started_at: Instant,
     waits: &mut Waits,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-    if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
+    if !context.allows(broker, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     let at = OffsetSpec::from_request(requested.timestamp, context.api_version)?;

@@ -24,7 +24,7 @@ pub(super) async fn handle(
 ) -> ListPartitionReassignmentsResponse {
     let lists_all = request.topics.is_none();
     let decide = async |controller: &Controller, request: ListPartitionReassignmentsRequest| {
-        if !broker.authorize(&context, Operation::Describe, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.list_partition_reassignments(request).await

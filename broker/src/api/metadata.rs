@@ -45,8 +45,8 @@ pub(super) async fn handle(
         topics: builder.topics(requested),
         cluster_authorized_operations: match request.include_cluster_authorized_operations {
             false => i32::MIN,
-            true if !broker.authorize(&context, Operation::Describe, Resource::Cluster) => 0,
-            true => broker.authorized_operations(&context, Resource::Cluster),
+            true if !context.allows(&broker, Operation::Describe, Resource::Cluster) => 0,
+            true => context.authorized_operations(&broker, Resource::Cluster),
         },
         ..MetadataResponse::default()
     }
@@ -188,7 +188,7 @@ impl ResponseBuilder<'_> {
 
     fn topic(&self, topic: &Topic) -> MetadataResponseTopic {
         let operations = if self.request.include_topic_authorized_operations {
-            self.broker.authorized_operations(self.context, Resource::Topic(&topic.name))
+            self.context.authorized_operations(self.broker, Resource::Topic(&topic.name))
         } else {
             i32::MIN
         };
@@ -236,7 +236,7 @@ impl ResponseBuilder<'_> {
     }
 
     fn may_describe(&self, topic: &TopicName) -> bool {
-        self.broker.authorize(self.context, Operation::Describe, Resource::Topic(topic))
+        self.context.allows(self.broker, Operation::Describe, Resource::Topic(topic))
     }
 }
 

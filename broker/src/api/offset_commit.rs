@@ -107,7 +107,7 @@ pub(super) fn readable_topic<'a>(
         Some(id) => image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?,
         None => image.topics().get(name.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)?,
     };
-    match broker.authorize(context, Operation::Read, Resource::Topic(&topic.name)) {
+    match context.allows(broker, Operation::Read, Resource::Topic(&topic.name)) {
         true => Ok(topic),
         false => Err(ErrorCode::TopicAuthorizationFailed),
     }

@@ -26,7 +26,7 @@ pub(super) async fn handle(
     let mut rejected = Vec::new();
     for topic in &mut request.topics {
         let image = broker.image();
-        let may_read = broker.authorize(&context, Operation::Read, Resource::Topic(&topic.name));
+        let may_read = context.allows(&broker, Operation::Read, Resource::Topic(&topic.name));
         let known = image.topics().get(topic.name.as_str());
         let error_code = match may_read {
             true => ErrorCode::UnknownTopicOrPartition,

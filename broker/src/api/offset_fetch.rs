@@ -210,7 +210,7 @@ impl OffsetReader<'_> {
     }
 
     fn may_describe(&self, topic: &TopicName) -> bool {
-        self.broker.authorize(self.context, Operation::Describe, Resource::Topic(topic))
+        self.context.allows(self.broker, Operation::Describe, Resource::Topic(topic))
     }
 }
 

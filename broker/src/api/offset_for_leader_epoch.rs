@@ -49,7 +49,7 @@ async fn find(
     requested: &OffsetForLeaderPartition,
     started_at: Instant,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-    if !broker.authorize(context, Operation::Describe, Resource::Topic(topic)) {
+    if !context.allows(broker, Operation::Describe, Resource::Topic(topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     let partition =

@@ -29,7 +29,7 @@ async fn probe(
     context: &RequestContext,
     request: &ProbeBrokerRequest,
 ) -> Result<bool, ErrorCode> {
-    if !broker.authorize(context, Operation::ClusterAction, Resource::Cluster) {
+    if !context.allows(broker, Operation::ClusterAction, Resource::Cluster) {
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     if request.cluster_id != broker.cluster.cluster_id {

@@ -236,7 +236,7 @@ fn writable_partition(
         true => partitions.by_id(&image, destination.topic_id, destination.partition)?,
         false => partitions.by_name(&image, destination.topic, destination.partition)?,
     };
-    if !broker.authorize(context, Operation::Write, Resource::Topic(partition.topic())) {
+    if !context.allows(broker, Operation::Write, Resource::Topic(partition.topic())) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     if is_internal(partition.topic()) && context.client_id.as_deref() != Some(ADMIN_CLIENT) {

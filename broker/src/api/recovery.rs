@@ -110,7 +110,7 @@ pub(super) async fn manage(
             true => Operation::Describe,
             false => Operation::Alter,
         };
-        if !broker.authorize(&context, operation, Resource::Cluster) {
+        if !context.allows(&broker, operation, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.manage_recovery(&request).await
@@ -123,5 +123,5 @@ pub(super) async fn manage(
 }
 
 fn is_cluster_action_allowed(broker: &Broker, context: &RequestContext) -> bool {
-    broker.authorize(context, Operation::ClusterAction, Resource::Cluster)
+    context.allows(broker, Operation::ClusterAction, Resource::Cluster)
 }

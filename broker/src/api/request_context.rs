@@ -1,6 +1,9 @@
 //! The context of a request: its connection, its principal and its header.
 
-use std::sync::{Arc, Mutex, OnceLock, atomic::AtomicBool};
+use std::{
+    net::IpAddr,
+    sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
+};
 
 use ::metadata::config::ClientAttributes;
 use protocol::{BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
@@ -24,6 +27,8 @@ pub(super) struct RequestContext {
     pub(super) connection_state: Arc<ConnectionState>,
     /// The connection's principal, or the one that an Envelope carries.
     pub(super) principal: Principal,
+    /// The connection's peer, or the client's address that an Envelope carries.
+    pub(super) client_address: IpAddr,
     pub(super) client_id: Option<String>,
     pub(super) correlation_id: CorrelationId,
     pub(super) api_version: i16,
@@ -40,6 +45,7 @@ impl RequestContext {
     ) -> Self {
         Self {
             principal: connection.principal.clone(),
+            client_address: connection.peer.ip(),
             connection,
             connection_state,
             client_id: header.client_id.clone(),
@@ -68,7 +74,7 @@ impl RequestContext {
     pub(super) fn requester(&self) -> Requester<'_> {
         Requester {
             principal: &self.principal,
-            address: self.connection.peer.ip(),
+            address: self.client_address,
             client_id: self.client_id.as_deref(),
             correlation_id: self.correlation_id,
         }

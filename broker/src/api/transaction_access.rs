@@ -24,7 +24,7 @@ pub(super) fn authorize(
     operation: Operation,
     id: &str,
 ) -> Result<(), ErrorCode> {
-    match broker.authorize(context, operation, Resource::TransactionalId(id)) {
+    match context.allows(broker, operation, Resource::TransactionalId(id)) {
         true => Ok(()),
         false => Err(ErrorCode::TransactionalIdAuthorizationFailed),
     }

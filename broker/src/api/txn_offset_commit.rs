@@ -64,7 +64,7 @@ fn authorize(
 ) -> Result<(), ErrorCode> {
     let id = request.transactional_id.as_str();
     transaction_access::authorize(broker, context, Operation::Write, id)?;
-    match broker.authorize(context, Operation::Read, Resource::Group(request.group_id.as_str())) {
+    match context.allows(broker, Operation::Read, Resource::Group(request.group_id.as_str())) {
         true => Ok(()),
         false => Err(ErrorCode::GroupAuthorizationFailed),
     }

@@ -21,7 +21,7 @@ pub(super) async fn handle(
 ) -> UnregisterBrokerResponse {
     let id = request.broker_id;
     let decide = async |controller: &Controller, request: UnregisterBrokerRequest| {
-        if !broker.authorize(&context, Operation::Alter, Resource::Cluster) {
+        if !context.allows(&broker, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.unregister_broker(request).await

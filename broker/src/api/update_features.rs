@@ -70,7 +70,7 @@ async fn update(
         false => request.feature_updates.clone(),
     };
     let decide = async |controller: &Controller, request: UpdateFeaturesRequest| {
-        if !broker.authorize(context, Operation::Alter, Resource::Cluster) {
+        if !context.allows(broker, Operation::Alter, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         controller.update_features(request, context.api_version).await

@@ -63,7 +63,7 @@ pub(super) async fn unregister(
 }
 
 fn authorize(broker: &Broker, context: &RequestContext) -> Result<(), ErrorCode> {
-    let is_allowed = broker.authorize(context, Operation::Alter, Resource::Cluster);
+    let is_allowed = context.allows(broker, Operation::Alter, Resource::Cluster);
     if is_allowed { Ok(()) } else { Err(ErrorCode::ClusterAuthorizationFailed) }
 }
 

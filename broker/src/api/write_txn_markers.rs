@@ -22,7 +22,7 @@ pub(super) async fn handle(
     // Alter lets an operator abort a hanging transaction (KIP-1037).
     let is_authorized = [Operation::Alter, Operation::ClusterAction]
         .into_iter()
-        .any(|operation| broker.authorize(&context, operation, Resource::Cluster));
+        .any(|operation| context.allows(&broker, operation, Resource::Cluster));
     let (deadline, mut budget) = (MarkerWriter::deadline(), YieldBudget::start());
     let mut markers = Vec::with_capacity(request.markers.len());
     for marker in &request.markers {

@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use protocol::{
-    CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader, Stored,
+    CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader,
     api::envelope::EnvelopeRequest,
 };
 use tokio::time::timeout;

@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::Authorizer,
+    security::{Audit, Authorizer},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -57,8 +57,9 @@ pub(super) fn assemble(
         Arc::new(marker_sender),
     ));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
+    let audit = Arc::<Audit>::default();
     Broker {
-        authorizer: Authorizer,
+        authorizer: Authorizer::new(Arc::clone(&audit)),
         socket_server: SocketServer::new(
             Arc::clone(&config),
             Arc::clone(&dynamic_config),
@@ -77,6 +78,7 @@ pub(super) fn assemble(
             Arc::clone(&cluster),
             Arc::clone(&transactions),
         ),
+        audit,
         producer_ids,
         replicas,
         groups,

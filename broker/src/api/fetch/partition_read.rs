@@ -80,7 +80,7 @@ impl<'a> Fetch<'a> {
     ) -> Result<PartitionResult, ErrorCode> {
         let partition = self.partition(requested)?;
         let topic = Resource::Topic(partition.topic());
-        if !self.broker.authorize(self.context, Operation::Read, topic) {
+        if !self.context.allows(self.broker, Operation::Read, topic) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
         let spec = ReadSpec {

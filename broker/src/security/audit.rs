@@ -1,0 +1,160 @@
+//! The audit log: one line for each denied operation and each failed login.
+//!
+//! Any client can cause these events, so the lines are rate-limited, and the metrics count them all.
+//! This module's path is the logger's documented name.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    net::IpAddr,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+use tracing::{Level, enabled, info};
+
+use super::{Operation, Principal, Resource};
+use crate::metrics::Counter;
+
+const WINDOW: Duration = Duration::from_secs(10);
+
+/// The limit on lines per kind of event and [`WINDOW`].
+const LINES_PER_WINDOW_MAX: u32 = 100;
+
+/// The limit for one source, so that a client in a retry loop does not hide the others.
+const LINES_PER_SOURCE_MAX: u32 = 10;
+
+/// The limit on the characters of a text that a client chose.
+const TEXT_CHARS_MAX: usize = 256;
+
+/// The node's audit log.
+#[derive(Debug, Default)]
+pub(crate) struct Audit {
+    pub(crate) denials: Counter,
+    pub(crate) failed_logins: Counter,
+    denial_lines: Mutex<RateLimit<(IpAddr, Principal)>>,
+    login_lines: Mutex<RateLimit<IpAddr>>,
+}
+
+/// A TLS handshake or a SASL exchange that failed. No field may contain a secret.
+pub(crate) struct FailedLogin<'a> {
+    pub(crate) listener: &'a str,
+    pub(crate) host: IpAddr,
+    /// The SASL mechanism, or `TLS`.
+    pub(crate) mechanism: &'a str,
+    /// The name that the client claimed, if the exchange got that far.
+    pub(crate) user: Option<&'a str>,
+    pub(crate) reason: &'a dyn Display,
+}
+
+impl Audit {
+    pub(crate) fn denied(
+        &self,
+        principal: &Principal,
+        host: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) {
+        self.denials.increment();
+        let host = host.to_canonical();
+        let Some(suppressed) = admit(&self.denial_lines, (host, principal.clone())) else { return };
+        // The subscriber quotes and escapes `&str` values, so a client cannot forge a line.
+        info!(
+            principal = truncated(principal.as_str()),
+            %host,
+            ?operation,
+            resource_type = ?resource.resource_type(),
+            resource = truncated(resource.name()),
+            suppressed = (suppressed > 0).then_some(suppressed),
+            "authorization denied"
+        );
+    }
+
+    pub(crate) fn login_failed(&self, login: &FailedLogin<'_>) {
+        self.failed_logins.increment();
+        let host = login.host.to_canonical();
+        let Some(suppressed) = admit(&self.login_lines, host) else { return };
+        let principal = login.user.map(|user| Principal::user(truncated(user)));
+        info!(
+            principal = principal.as_ref().map(Principal::as_str),
+            %host,
+            listener = login.listener,
+            mechanism = truncated(login.mechanism),
+            reason = truncated_to(&login.reason.to_string(), 4 * TEXT_CHARS_MAX),
+            suppressed = (suppressed > 0).then_some(suppressed),
+            "authentication failed"
+        );
+    }
+}
+
+fn admit<Source: Ord>(limit: &Mutex<RateLimit<Source>>, source: Source) -> Option<u64> {
+    if !enabled!(Level::INFO) {
+        return None;
+    }
+    limit.lock().unwrap_or_else(PoisonError::into_inner).admit(source, Instant::now())
+}
+
+fn truncated(text: &str) -> &str {
+    truncated_to(text, TEXT_CHARS_MAX)
+}
+
+fn truncated_to(text: &str, chars_max: usize) -> &str {
+    text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
+}
+
+#[derive(Debug)]
+struct RateLimit<Source> {
+    window_ends: Option<Instant>,
+    lines: u32,
+    /// Has at most one entry per line of this window.
+    lines_by_source: BTreeMap<Source, u32>,
+    suppressed: u64,
+}
+
+impl<Source> Default for RateLimit<Source> {
+    fn default() -> Self {
+        Self { window_ends: None, lines: 0, lines_by_source: BTreeMap::new(), suppressed: 0 }
+    }
+}
+
+impl<Source: Ord> RateLimit<Source> {
+    /// If a line may be written now: the number of lines suppressed since the last one.
+    fn admit(&mut self, source: Source, now: Instant) -> Option<u64> {
+        if self.window_ends.is_none_or(|end| now >= end) {
+            (self.window_ends, self.lines) = (Some(now + WINDOW), 0);
+            self.lines_by_source.clear();
+        }
+        if self.lines < LINES_PER_WINDOW_MAX {
+            let of_source = self.lines_by_source.entry(source).or_default();
+            if *of_source < LINES_PER_SOURCE_MAX {
+                *of_source += 1;
+                self.lines += 1;
+                return Some(std::mem::take(&mut self.suppressed));
+            }
+        }
+        self.suppressed += 1;
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_source_does_not_hide_another() {
+        let (mut limit, now) = (RateLimit::default(), Instant::now());
+        assert_eq!((0..1000).filter_map(|_| limit.admit("noisy", now)).count(), 10);
+        assert_eq!(limit.admit("quiet", now), Some(990));
+    }
+
+    #[test]
+    fn many_sources_share_one_limit_and_bounded_memory() {
+        let (mut limit, now) = (RateLimit::default(), Instant::now());
+        assert_eq!((0..1000).filter_map(|source| limit.admit(source, now)).count(), 100);
+        assert_eq!(limit.lines_by_source.len(), 100);
+        assert_eq!(limit.admit(0, now + WINDOW), Some(900));
+        assert_eq!(limit.admit(0, now + WINDOW), Some(0));
+    }
+}
