@@ -1,10 +1,14 @@
 //! The specification of a cluster: its nodes, their roles and their settings.
 
+mod security;
+
 use std::net::{IpAddr, Ipv4Addr};
 
 use broker::{InitialController, InitialControllers, config::Address};
 use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, DirectoryId, Uuid};
+
+pub use security::{SUPER_USER, USERS, password_of};
 
 /// The port of the broker listener.
 pub const BROKER_PORT: u16 = 9092;
@@ -239,8 +243,9 @@ impl ClusterSpec {
     pub fn settings_of(&self, node: &NodeSpec) -> Vec<String> {
         let address = node.address();
         let mut settings = vec![format!("node.id={}", node.id)];
+        let name = if self.is_secured() { security::BROKER_LISTENER } else { "PLAINTEXT" };
         let listeners = [
-            (node.is_broker, format!("PLAINTEXT://{address}:{BROKER_PORT}")),
+            (node.is_broker, format!("{name}://{address}:{BROKER_PORT}")),
             (node.is_controller, format!("CONTROLLER://{address}:{CONTROLLER_PORT}")),
         ];
         let listeners = listeners.into_iter().filter(|(is_enabled, _)| *is_enabled);

@@ -1,5 +1,6 @@
 //! The simulated world: a network, the machines of one cluster, and a host for clients.
 
+mod logins;
 mod operations;
 mod voters;
 
@@ -12,15 +13,14 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Env};
-use madsim::{rand::random, runtime::Handle};
+use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
+use madsim::runtime::Handle;
 use protocol::BrokerId;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster_spec::{BROKER_PORT, ClusterSpec, NodeSpec, address_of},
     cluster_view::ClusterView,
-    env::{SeededEntropy, SkewedClock},
     history::History,
     machine::{Machine, configuration},
     net::Network,
@@ -188,11 +188,16 @@ impl World {
     }
 
     async fn connect_client(&self, addresses: Vec<IpAddr>, retry_for: Duration) -> Result<Cluster> {
-        let env = Env {
-            net: self.network.for_machine(self.clients()),
-            clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
-            entropy: Arc::new(SeededEntropy::new(random())),
-        };
+        self.connect_client_with(self.default_security(), addresses, retry_for).await
+    }
+
+    async fn connect_client_with(
+        &self,
+        security: Security,
+        addresses: Vec<IpAddr>,
+        retry_for: Duration,
+    ) -> Result<Cluster> {
+        let env = self.client_env(security);
         let options = ClusterOptions {
             connection: ConnectionOptions {
                 connect_timeout: Duration::from_secs(2),

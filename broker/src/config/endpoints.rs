@@ -102,12 +102,6 @@ impl Endpoints {
                     ));
                 }
             }
-            if listener.protocol != SecurityProtocol::Plaintext {
-                return rule_error(format!(
-                    "{setting}: listener {} uses {}, which isn't supported yet; use PLAINTEXT",
-                    listener.name, listener.protocol
-                ));
-            }
         }
         Ok(())
     }

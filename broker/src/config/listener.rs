@@ -53,6 +53,24 @@ impl SecurityProtocol {
         }
     }
 
+    /// Whether connections are encrypted with TLS.
+    #[must_use]
+    pub fn uses_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether connections authenticate with SASL.
+    #[must_use]
+    pub fn uses_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+
+    /// Looks up a protocol by its id in a broker registration.
+    #[must_use]
+    pub fn from_code(code: i16) -> Option<Self> {
+        Self::ALL.into_iter().find(|protocol| protocol.code() == code)
+    }
+
     /// Looks up a protocol by name, ignoring case.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {

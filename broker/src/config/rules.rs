@@ -17,13 +17,6 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
             settings.describe("controller.quorum.election.timeout.ms")
         )));
     }
-    if settings.text("authorizer.class.name").is_some() {
-        return Err(ConfigError::Rule(format!(
-            "{}: ACLs are not supported yet, so every client has full access; remove the key if \
-             that is acceptable",
-            settings.describe("authorizer.class.name")
-        )));
-    }
     if settings.number("queued.max.request.bytes") > 0 {
         check_ordered(settings, "socket.request.max.bytes", "queued.max.request.bytes")?;
     }

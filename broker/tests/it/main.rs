@@ -12,6 +12,7 @@ mod links;
 mod node;
 mod node_log;
 mod records;
+mod security_fixture;
 
 mod admin_port;
 mod api_versions;

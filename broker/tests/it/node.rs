@@ -44,6 +44,8 @@ pub(crate) struct Host {
     settings: Vec<String>,
     has_config_file: bool,
     env_vars: Vec<(String, String)>,
+    /// The PLAIN user as whom [`TestNode::connect`] logs in.
+    login: Option<&'static str>,
     log: NodeLog,
 }
 
@@ -58,6 +60,7 @@ impl Host {
             settings: settings.iter().map(|&setting| setting.to_owned()).collect(),
             has_config_file: false,
             env_vars: Vec::new(),
+            login: None,
             log: NodeLog::default(),
         }
     }
@@ -83,6 +86,11 @@ impl Host {
     /// Adds a setting for the next start.
     pub(crate) fn set(&mut self, setting: &str) {
         self.settings.push(setting.to_owned());
+    }
+
+    /// Makes [`TestNode::connect`] log in as a user of the security fixture.
+    pub(crate) fn set_login(&mut self, user: &'static str) {
+        self.login = Some(user);
     }
 
     /// Replaces the disk for the next start.
@@ -241,7 +249,10 @@ impl TestNode {
     }
 
     pub(crate) async fn connect(&self) -> Client {
-        Client::connect(self.host().broker_port()).await
+        match self.host().login {
+            Some(user) => self.connect_as(user).await,
+            None => Client::connect(self.host().broker_port()).await,
+        }
     }
 
     /// The directory of a partition's log.
