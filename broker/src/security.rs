@@ -5,5 +5,6 @@ mod authorizer;
 mod principal;
 
 pub(crate) use audit::{Audit, FailedLogin};
-pub(crate) use authorizer::{Authorizer, Operation, Resource, ResourceType};
+pub(crate) use authorizer::{Authorizer, Resource};
 pub(crate) use principal::Principal;
+pub(crate) use protocol::acl::{Operation, ResourceType};

@@ -5,6 +5,7 @@
 //! errors are retried for the cluster's `retry_for`, so a retry may find that the first attempt has
 //! already created a topic. Methods that take several resources return a result for each.
 
+mod acls;
 mod config_resources;
 mod configs;
 mod elections;

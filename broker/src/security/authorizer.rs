@@ -2,7 +2,10 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use protocol::TopicName;
+use protocol::{
+    TopicName,
+    acl::{Operation, ResourceType},
+};
 
 use super::{Audit, Principal};
 
@@ -60,13 +63,9 @@ impl Authorizer {
         host: IpAddr,
         resource: Resource<'_>,
     ) -> i32 {
-        let operations = match resource {
-            Resource::Cluster => Operation::ON_CLUSTER,
-            Resource::Topic(_) => Operation::ON_TOPIC,
-            Resource::Group(_) => Operation::ON_GROUP,
-            _ => &[],
-        };
-        operations
+        resource
+            .resource_type()
+            .operations()
             .iter()
             .filter(|operation| self.may_see(principal, host, **operation, resource))
             .fold(0, |bits, operation| bits | 1 << *operation as i32)
@@ -108,59 +107,4 @@ impl<'a> Resource<'a> {
             | Self::User(name) => name,
         }
     }
-}
-
-/// The type of a resource, with Kafka's numeric codes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResourceType {
-    Topic = 2,
-    Group = 3,
-    Cluster = 4,
-    TransactionalId = 5,
-    DelegationToken = 6,
-    User = 7,
-}
-
-/// An ACL operation, with Kafka's numeric codes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
-    Read = 3,
-    Write = 4,
-    Create = 5,
-    Delete = 6,
-    Alter = 7,
-    Describe = 8,
-    ClusterAction = 9,
-    DescribeConfigs = 10,
-    AlterConfigs = 11,
-    IdempotentWrite = 12,
-    CreateTokens = 13,
-    DescribeTokens = 14,
-    TwoPhaseCommit = 15,
-}
-
-impl Operation {
-    const ON_TOPIC: &'static [Self] = &[
-        Self::Read,
-        Self::Write,
-        Self::Create,
-        Self::Delete,
-        Self::Alter,
-        Self::Describe,
-        Self::DescribeConfigs,
-        Self::AlterConfigs,
-    ];
-
-    const ON_GROUP: &'static [Self] =
-        &[Self::Read, Self::Delete, Self::Describe, Self::DescribeConfigs, Self::AlterConfigs];
-
-    const ON_CLUSTER: &'static [Self] = &[
-        Self::Create,
-        Self::Alter,
-        Self::Describe,
-        Self::ClusterAction,
-        Self::DescribeConfigs,
-        Self::AlterConfigs,
-        Self::IdempotentWrite,
-    ];
 }

@@ -62,6 +62,9 @@ api_keys! {
     EndTxn = 26,
     WriteTxnMarkers = 27,
     TxnOffsetCommit = 28,
+    DescribeAcls = 29,
+    CreateAcls = 30,
+    DeleteAcls = 31,
     DescribeConfigs = 32,
     AlterConfigs = 33,
     AlterReplicaLogDirs = 34,
@@ -134,6 +137,8 @@ api_keys! {
     ManageRecovery = 10_016,
     /// Ottla's extension, on every listener: returns the state of automatic balancing.
     DescribeBalancer = 10_020,
+    /// Ottla's extension, broker listeners only: returns why an access is allowed or denied.
+    ExplainAuthorization = 10_030,
 }
 
 impl ApiKey {
