@@ -20,6 +20,7 @@ mod keys;
 mod listener;
 mod providers;
 mod quorum;
+mod quotas;
 mod replica_selector;
 mod reserve;
 mod roles;
@@ -48,6 +49,7 @@ pub use groups::OffsetsTopic;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
 pub use quorum::{Quorum, Voter};
+pub use quotas::{QuotaSettings, QuotaWindow};
 pub use replica_selector::ReplicaSelector;
 pub use roles::Roles;
 pub use sources::Sources;
@@ -165,6 +167,8 @@ pub struct BrokerConfig {
     pub fetch_bytes_max: usize,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
+    /// The windows of client quotas.
+    pub quotas: QuotaSettings,
     /// The maximum number of partitions in a DescribeTopicPartitions response.
     pub described_partitions_max: usize,
     /// The size limit of a client's telemetry push.
@@ -360,6 +364,7 @@ impl BrokerConfig {
             },
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
+            quotas: QuotaSettings::from_settings(settings),
             described_partitions_max: settings.count("max.request.partition.size.limit")?,
             telemetry_bytes_max: settings.count("telemetry.max.bytes")?,
             request_timeout: settings.millis("request.timeout.ms")?,

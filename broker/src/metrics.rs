@@ -2,6 +2,7 @@
 //! together with gauges that it computes at scrape time.
 
 mod listeners;
+mod quotas;
 mod request_trace;
 mod requests;
 mod slow_requests;
@@ -34,6 +35,7 @@ pub(crate) struct Metrics {
     pub(crate) requests: Requests,
     pub(crate) slow_request_log: SlowRequestLog,
     pub(crate) listeners: Listeners,
+    pub(crate) quotas: quotas::QuotaMetrics,
     /// The metrics that clients push.
     pub(crate) telemetry: telemetry::Telemetry,
     /// Compactions that have ended without a failure.

@@ -1,6 +1,7 @@
 //! Listeners, connections and frames. Requests go to a [`Handler`]; this layer is independent of
 //! the Kafka APIs.
 
+mod address_rates;
 mod connection;
 mod connection_quotas;
 mod creation_rate;

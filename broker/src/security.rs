@@ -3,6 +3,7 @@
 mod audit;
 mod authorizer;
 mod principal;
+pub(crate) mod quota;
 
 pub(crate) use audit::{Audit, FailedLogin};
 pub(crate) use authorizer::{Authorizer, Resource};

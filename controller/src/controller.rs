@@ -5,6 +5,7 @@
 
 mod administration;
 mod balancing;
+mod client_quotas;
 mod generation;
 mod operations;
 mod reassignments;

@@ -73,7 +73,7 @@ metrics! {
         /// Connections accepted.
         CONNECTIONS_ACCEPTED: Counter =
             "kafka_server_socket_server_metrics_connection_creation" { listener };
-        /// Connections refused because of `max.connections.per.ip` or its overrides.
+        /// Connections refused by `max.connections.per.ip`, its overrides, or `connection_creation_rate`.
         CONNECTIONS_REFUSED: Counter = "ottla_connections_refused" { listener };
         /// Connections that the node closed because of a request: a malformed, oversized or
         /// unsupported one, or one whose error has no response. The log gives the reason.

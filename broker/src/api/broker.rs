@@ -18,7 +18,7 @@ use crate::{
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
-    security::{Audit, Authorizer},
+    security::{Audit, Authorizer, quota::QuotaManager},
 };
 
 /// The components that request handlers use, by layer.
@@ -32,6 +32,7 @@ pub(crate) struct Broker {
     pub(crate) audit: Arc<Audit>,
     pub(crate) authorizer: Authorizer,
     pub(crate) socket_server: SocketServer,
+    pub(crate) quotas: Arc<QuotaManager>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) forwarder: Forwarder,
     pub(crate) read_barrier: ReadBarrier,

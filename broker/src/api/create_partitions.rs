@@ -12,7 +12,7 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext, active_controller::decide_or_forward, throttling::mutations},
     security::{Operation, Resource},
 };
 
@@ -31,7 +31,8 @@ pub(super) async fn handle(
             .into_iter()
             .partition(|topic| is_authorized(&topic.name));
         request.topics = allowed;
-        let mut response = controller.create_partitions(request).await?;
+        let mut response =
+            mutations::create_partitions(&broker, &context, controller, request).await?;
         let denied = denied.into_iter().map(|topic| topic.name);
         response.results.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)

@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext, active_controller::decide_or_forward, throttling::mutations},
     security::{Operation, Resource},
 };
 
@@ -29,7 +29,7 @@ pub(super) async fn handle(
                 is_authorized(Resource::Cluster) || is_authorized(Resource::Topic(&topic.name))
             });
         request.topics = allowed;
-        let mut response = controller.create_topics(request).await?;
+        let mut response = mutations::create_topics(&broker, &context, controller, request).await?;
         let denied = denied.into_iter().map(|topic| topic.name);
         response.topics.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)

@@ -12,7 +12,7 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext, active_controller::decide_or_forward, throttling::mutations},
     security::{Operation, Resource},
 };
 
@@ -43,7 +43,7 @@ pub(super) async fn handle(
         // `allowed` includes the entries of `topic_names`, which would otherwise get two results.
         request.topic_names.clear();
         request.topics = allowed;
-        let mut response = controller.delete_topics(request).await?;
+        let mut response = mutations::delete_topics(&broker, &context, controller, request).await?;
         response.responses.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)
     };

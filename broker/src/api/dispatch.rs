@@ -18,7 +18,10 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 use tokio::time::Instant;
 
-use super::{Broker, RequestContext, api_versions, request_context::ConnectionState, table::Api};
+use super::{
+    Broker, RequestContext, api_versions, request_context::ConnectionState, table::Api,
+    throttling::Meter,
+};
 use crate::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
@@ -86,6 +89,10 @@ impl Handler for RequestHandler {
         let (connection, state) = (Arc::clone(&self.connection), Arc::clone(&self.state));
         let context = |header: &_| RequestContext::new(connection, state, header);
         Call::new(Arc::clone(&self.broker), frame, context).map_err(malformed_header)?.dispatch()
+    }
+
+    fn take_mute(&self) -> Option<BoxFuture<'static, ()>> {
+        self.state.mute.take(&self.broker.quotas)
     }
 
     fn count_errors(&self, request: &RequestSummary, errors: &ErrorCounts) {
@@ -178,6 +185,7 @@ impl Call {
     {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
+        let meter = Meter::start(&broker, &context, bytes.len());
         // Kafka has no response for a malformed body: it closes the connection.
         let request = match decode::<R>(body, version) {
             Ok(request) => request,
@@ -189,6 +197,11 @@ impl Call {
         let mut suspended = Duration::ZERO;
         let replying = pin!(handler(broker, context, request, bytes));
         let (reply, waits) = time_suspensions(replying, &mut suspended).await.into_reply();
+        let waits = waits.unwrap_or_else(|| api.waiting.waits(suspended));
+        let reply = match meter {
+            Some(meter) => meter.finish(reply, waits),
+            None => reply,
+        };
         let outcome =
             match reply {
                 Reply::Now(response) => Outcome::Response(encode(response)),
@@ -199,7 +212,7 @@ impl Call {
                 Reply::None => Outcome::Nothing,
                 Reply::Close(reason) => Outcome::Close(reason),
             };
-        (outcome, waits.unwrap_or_else(|| api.waiting.waits(suspended)))
+        (outcome, waits)
     }
 }
 

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use crate::{
-    api::{Broker, RequestContext, dispatch::Reply},
+    api::{Broker, RequestContext, dispatch::Reply, throttling::limit_fetch},
     metrics::Waits,
     network::MemoryPermit,
     replica_manager::{
@@ -86,7 +86,7 @@ async fn record_stalls(broker: &Broker, follower: Follower, request: &FetchReque
 async fn fetch(
     broker: &Broker,
     context: &RequestContext,
-    request: FetchRequest,
+    mut request: FetchRequest,
     waits: &mut Waits,
 ) -> (MemoryPermit, FetchResponse) {
     let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
@@ -117,6 +117,8 @@ async fn fetch(
         ServedBy::InSyncReplica => read_replica::brokers_in_rack(broker, context, &request.rack_id),
         _ => Vec::new(),
     };
+    let throttled =
+        follower.is_none().then(|| limit_fetch(broker, context, &mut request)).flatten();
     let limits = Limits::new(broker, &request, isolation);
     // The cap frees the connection of a client that has vanished without closing it.
     let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);
@@ -124,6 +126,11 @@ async fn fetch(
         Ok(session_context) => session_context,
         Err(error) => return (MemoryPermit::default(), error_response(error)),
     };
+    if let Some(throttle_time_ms) = throttled {
+        let session_id = session_context.session_id;
+        let response = FetchResponse { throttle_time_ms, session_id, ..FetchResponse::default() };
+        return (MemoryPermit::default(), response);
+    }
     let fetch = Fetch {
         broker,
         context,

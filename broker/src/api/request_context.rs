@@ -8,7 +8,7 @@ use std::{
 use ::metadata::config::ClientAttributes;
 use protocol::{BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
-use super::refused_batches::RefusedBatches;
+use super::{refused_batches::RefusedBatches, throttling::PendingMute};
 use crate::{cluster::Requester, network::ConnectionContext, security::Principal};
 
 /// State that handlers keep between the requests of one connection.
@@ -17,6 +17,7 @@ pub(super) struct ConnectionState {
     /// The broker whose heartbeats arrive on this connection.
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
+    pub(super) mute: PendingMute,
     /// The name and version of the client's library, from its first ApiVersions request with them.
     pub(super) client_software: OnceLock<(String, String)>,
 }

@@ -94,6 +94,8 @@ static APIS: &[Api] = &[
     api!(alter_partition_reassignments::handle, Both).forwardable(),
     api!(list_partition_reassignments::handle, Both).forwardable(),
     api!(offset_delete::handle, Brokers),
+    api!(describe_client_quotas::handle, Brokers),
+    api!(alter_client_quotas::handle, Both).forwardable(),
     api!(describe_quorum::handle, Both).forwardable(),
     api!(alter_partition::handle, Controllers),
     api!(update_features::handle, Both).forwardable(),

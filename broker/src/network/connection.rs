@@ -57,6 +57,8 @@ pub(super) struct Connection<H> {
     read_ahead: VecDeque<(Frame, Instant)>,
     starting: Option<(Handling, RequestTrace)>,
     pending_responses: VecDeque<(BoxFuture<'static, EncodedResponse>, RequestTrace)>,
+    /// Present while a quota keeps requests from starting. The connection is then not idle.
+    mute: Option<BoxFuture<'static, ()>>,
     /// When the last long poll ended. A request that the client sent behind it is timed from then.
     long_poll_ended: Option<Instant>,
     /// The request bytes read since the writer was last empty.
@@ -91,6 +93,7 @@ impl<H: Handler> Connection<H> {
             read_ahead: VecDeque::new(),
             starting: None,
             pending_responses: VecDeque::new(),
+            mute: None,
             long_poll_ended: None,
             coalesced_bytes: 0,
             is_reading: true,
@@ -146,6 +149,7 @@ impl<H: Handler> Connection<H> {
                 continue;
             }
             let busy = self.starting.is_some()
+                || !self.read_ahead.is_empty()
                 || !self.pending_responses.is_empty()
                 || self.writer.is_busy();
             if !self.is_reading && !busy {
@@ -153,6 +157,7 @@ impl<H: Handler> Connection<H> {
             }
             let idle = !busy && self.frames.is_between_frames();
             let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_deadline()));
+            let ends_at = ends_at.filter(|_| self.mute.is_none());
             let handler = &self.handler;
             let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
             tokio::select! {
@@ -175,6 +180,7 @@ impl<H: Handler> Connection<H> {
                     // timeout.
                     self.idle_since = Instant::now();
                 }
+                () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
                 frame = self.frames.next(),
                     if self.is_reading && self.read_ahead.len() < REQUESTS_AHEAD_MAX =>
                 {
@@ -195,6 +201,7 @@ impl<H: Handler> Connection<H> {
     fn should_coalesce(&self) -> bool {
         self.is_reading
             && self.writer.is_busy()
+            && self.mute.is_none()
             && self.starting.is_none()
             && self.read_ahead.is_empty()
             && self.coalesced_bytes < COALESCE_BYTES_MAX
@@ -227,6 +234,7 @@ impl<H: Handler> Connection<H> {
 
     fn may_start(&self) -> bool {
         self.starting.is_none()
+            && self.mute.is_none()
             && self.pending_responses.len() < PENDING_RESPONSES_MAX
             && self.writer.has_capacity()
     }
@@ -249,6 +257,7 @@ impl<H: Handler> Connection<H> {
     fn on_started(&mut self, outcome: Outcome, waits: Waits, mut trace: RequestTrace) {
         let now = Instant::now();
         trace.handled(waits, now);
+        self.mute = self.handler.take_mute();
         if !waits.requested.is_zero() {
             self.long_poll_ended = Some(now);
         }
@@ -267,6 +276,13 @@ impl<H: Handler> Connection<H> {
                 self.refuse(reason);
             }
         }
+    }
+
+    /// The time for which the connection was muted counts towards no timeout and no request.
+    fn on_unmuted(&mut self) {
+        let now = Instant::now();
+        (self.mute, self.idle_since, self.long_poll_ended) = (None, now, Some(now));
+        self.closes_at = self.closes_at.map(|_| now + DRAIN_TIME_MAX);
     }
 
     fn send(&mut self, response: EncodedResponse, mut trace: RequestTrace, now: Instant) {
@@ -289,6 +305,15 @@ enum CloseReason {
     Frame(FrameError),
     Refused(String),
     Io(std::io::Error),
+}
+
+/// A shutdown ends the mute, so that the requests already read get their responses.
+async fn await_unmute(mute: &mut Option<BoxFuture<'static, ()>>, shutdown: &Shutdown) {
+    tokio::select! {
+        biased;
+        () = shutdown.requested() => {}
+        () = mute.as_mut().expect("the branch is off without a mute") => {}
+    }
 }
 
 async fn await_front<T>(queue: &mut VecDeque<(BoxFuture<'static, T>, RequestTrace)>) -> T {

@@ -18,6 +18,10 @@ pub(crate) trait Handler: Send + Sync + 'static {
     /// The reason to close the connection, for a frame that is no request of a served API.
     fn start(&self, frame: Frame) -> Result<(RequestSummary, Handling), String>;
 
+    /// Called when a request has started. If its client is throttled, the connection starts no
+    /// further request until the returned future completes (KIP-219).
+    fn take_mute(&self) -> Option<BoxFuture<'static, ()>>;
+
     /// Called before a response with error codes is sent.
     fn count_errors(&self, request: &RequestSummary, errors: &ErrorCounts);
 

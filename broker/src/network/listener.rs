@@ -87,6 +87,14 @@ impl Acceptor {
             };
             // Any dual-stack `Net` may report IPv4 peers as IPv4-mapped IPv6 addresses.
             let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
+            let admitted = match limits.is_for_nodes {
+                true => Some(stream),
+                false => server.address_rates.admit(stream, peer.ip()),
+            };
+            let Some(stream) = admitted else {
+                metrics.refused.increment();
+                continue;
+            };
             let (limit, limited_by) = self.address_limit(&server, &values.connections, peer.ip());
             let Some(permit) = quotas.try_acquire(peer.ip(), limit) else {
                 metrics.refused.increment();
@@ -140,6 +148,7 @@ impl Acceptor {
             limited_by,
             own_rate_max: own.creation_rate_max,
             broker_rate_max: limits.common.creation_rate_max.filter(|_| !is_exempt),
+            is_for_nodes: is_exempt,
         }
     }
 
@@ -168,6 +177,8 @@ struct Limits {
     own_rate_max: Option<u32>,
     /// The limit on the new connections of all listeners together, unless this one is exempt.
     broker_rate_max: Option<u32>,
+    /// Whether the listener is reserved for nodes, and so exempt from `connection_creation_rate`.
+    is_for_nodes: bool,
 }
 
 /// The tasks of a listener's connections, including some that have finished.

@@ -5,13 +5,14 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{ListenerKind, MemoryBudget, creation_rate::CreationRate};
+use super::{ListenerKind, MemoryBudget, address_rates::AddressRates, creation_rate::CreationRate};
 use crate::{
     config::{
         BrokerConfig,
         dynamic::{ConnectionLimits, DynamicConfig},
     },
     metrics::Metrics,
+    security::quota::QuotaManager,
 };
 
 /// The minimum request size limit on a controller listener, even if `socket.request.max.bytes` is
@@ -31,6 +32,7 @@ pub(crate) struct SocketServer {
     pub(super) static_limits: Arc<ConnectionLimits>,
     /// The new connections of all broker listeners.
     pub(super) creation_rate: Arc<CreationRate>,
+    pub(super) address_rates: AddressRates,
     /// The client connections that the open file limit allows, on all listeners together.
     pub(super) connections_max: usize,
     connections_accepted: Arc<AtomicU64>,
@@ -44,12 +46,14 @@ impl SocketServer {
         config: Arc<BrokerConfig>,
         dynamic: Arc<DynamicConfig>,
         metrics: Arc<Metrics>,
+        quotas: Arc<QuotaManager>,
         connections_max: usize,
     ) -> Self {
         let queued_max = config.request_bytes_queued_max;
         Self {
             static_limits: Arc::new(dynamic.values().connections.clone()),
             creation_rate: Arc::default(),
+            address_rates: AddressRates::new(quotas),
             dynamic,
             config,
             metrics,

@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authorizer},
+    security::{Audit, Authorizer, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -58,12 +58,14 @@ pub(super) fn assemble(
     ));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
     let audit = Arc::<Audit>::default();
+    let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
     Broker {
         authorizer: Authorizer::new(Arc::clone(&audit)),
         socket_server: SocketServer::new(
             Arc::clone(&config),
             Arc::clone(&dynamic_config),
             Arc::clone(&metrics),
+            Arc::clone(&quotas),
             env.connections_max,
         ),
         forwarder: Forwarder::new(
@@ -79,6 +81,7 @@ pub(super) fn assemble(
             Arc::clone(&transactions),
         ),
         audit,
+        quotas,
         producer_ids,
         replicas,
         groups,

@@ -77,6 +77,8 @@ api_keys! {
     AlterPartitionReassignments = 45,
     ListPartitionReassignments = 46,
     OffsetDelete = 47,
+    DescribeClientQuotas = 48,
+    AlterClientQuotas = 49,
     DescribeQuorum = 55,
     AlterPartition = 56,
     UpdateFeatures = 57,

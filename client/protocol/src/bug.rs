@@ -194,6 +194,8 @@ bugs! {
     BalancerReactsToRestart,
     /// The balancer goes on while a rack or over a third of the brokers is down.
     BalancerIgnoresOutage,
+    /// A broker reports `throttle_time_ms`, but keeps serving the connection (KIP-219).
+    ThrottledConnectionKeepsReading,
 }
 
 #[cfg(not(museum))]

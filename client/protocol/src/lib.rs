@@ -14,6 +14,7 @@ mod min_insync_replicas;
 mod notation;
 mod primitive;
 mod producer_state_entry;
+pub mod quota;
 mod reader;
 pub mod records;
 mod secret;

@@ -359,8 +359,17 @@ macro_rules! wire_struct {
                 }
                 Ok(value)
             }
+
+            $( $crate::wire_struct! { @throttle_time $field } )*
         }
     };
+
+    (@throttle_time throttle_time_ms) => {
+        fn throttle_time_ms_mut(&mut self) -> Option<&mut i32> {
+            Some(&mut self.throttle_time_ms)
+        }
+    };
+    (@throttle_time $other:ident) => {};
 
     (@default $type:ty) => { <$type>::default() };
     (@default $type:ty, $default:expr) => { <$type>::from($default) };

@@ -52,6 +52,11 @@ pub trait Wire: Sized {
         }
     }
 
+    /// The field `throttle_time_ms`, if this is a response that has one in any version (KIP-219).
+    fn throttle_time_ms_mut(&mut self) -> Option<&mut i32> {
+        None
+    }
+
     /// The encoded size, in bytes.
     fn size(&self, cx: Context) -> usize {
         let mut counter = Counter::default();

@@ -11,6 +11,7 @@ use protocol::ProducerId;
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
+    quota::ClientQuotas,
     record::{FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord},
 };
 
@@ -33,6 +34,7 @@ pub struct ClusterImage {
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
     configs: Arc<Configs>,
+    client_quotas: Arc<ClientQuotas>,
     recovery: Arc<RecoveryRecord>,
     /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
     /// instead of 0.
@@ -62,6 +64,12 @@ impl ClusterImage {
     #[must_use]
     pub fn configs(&self) -> &Configs {
         &self.configs
+    }
+
+    /// The client quotas. Images share the pointer until a quota changes.
+    #[must_use]
+    pub fn client_quotas(&self) -> &Arc<ClientQuotas> {
+        &self.client_quotas
     }
 
     /// The state of the last disaster recovery; the default if there was none.
@@ -106,6 +114,9 @@ impl ClusterImage {
                 }
             }
             MetadataRecord::Config(record) => Arc::make_mut(&mut self.configs).set(record),
+            MetadataRecord::ClientQuota(record) => {
+                Arc::make_mut(&mut self.client_quotas).replay(record)
+            }
             MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
@@ -126,6 +137,7 @@ impl ClusterImage {
             records.extend(topic.partition_records().map(MetadataRecord::from));
         }
         records.extend(self.configs.to_records().map(MetadataRecord::from));
+        records.extend(self.client_quotas.to_records().map(MetadataRecord::from));
         records.push(
             ProducerIdsRecord { next_producer_id: self.next_producer_id(), ..Default::default() }
                 .into(),

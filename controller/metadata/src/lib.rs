@@ -17,6 +17,7 @@ mod isr_rejoin;
 mod leader_change;
 pub mod near_miss;
 pub mod placement;
+pub mod quota;
 mod reassignment;
 mod reassignment_event;
 pub mod record;

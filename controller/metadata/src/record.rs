@@ -12,6 +12,7 @@ use protocol::{DecodeError, Reader, Sink, Stored};
 use crate::MetadataVersion;
 
 mod broker;
+mod client_quota;
 mod config;
 mod feature;
 mod generation;
@@ -23,6 +24,7 @@ pub use broker::{
     BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
     LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
 };
+pub use client_quota::ClientQuotaRecord;
 pub use config::ConfigRecord;
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
@@ -104,6 +106,8 @@ family! {
     RemoveTopic(RemoveTopicRecord) { 1 => 0 }
     /// One dynamic configuration value.
     Config(ConfigRecord) { 1 => 0 }
+    /// Sets or removes one client quota.
+    ClientQuota(ClientQuotaRecord) { 4 => 0 }
     /// A finalised feature.
     FeatureLevel(FeatureLevelRecord) { 1 => 0 }
     /// Allocates a block of producer ids.

@@ -1,16 +1,15 @@
 //! The keys of quotas.
 
-const NO_QUOTAS: &str = "quotas are not supported yet";
 const TOKEN_BUCKET: &str = "replication throttles use a token bucket, which has no samples";
 
 metadata::config_keys! {
     /// Quotas and their sampling windows.
     pub(crate) QUOTA;
 
-    /// The number of samples retained for client quotas.
-    "quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
+    /// The number of samples over which byte rates, request time and connection rates are measured.
+    "quota.window.num": Int = "11", at_least(1), low;
     /// The length of a sample for client quotas, in seconds.
-    "quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
+    "quota.window.size.seconds": Int = "1", at_least(1), low;
     /// The number of samples retained for replication quotas.
     "replication.quota.window.num": Int = "11", at_least(1), low, ignored(TOKEN_BUCKET);
     /// The length of a sample for replication quotas, in seconds.
@@ -21,10 +20,10 @@ metadata::config_keys! {
     /// The length of a sample for the quota on moving replicas between log directories, in seconds.
     "alter.log.dirs.replication.quota.window.size.seconds": Int = "1",
         at_least(1), low, ignored("the limit applies to each step of a copy");
-    /// The number of samples retained for controller mutation quotas.
-    "controller.quota.window.num": Int = "11", at_least(1), low, ignored(NO_QUOTAS);
+    /// The size of the token bucket of `controller_mutation_rate`, in samples of that rate.
+    "controller.quota.window.num": Int = "11", at_least(1), low;
     /// The length of a sample for controller mutation quotas, in seconds.
-    "controller.quota.window.size.seconds": Int = "1", at_least(1), low, ignored(NO_QUOTAS);
+    "controller.quota.window.size.seconds": Int = "1", at_least(1), low;
     /// A Java class that determines client quotas.
     "client.quota.callback.class": Class = null, low, plugin;
 }

@@ -77,6 +77,8 @@ every_message! {
     list_partition_reassignments:
         ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
     offset_delete: OffsetDeleteRequest, OffsetDeleteResponse;
+    describe_client_quotas: DescribeClientQuotasRequest, DescribeClientQuotasResponse;
+    alter_client_quotas: AlterClientQuotasRequest, AlterClientQuotasResponse;
     describe_quorum: DescribeQuorumRequest, DescribeQuorumResponse;
     alter_partition: AlterPartitionRequest, AlterPartitionResponse;
     update_features: UpdateFeaturesRequest, UpdateFeaturesResponse;

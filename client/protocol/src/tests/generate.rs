@@ -211,6 +211,13 @@ impl Generate for i64 {
     }
 }
 
+impl Generate for f64 {
+    /// Never NaN, which would not equal itself.
+    fn generate(choices: &mut Choices, version: i16) -> Self {
+        Self::from(i32::generate(choices, version)) / 8.0
+    }
+}
+
 impl Generate for String {
     fn generate(choices: &mut Choices, _: i16) -> Self {
         choices.text()

@@ -142,6 +142,11 @@ impl ClusterImage {
                  keeps the old controllers out.",
             );
         }
+        if name == MetadataVersion::FEATURE
+            && let Some(reason) = self.quota_downgrade_blocker(*level)
+        {
+            return invalid(reason);
+        }
         if *level < current
             && *upgrade_type == UpgradeType::SafeDowngrade
             && self.loses_metadata(update)

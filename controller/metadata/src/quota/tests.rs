@@ -1,0 +1,1 @@
+//! Tests of the precedence, validation, description and storage of client quotas.
