@@ -10,6 +10,7 @@ mod cluster_id;
 mod console;
 pub(crate) mod cordon;
 mod defaults;
+mod delegation_tokens;
 mod describe;
 pub(crate) mod dynamic;
 mod endpoints;
@@ -43,6 +44,7 @@ use protocol::BrokerId;
 
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
+pub use delegation_tokens::DelegationTokenSettings;
 pub use describe::{describe_broker, describe_cluster_default};
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
@@ -197,6 +199,8 @@ pub struct BrokerConfig {
     pub offsets_commit_timeout: Duration,
     /// The settings of transactions.
     pub transactions: TransactionSettings,
+    /// The settings of delegation tokens.
+    pub delegation_tokens: DelegationTokenSettings,
 
     /// Whether a broker moves its leaderships to other replicas before it stops.
     pub controlled_shutdown_enable: bool,
@@ -384,6 +388,7 @@ impl BrokerConfig {
             offsets_topic: OffsetsTopic::from_settings(settings),
             offsets_commit_timeout: settings.millis("offsets.commit.timeout.ms")?,
             transactions: TransactionSettings::from_settings(settings)?,
+            delegation_tokens: DelegationTokenSettings::from_settings(settings)?,
 
             controlled_shutdown_enable: settings.boolean("controlled.shutdown.enable"),
             controlled_shutdown_time_max: settings.millis("ottla.controlled.shutdown.max.ms")?,

@@ -2,10 +2,14 @@
 
 mod audit;
 mod authorizer;
+mod delegation_tokens;
 mod principal;
 pub(crate) mod quota;
+mod scram_users;
 
 pub(crate) use audit::{Audit, FailedLogin};
 pub(crate) use authorizer::{Authorizer, Resource};
+pub(crate) use delegation_tokens::TokenSigner;
 pub(crate) use principal::Principal;
 pub(crate) use protocol::acl::{Operation, ResourceType};
+pub(crate) use scram_users::{derive_scram_keys, scram_credential};

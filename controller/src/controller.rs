@@ -6,6 +6,7 @@
 mod administration;
 mod balancing;
 mod client_quotas;
+mod credentials;
 mod generation;
 mod operations;
 mod reassignments;
@@ -65,6 +66,7 @@ use crate::{
     quorum_loop::{Proposer, QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
     recovery,
+    token_expiry::TokenExpiry,
     voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
 };
 
@@ -111,6 +113,8 @@ pub struct ControllerConfig {
     /// `leader.imbalance.check.interval.seconds`: the interval of preferred leader election. `None`
     /// if `auto.leader.rebalance.enable` is false.
     pub leader_balance_interval: Option<Duration>,
+    /// `delegation.token.expiry.check.interval.ms`: the interval at which expired tokens are deleted.
+    pub token_expiry_check_interval: Duration,
 }
 
 impl ControllerConfig {
@@ -135,6 +139,7 @@ impl ControllerConfig {
             snapshot_entries: 2000,
             snapshot_entries_kept: 1000,
             leader_balance_interval: Some(Duration::from_secs(300)),
+            token_expiry_check_interval: Duration::from_secs(3600),
         }
     }
 }
@@ -146,7 +151,7 @@ pub struct ControllerEnv {
     pub stores: Arc<dyn Stores>,
     /// Connects to the other voters and to brokers.
     pub net: Arc<dyn Net>,
-    /// The wall clock, used only for informational timestamps.
+    /// The wall clock, for informational timestamps and the expiry of delegation tokens.
     pub clock: Arc<dyn Clock>,
     /// Generates topic ids.
     pub entropy: Arc<dyn Entropy>,
@@ -182,6 +187,8 @@ pub struct Controller {
     key: VoterKey,
     /// The initial voters, if they were given when this node was formatted.
     initial_voters: Vec<VoterKey>,
+    /// The SCRAM users that this node was formatted with.
+    initial_users: Arc<ClusterImage>,
     /// Whether this node is one of the initial voters.
     is_initial_voter: bool,
     /// Whether this node formatted itself automatically.
@@ -204,6 +211,7 @@ impl Controller {
         if let Some(by) = guard::superseded_by(&*store)? {
             return Err(Error::Superseded { by });
         }
+        let initial_users = credentials::initial_users(&bootstrap);
         let is_automatic = crate::format::is_automatic(&*store)?;
         let cluster_id: Arc<str> = format.cluster_id.into();
         let initial_voters: Vec<_> = format.voters.keys().copied().collect();
@@ -328,6 +336,14 @@ impl Controller {
             let sessions = sessions.clone();
             tasks.push(tokio::spawn(Balancer { quorum, proposer, sessions, interval }.run()));
         }
+        let token_expiry = TokenExpiry {
+            quorum: quorum.clone(),
+            published: published.clone(),
+            proposer: proposer.clone(),
+            clock: env.clock.clone(),
+            interval: config.token_expiry_check_interval,
+        };
+        tasks.push(tokio::spawn(token_expiry.run()));
         if quorum.is_catching_up() {
             let (quorum, store) = (quorum.clone(), store.clone());
             tasks.push(tokio::spawn(
@@ -393,6 +409,7 @@ impl Controller {
             key: format.key,
             is_initial_voter: discovers_voters || !initial_voters.is_empty(),
             is_automatic,
+            initial_users,
             initial_voters,
             settings,
             store: Mutex::new(Some(store)),

@@ -26,6 +26,7 @@ pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
 mod recovery;
+mod token_expiry;
 mod usage_reports;
 mod voter_changes;
 

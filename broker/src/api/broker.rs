@@ -33,6 +33,8 @@ pub(crate) struct Broker {
     pub(crate) authorizer: Authorizer,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,
+    /// Present if delegation tokens are enabled.
+    pub(crate) token_signer: Option<Arc<crate::security::TokenSigner>>,
     pub(crate) cluster: Arc<ClusterView>,
     pub(crate) forwarder: Forwarder,
     pub(crate) read_barrier: ReadBarrier,

@@ -73,6 +73,7 @@ pub(super) fn assemble(
             config.request_timeout,
             shutdown.draining.clone(),
         ),
+        token_signer: crate::security::TokenSigner::new(&config.delegation_tokens),
         read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
         verifier: TransactionVerifier::new(
             &config,
@@ -140,6 +141,7 @@ pub(super) async fn start_controller(
         leader_balance_interval: config
             .auto_leader_rebalance_enable
             .then_some(config.leader_imbalance_check_interval),
+        token_expiry_check_interval: config.delegation_tokens.expiry_check_interval,
         snapshot_entries: config.metadata_snapshot_entries,
         snapshot_entries_kept: config.metadata_log_entries_kept,
         ..defaults

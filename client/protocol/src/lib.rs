@@ -17,6 +17,7 @@ mod producer_state_entry;
 pub mod quota;
 mod reader;
 pub mod records;
+mod scram_mechanism;
 mod secret;
 mod sink;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub use notation::{Message, Request, Stored, Versioned};
 pub use primitive::DECODED_BYTES_PER_BYTE_MAX;
 pub use producer_state_entry::ProducerStateEntry;
 pub use reader::{DecodeError, Reader};
+pub use scram_mechanism::ScramMechanism;
 pub use secret::Secret;
 pub use sink::{Chunks, Sink};
 pub use transaction_protocol::TransactionProtocol;

@@ -21,6 +21,7 @@ mod alter_partition;
 mod assign_directories;
 mod create_partitions;
 mod create_topics;
+mod delegation_tokens;
 mod delete_topics;
 mod elect_leaders;
 mod features;
@@ -30,12 +31,15 @@ mod new_partitions;
 mod producer_ids;
 mod reassignments;
 mod registration;
+mod scram_credentials;
 mod slow_log_dirs;
 mod unresponsive;
 
+pub use delegation_tokens::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
 pub use features::{FeatureUpdate, UpgradeType};
 pub use full_log_dirs::FullLogDirs;
+pub use scram_credentials::{DeriveScramKeys, ScramKeys, scram_credential_record};
 pub use unresponsive::EarlyFencing;
 
 /// The result of deciding a request, like Kafka's `ControllerResult`.

@@ -17,6 +17,7 @@ use crate::{
 
 mod broker;
 mod config;
+mod credentials;
 mod feature;
 mod partition;
 mod topic;
@@ -33,6 +34,7 @@ pub struct ClusterImage {
     features: Arc<Features>,
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
+    credentials: credentials::Credentials,
     configs: Arc<Configs>,
     client_quotas: Arc<ClientQuotas>,
     recovery: Arc<RecoveryRecord>,
@@ -119,6 +121,10 @@ impl ClusterImage {
             }
             MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
+            MetadataRecord::ScramCredential(record) => self.credentials.set_scram(record),
+            MetadataRecord::RemoveScramCredential(record) => self.credentials.remove_scram(record),
+            MetadataRecord::DelegationToken(record) => self.credentials.set_token(record),
+            MetadataRecord::RemoveDelegationToken(record) => self.credentials.remove_token(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
             MetadataRecord::NoOp(_) => {}
         }
@@ -130,6 +136,7 @@ impl ClusterImage {
         let mut records = Vec::new();
         records.extend(self.features.to_records().map(MetadataRecord::from));
         records.extend(self.generation().is_recovered().then(|| self.recovery().clone().into()));
+        records.extend(self.credentials.to_records());
         records.extend(self.brokers.iter().map(|broker| broker.to_record().into()));
         records.push(LastBrokerEpochRecord { broker_epoch: self.brokers.last_epoch() }.into());
         for topic in self.topics.iter() {

@@ -37,6 +37,8 @@ pub use decide::{
     DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
     Settings, UpgradeType,
 };
+pub use decide::{DeriveScramKeys, ScramKeys, scram_credential_record};
+pub use decide::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;
 pub use event::Event;

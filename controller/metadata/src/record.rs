@@ -7,13 +7,14 @@
 //! skips a record.
 
 use bytes::{Bytes, BytesMut};
-use protocol::{DecodeError, Reader, Sink, Stored};
+use protocol::{Context, DecodeError, Reader, Sink, Stored, Wire};
 
 use crate::MetadataVersion;
 
 mod broker;
 mod client_quota;
 mod config;
+mod credentials;
 mod feature;
 mod generation;
 mod partition;
@@ -26,6 +27,10 @@ pub use broker::{
 };
 pub use client_quota::ClientQuotaRecord;
 pub use config::ConfigRecord;
+pub use credentials::{
+    DelegationTokenRecord, RemoveDelegationTokenRecord, RemoveScramCredentialRecord,
+    ScramCredentialRecord,
+};
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use partition::{LeaderRecoveryState, PartitionChangeRecord, PartitionRecord};
@@ -112,6 +117,14 @@ family! {
     FeatureLevel(FeatureLevelRecord) { 1 => 0 }
     /// Allocates a block of producer ids.
     ProducerIds(ProducerIdsRecord) { 1 => 0 }
+    /// Sets a user's credential for one SCRAM mechanism.
+    ScramCredential(ScramCredentialRecord) { 4 => 0 }
+    /// Deletes a user's credential for one SCRAM mechanism.
+    RemoveScramCredential(RemoveScramCredentialRecord) { 4 => 0 }
+    /// Issues a delegation token, or changes its expiry time.
+    DelegationToken(DelegationTokenRecord) { 4 => 0 }
+    /// Deletes a delegation token.
+    RemoveDelegationToken(RemoveDelegationTokenRecord) { 4 => 0 }
     /// The quorum generation, and the state of the recovery that started it.
     Recovery(RecoveryRecord) { 3 => 0 }
     /// Has no effect.
@@ -125,12 +138,39 @@ fn version_at(level: MetadataVersion, steps: &[(i16, i16)]) -> i16 {
     *version
 }
 
-protocol::stored! {
-    /// The payload of one metadata log entry: records that are applied atomically.
-    type 0, versions 0..=0;
-    RecordBatch {
-        /// Each record with its type and version.
+/// The payload of one metadata log entry: records that are applied atomically.
+#[derive(Clone, Default, PartialEq)]
+pub struct RecordBatch {
+    /// Each record with its type and version.
+    pub records: Vec<Bytes>,
+}
+
+protocol::wire_struct! {
+    /// The encoding of a [`RecordBatch`], which is declared apart to have its own `Debug`.
+    EncodedBatch {
         records: Vec<Bytes> { 0.. },
+    }
+}
+
+impl Wire for RecordBatch {
+    fn encode(&self, out: &mut impl Sink, cx: Context) {
+        EncodedBatch { records: self.records.clone() }.encode(out, cx);
+    }
+
+    fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
+        EncodedBatch::decode(from, cx).map(|EncodedBatch { records }| Self { records })
+    }
+}
+
+impl Stored for RecordBatch {
+    const TYPE: u32 = 0;
+    const VERSIONS: std::ops::RangeInclusive<i16> = 0..=0;
+}
+
+/// Hides the bytes, which may hold SCRAM keys and the passwords of dynamic configuration.
+impl std::fmt::Debug for RecordBatch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "RecordBatch({} records)", self.records.len())
     }
 }
 

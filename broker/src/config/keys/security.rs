@@ -167,15 +167,16 @@ metadata::config_keys! {
     "sasl.oauthbearer.expected.audience": List = "", low, ignored(NO_SECURITY);
     /// The issuer that a token must have.
     "sasl.oauthbearer.expected.issuer": String = null, low, ignored(NO_SECURITY);
-    /// The key that delegation tokens are signed with, the same on all nodes.
-    "delegation.token.secret.key": Password = null, ignored(NO_SECURITY);
+    /// The key that delegation tokens are signed with, the same on all nodes. Setting it enables
+    /// tokens, and changing it invalidates all of them.
+    "delegation.token.secret.key": Password = null;
     /// The maximum lifetime of a delegation token, in milliseconds.
-    "delegation.token.max.lifetime.ms": Long = "604800000", at_least(1), ignored(NO_SECURITY);
+    "delegation.token.max.lifetime.ms": Long = "604800000", at_least(1);
     /// How long a delegation token stays valid without renewal, in milliseconds.
-    "delegation.token.expiry.time.ms": Long = "86400000", at_least(1), ignored(NO_SECURITY);
-    /// The interval between checks for expired delegation tokens, in milliseconds.
-    "delegation.token.expiry.check.interval.ms": Long = "3600000",
-        at_least(1), low, ignored(NO_SECURITY);
+    "delegation.token.expiry.time.ms": Long = "86400000", at_least(1);
+    /// The interval at which the active controller deletes expired delegation tokens, in
+    /// milliseconds.
+    "delegation.token.expiry.check.interval.ms": Long = "3600000", at_least(1), low;
     /// Whether tokens are accepted without a check of their audience.
     "sasl.oauthbearer.allow.unverified.audience": Boolean = "false", ignored(NO_SECURITY);
     /// Whether tokens are accepted without a check of their issuer.

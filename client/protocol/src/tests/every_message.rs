@@ -69,6 +69,14 @@ every_message! {
     describe_log_dirs: DescribeLogDirsRequest, DescribeLogDirsResponse;
     sasl_authenticate: SaslAuthenticateRequest, SaslAuthenticateResponse;
     create_partitions: CreatePartitionsRequest, CreatePartitionsResponse;
+    create_delegation_token:
+        CreateDelegationTokenRequest, CreateDelegationTokenResponse;
+    renew_delegation_token:
+        RenewDelegationTokenRequest, RenewDelegationTokenResponse;
+    expire_delegation_token:
+        ExpireDelegationTokenRequest, ExpireDelegationTokenResponse;
+    describe_delegation_token:
+        DescribeDelegationTokenRequest, DescribeDelegationTokenResponse;
     delete_groups: DeleteGroupsRequest, DeleteGroupsResponse;
     elect_leaders: ElectLeadersRequest, ElectLeadersResponse;
     incremental_alter_configs: IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
@@ -79,6 +87,10 @@ every_message! {
     offset_delete: OffsetDeleteRequest, OffsetDeleteResponse;
     describe_client_quotas: DescribeClientQuotasRequest, DescribeClientQuotasResponse;
     alter_client_quotas: AlterClientQuotasRequest, AlterClientQuotasResponse;
+    describe_user_scram_credentials:
+        DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
+    alter_user_scram_credentials:
+        AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
     describe_quorum: DescribeQuorumRequest, DescribeQuorumResponse;
     alter_partition: AlterPartitionRequest, AlterPartitionResponse;
     update_features: UpdateFeaturesRequest, UpdateFeaturesResponse;

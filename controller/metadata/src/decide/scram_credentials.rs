@@ -1,0 +1,221 @@
+//! AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use protocol::{
+    ErrorCode, ScramMechanism, Secret,
+    api::{
+        alter_user_scram_credentials::{
+            AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+            AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
+        },
+        describe_user_scram_credentials::{
+            CredentialInfo, DescribeUserScramCredentialsRequest,
+            DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
+        },
+    },
+};
+
+use super::{Decision, Refusal};
+use crate::{
+    ClusterImage, MetadataRecord, MetadataVersion,
+    record::{RemoveScramCredentialRecord, ScramCredentialRecord},
+};
+
+/// The most changes in one request, as in Kafka.
+const CHANGES_PER_REQUEST_MAX: usize = 10_000;
+/// The size limit of a salt and of a salted password. Clients send at most 64 bytes of each.
+const SALT_BYTES_MAX: usize = 1024;
+
+/// The keys that a server stores instead of a salted password (RFC 5802).
+#[derive(Clone, Debug)]
+pub struct ScramKeys {
+    /// `StoredKey`.
+    pub stored_key: Secret<Bytes>,
+    /// `ServerKey`.
+    pub server_key: Secret<Bytes>,
+}
+
+/// Computes the keys of a salted password. This crate has no cryptography of its own.
+pub type DeriveScramKeys = fn(ScramMechanism, &Secret<Bytes>) -> ScramKeys;
+
+enum Change<'a> {
+    Delete(&'a ScramCredentialDeletion),
+    Upsert(&'a ScramCredentialUpsertion),
+    /// The request names the user more than once.
+    Duplicate,
+}
+
+impl ClusterImage {
+    /// Decides an AlterUserScramCredentials request. Each user succeeds or fails alone.
+    pub fn alter_user_scram_credentials(
+        &self,
+        request: &AlterUserScramCredentialsRequest,
+        derive: DeriveScramKeys,
+    ) -> Decision<AlterUserScramCredentialsResponse> {
+        let deletions = request.deletions.iter().map(|it| (&it.name, Change::Delete(it)));
+        let upsertions = request.upsertions.iter().map(|it| (&it.name, Change::Upsert(it)));
+        let mut changes = BTreeMap::new();
+        for (name, change) in deletions.chain(upsertions) {
+            changes.entry(name).and_modify(|known| *known = Change::Duplicate).or_insert(change);
+        }
+        let is_too_large = changes.len() > CHANGES_PER_REQUEST_MAX;
+        let (mut records, mut results) = (Vec::new(), Vec::new());
+        for (name, change) in changes {
+            let decided = match change {
+                _ if is_too_large => Err(Refusal::new(
+                    ErrorCode::PolicyViolation,
+                    format!("A request may alter at most {CHANGES_PER_REQUEST_MAX} users"),
+                )),
+                _ if self.metadata_version() < MetadataVersion::SECURITY => Err(Refusal::new(
+                    ErrorCode::UnsupportedVersion,
+                    format!(
+                        "The current metadata.version does not support SCRAM. It needs level {}: \
+                         run `ottla cluster upgrade`.",
+                        MetadataVersion::SECURITY
+                    ),
+                )),
+                Change::Duplicate => Err(Refusal::new(
+                    ErrorCode::DuplicateResource,
+                    "A user credential cannot be altered twice in the same request",
+                )),
+                Change::Delete(deletion) => self.delete_scram_credential(deletion),
+                Change::Upsert(upsertion) => {
+                    scram_credential_record(upsertion, derive).map(MetadataRecord::from)
+                }
+            };
+            let (error_code, error_message) = match decided {
+                Ok(record) => {
+                    records.push(record);
+                    (ErrorCode::None, None)
+                }
+                Err(Refusal { error, message }) => (error, Some(message)),
+            };
+            let user = name.clone();
+            results.push(AlterUserScramCredentialsResult { user, error_code, error_message });
+        }
+        let response = AlterUserScramCredentialsResponse { results, ..Default::default() };
+        Decision { records, response }
+    }
+
+    fn delete_scram_credential(
+        &self,
+        ScramCredentialDeletion { name, mechanism }: &ScramCredentialDeletion,
+    ) -> Result<MetadataRecord, Refusal> {
+        if self.scram_credential(name, check_name_and_mechanism(name, *mechanism)?).is_none() {
+            let message = "Attempt to delete a user credential that does not exist";
+            return Err(Refusal::new(ErrorCode::ResourceNotFound, message));
+        }
+        Ok(RemoveScramCredentialRecord { name: name.clone(), mechanism: *mechanism }.into())
+    }
+
+    /// Responds to a DescribeUserScramCredentials request.
+    #[must_use]
+    pub fn describe_user_scram_credentials(
+        &self,
+        request: &DescribeUserScramCredentialsRequest,
+    ) -> DescribeUserScramCredentialsResponse {
+        let mut is_duplicate: BTreeMap<&str, bool> = BTreeMap::new();
+        for user in request.users.iter().flatten() {
+            is_duplicate.entry(&user.name).and_modify(|it| *it = true).or_insert(false);
+        }
+        if is_duplicate.is_empty() {
+            is_duplicate.extend(self.scram_users().map(|name| (name, false)));
+        }
+        let result = |(name, is_duplicate): (&str, bool)| {
+            let info = |it: &ScramCredentialRecord| CredentialInfo {
+                mechanism: it.mechanism,
+                iterations: it.iterations,
+            };
+            let infos: Vec<_> = self.scram_credentials(name).map(info).collect();
+            let (error_code, problem, credential_infos) = if is_duplicate {
+                let problem =
+                    "Cannot describe SCRAM credentials for the same user twice in a single request";
+                (ErrorCode::DuplicateResource, Some(problem), Vec::new())
+            } else if infos.is_empty() {
+                let problem = "Attempt to describe a user credential that does not exist";
+                (ErrorCode::ResourceNotFound, Some(problem), infos)
+            } else {
+                (ErrorCode::None, None, infos)
+            };
+            DescribeUserScramCredentialsResult {
+                user: name.to_owned(),
+                error_code,
+                error_message: problem.map(|problem| format!("{problem}: {name}")),
+                credential_infos,
+            }
+        };
+        let results = is_duplicate.into_iter().map(result).collect();
+        DescribeUserScramCredentialsResponse { results, ..Default::default() }
+    }
+
+    /// Why `metadata.version` cannot be lowered to `level`. Not even an unsafe downgrade drops
+    /// credentials: that could lock out every client, and the brokers too.
+    pub(super) fn credentials_downgrade_blocker(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::SECURITY.level() {
+            return None;
+        }
+        match (self.scram_users().len(), self.delegation_tokens().len()) {
+            (0, 0) => None,
+            (0, tokens) => Some(format!(
+                "A lower level cannot store delegation tokens, and the cluster has {tokens}. \
+                 Expire them first, with `ottla token expire`."
+            )),
+            (users, _) => Some(format!(
+                "A lower level cannot store SCRAM users, and the cluster has {users}. Delete them \
+                 first, with `ottla user delete`."
+            )),
+        }
+    }
+}
+
+/// Validates a new credential, and converts it to its record.
+///
+/// # Errors
+/// UNACCEPTABLE_CREDENTIAL, UNSUPPORTED_SASL_MECHANISM.
+pub fn scram_credential_record(
+    upsertion: &ScramCredentialUpsertion,
+    derive: DeriveScramKeys,
+) -> Result<ScramCredentialRecord, Refusal> {
+    let ScramCredentialUpsertion { name, mechanism, iterations, salt, salted_password } = upsertion;
+    let known = check_name_and_mechanism(name, *mechanism)?;
+    let unacceptable =
+        |message: String| Err(Refusal::new(ErrorCode::UnacceptableCredential, message));
+    let (min, max) = ScramMechanism::ITERATIONS.into_inner();
+    if *iterations < min {
+        return unacceptable(format!("Too few iterations: the minimum is {min}"));
+    }
+    if *iterations > max {
+        return unacceptable(format!("Too many iterations: the maximum is {max}"));
+    }
+    // Anyone could log in with it.
+    if salted_password.expose().is_empty() {
+        return unacceptable("The salted password must not be empty".to_owned());
+    }
+    if salt.len().max(salted_password.expose().len()) > SALT_BYTES_MAX {
+        return unacceptable(format!(
+            "The salt and the salted password may have at most {SALT_BYTES_MAX} bytes each"
+        ));
+    }
+    let ScramKeys { stored_key, server_key } = derive(known, salted_password);
+    Ok(ScramCredentialRecord {
+        name: name.clone(),
+        mechanism: *mechanism,
+        salt: Secret::new(salt.clone()),
+        stored_key,
+        server_key,
+        iterations: *iterations,
+    })
+}
+
+fn check_name_and_mechanism(name: &str, mechanism: i8) -> Result<ScramMechanism, Refusal> {
+    if name.is_empty() {
+        return Err(Refusal::new(ErrorCode::UnacceptableCredential, "Username must not be empty"));
+    }
+    ScramMechanism::from_code(mechanism)
+        .ok_or_else(|| Refusal::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,98 @@
+//! The stored credentials: SCRAM users and delegation tokens.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use protocol::{ScramMechanism, Secret};
+
+use crate::{
+    ClusterImage, MetadataRecord,
+    record::{
+        DelegationTokenRecord, RemoveDelegationTokenRecord, RemoveScramCredentialRecord,
+        ScramCredentialRecord,
+    },
+};
+
+/// A user's credentials by mechanism code. Never empty.
+type UserCredentials = BTreeMap<i8, ScramCredentialRecord>;
+
+/// Users by name, and tokens by id. A change copies only the map that it affects.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Credentials {
+    users: Arc<BTreeMap<Arc<str>, Arc<UserCredentials>>>,
+    tokens: Arc<BTreeMap<Arc<str>, Arc<DelegationTokenRecord>>>,
+}
+
+impl Credentials {
+    pub(super) fn set_scram(&mut self, record: &ScramCredentialRecord) {
+        // A decoded field would keep its whole log entry or snapshot in memory.
+        let copy = |bytes: &Secret<Bytes>| Secret::new(Bytes::copy_from_slice(bytes.expose()));
+        let credential = ScramCredentialRecord {
+            salt: copy(&record.salt),
+            stored_key: copy(&record.stored_key),
+            server_key: copy(&record.server_key),
+            ..record.clone()
+        };
+        let user = Arc::make_mut(&mut self.users).entry(record.name.as_str().into()).or_default();
+        Arc::make_mut(user).insert(record.mechanism, credential);
+    }
+
+    pub(super) fn remove_scram(&mut self, record: &RemoveScramCredentialRecord) {
+        let (users, name) = (Arc::make_mut(&mut self.users), record.name.as_str());
+        let Some(user) = users.get_mut(name) else { panic!("user {name:?} has no credential") };
+        let removed = Arc::make_mut(user).remove(&record.mechanism);
+        assert!(removed.is_some(), "user {name:?} has no mechanism {}", record.mechanism);
+        if user.is_empty() {
+            users.remove(name);
+        }
+    }
+
+    pub(super) fn set_token(&mut self, record: &DelegationTokenRecord) {
+        let id = record.token_id.as_str().into();
+        Arc::make_mut(&mut self.tokens).insert(id, Arc::new(record.clone()));
+    }
+
+    pub(super) fn remove_token(&mut self, record: &RemoveDelegationTokenRecord) {
+        let removed = Arc::make_mut(&mut self.tokens).remove(record.token_id.as_str());
+        assert!(removed.is_some(), "delegation token {} does not exist", record.token_id);
+    }
+
+    pub(super) fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let users = self.users.values().flat_map(|user| user.values().cloned());
+        let tokens = self.tokens.values().map(|token| DelegationTokenRecord::clone(token));
+        users.map(MetadataRecord::from).chain(tokens.map(MetadataRecord::from))
+    }
+}
+
+impl ClusterImage {
+    /// A user's credential for a mechanism.
+    #[must_use]
+    pub fn scram_credential(
+        &self,
+        name: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&ScramCredentialRecord> {
+        self.credentials.users.get(name)?.get(&mechanism.code())
+    }
+
+    /// The names of the users that have a SCRAM credential, in order.
+    pub fn scram_users(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.credentials.users.keys().map(|name| &**name)
+    }
+
+    /// A user's credentials, in the order of their mechanisms.
+    pub fn scram_credentials(&self, name: &str) -> impl Iterator<Item = &ScramCredentialRecord> {
+        self.credentials.users.get(name).into_iter().flat_map(|user| user.values())
+    }
+
+    /// A delegation token. It may have expired: the controller deletes those only periodically.
+    #[must_use]
+    pub fn delegation_token(&self, id: &str) -> Option<&DelegationTokenRecord> {
+        self.credentials.tokens.get(id).map(|token| &**token)
+    }
+
+    /// All delegation tokens, in the order of their ids. Some may have expired.
+    pub fn delegation_tokens(&self) -> impl ExactSizeIterator<Item = &DelegationTokenRecord> {
+        self.credentials.tokens.values().map(|token| &**token)
+    }
+}
