@@ -24,4 +24,4 @@ pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use groups::Groups;
 pub use now::Now;
 pub use pending_offsets::{PendingOffsets, ResolvedOffset};
-pub use topics::{Topic, Topics};
+pub use topics::{Topic, TopicAccess, Topics};

@@ -276,6 +276,7 @@ impl Scenario {
             client_id: client.name.clone(),
             client_host: "/127.0.0.1".to_owned(),
             random,
+            topic_access: None,
         };
         let request = JoinGroupRequest {
             group_id: GroupId::from(GROUP),

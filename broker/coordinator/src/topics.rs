@@ -30,6 +30,12 @@ pub trait Topics: fmt::Debug + Send + Sync {
     fn names(&self) -> Box<dyn Iterator<Item = &TopicName> + '_>;
 }
 
+/// The rights of a request's sender on topics.
+pub trait TopicAccess: fmt::Debug + Send + Sync {
+    /// Whether the sender may know of the topic.
+    fn may_describe(&self, topic: &TopicName) -> bool;
+}
+
 /// The empty snapshot, used until the caller supplies one.
 #[derive(Debug)]
 pub(crate) struct NoTopics;

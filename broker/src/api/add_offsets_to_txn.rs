@@ -7,14 +7,14 @@ use protocol::{
     api::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
 };
 
-use super::{auto_creation, transaction_access};
+use super::{auto_creation, group_access, transaction_access};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{
         group::{OFFSETS_TOPIC, partition_for},
         transaction::AddPartitions,
     },
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The first version that may return PRODUCER_FENCED.
@@ -38,11 +38,9 @@ async fn add(
     request: AddOffsetsToTxnRequest,
 ) -> Result<(), ErrorCode> {
     transaction_access::check_write(broker, context, &request.transactional_id)?;
-    if !context.allows(broker, Operation::Read, Resource::Group(request.group_id.as_str())) {
-        return Err(ErrorCode::GroupAuthorizationFailed);
-    }
+    group_access::authorize(broker, context, Operation::Read, request.group_id.as_str())?;
     // Clients look for the group's coordinator only after this request.
-    auto_creation::create_internal(broker, context, OFFSETS_TOPIC).await;
+    auto_creation::create_internal(broker, OFFSETS_TOPIC).await;
     let partition = partition_for(&broker.image(), &request.group_id);
     let request = AddPartitions {
         transactional_id: request.transactional_id,

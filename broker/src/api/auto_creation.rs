@@ -25,8 +25,15 @@ use crate::{
 /// How long a Metadata request waits for its topics to be created.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Creates each topic that is missing, has a valid name, and that the principal may create.
+/// Creates each topic that is missing, has a valid name, and that the principal may describe and
+/// create. The denials are audited when the response is built.
 pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, names: &[TopicName]) {
+    let is_allowed = |name: &&TopicName| {
+        let may = |operation, resource| context.may_see(broker, operation, resource);
+        let topic = Resource::Topic(name);
+        may(Operation::Describe, topic)
+            && (may(Operation::Create, Resource::Cluster) || may(Operation::Create, topic))
+    };
     let missing: Vec<_> = {
         let image = broker.image();
         names
@@ -36,19 +43,20 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
             .filter(|name| {
                 name.as_str() != TRANSACTIONS_TOPIC || transaction_access::is_enabled(broker)
             })
-            .filter(|name| may_create(broker, context, name))
+            .filter(is_allowed)
             .map(|name| topic_to_create(name, &broker.config))
             .collect()
     };
     if !missing.is_empty() {
-        create(broker, context, missing).await;
+        create(broker, Some(context), missing).await;
     }
 }
 
-/// Creates a coordinator's topic if it is missing.
-pub(super) async fn create_internal(broker: &Broker, context: &RequestContext, name: &str) {
+/// Creates a coordinator's topic if it is missing. The broker requests it under its own principal:
+/// a member of a group needs no right to create topics.
+pub(super) async fn create_internal(broker: &Broker, name: &str) {
     if broker.image().topics().get(name).is_none() {
-        create(broker, context, vec![topic_to_create(&name.into(), &broker.config)]).await;
+        create(broker, None, vec![topic_to_create(&name.into(), &broker.config)]).await;
     }
 }
 
@@ -87,14 +95,21 @@ fn entry(name: &str, value: impl ToString) -> CreatableTopicConfig {
     CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) }
 }
 
-/// Forwards a CreateTopics request, and waits up to [`WAIT_MAX`] for the topics to appear in the
-/// image.
-async fn create(broker: &Broker, context: &RequestContext, topics: Vec<CreatableTopic>) {
+/// Sends a CreateTopics request for a client, or else for this broker, and waits up to [`WAIT_MAX`]
+/// for the topics to appear in the image.
+async fn create(broker: &Broker, client: Option<&RequestContext>, topics: Vec<CreatableTopic>) {
     let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
     let version = *CreateTopicsRequest::VERSIONS.end();
     let creation = async {
-        match broker.forwarder.forward(context.requester(), &request, version).await {
+        let error_of = |response: &CreateTopicsResponse| {
+            response.topics.first().map(|topic| topic.error_code).unwrap_or_default()
+        };
+        let response = match client {
+            Some(client) => broker.forwarder.forward(client.requester(), &request, version).await,
+            None => broker.forwarder.send_as_node(&request, error_of).await,
+        };
+        match response {
             Ok(response) => {
                 let created = created(response);
                 let all_visible = |image: &metadata::ClusterImage| {
@@ -127,8 +142,8 @@ fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
     created
 }
 
-fn may_create(broker: &Broker, context: &RequestContext, name: &TopicName) -> bool {
-    [Resource::Cluster, Resource::Topic(name)]
-        .into_iter()
-        .any(|resource| context.allows(broker, Operation::Create, resource))
+/// Whether the principal has Create on the cluster, or else on the topic.
+pub(super) fn may_create(broker: &Broker, context: &RequestContext, name: &TopicName) -> bool {
+    context.may_see(broker, Operation::Create, Resource::Cluster)
+        || context.allows(broker, Operation::Create, Resource::Topic(name))
 }

@@ -18,7 +18,7 @@ use protocol::{
 use tracing::{Level, enabled, level_filters::LevelFilter, warn};
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, config_alteration::failure},
     runtime::log_levels::{LEVEL_NAMES, LogLevels, ROOT, level_name},
     security::{Operation, Resource},
 };
@@ -28,15 +28,11 @@ type Refusal = (ErrorCode, String);
 /// A logger, and its new level or `None` for its initial one.
 type Change<'a> = (&'a str, Option<LevelFilter>);
 
-/// Every logger of this node, with its level.
+/// Every logger of this node, with its level. The caller has authorized the request.
 pub(super) fn describe(
     broker: &Broker,
-    context: &RequestContext,
     node: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
-        return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
-    }
     let own = broker.id();
     match node.parse().map(BrokerId) {
         Ok(id) if id == own => {}
@@ -68,6 +64,10 @@ pub(super) fn alter(
         *counts.entry(id).or_default() += 1;
     }
     let respond = |resource: &AlterConfigsResource| {
+        if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
+            let id = (resource.resource_type, resource.resource_name.as_str());
+            return failure(id, ErrorCode::ClusterAuthorizationFailed);
+        }
         let altered = match resource.resource_name.parse() {
             Ok(id) if counts[&id] > 1 => invalid("Each resource must appear at most once."),
             _ => alter_resource(broker, context, resource, validate_only),
@@ -90,9 +90,6 @@ fn alter_resource(
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), Refusal> {
-    if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
-        return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
-    }
     // Only a forwarded request has this flag.
     if context.misdirected.is_some() {
         return invalid("This broker's build cannot change its log levels at run time");
@@ -120,9 +117,10 @@ fn alter_resource(
 /// Returns whether the lines were written.
 fn log_changes(context: &RequestContext, changes: &[Change<'_>]) -> bool {
     let (peer, client_id) = (context.connection.peer, context.client_id.as_deref());
+    let principal = context.principal.as_str();
     for &(logger, level) in changes {
         let level = level.map_or("initial", level_name);
-        warn!(logger, level, %peer, client_id, "log level changed");
+        warn!(logger, level, %peer, client_id, principal, "log level changed");
     }
     enabled!(Level::WARN)
 }

@@ -23,7 +23,13 @@ pub(super) async fn handle(
         if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
-        controller.cluster_events(&request)
+        let mut response = controller.cluster_events(&request)?;
+        response.events.retain(|event| {
+            event.named_topic().is_none_or(|topic| {
+                context.may_see(&broker, Operation::Describe, Resource::Topic(&topic))
+            })
+        });
+        Ok(response)
     };
     let result = decide_or_forward(&broker, &context, request, list_events, |_, _| true).await;
     result.unwrap_or_else(|error_code| ClusterEventsResponse {

@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 
 use ::metadata::{ClusterImage, ConfigResource, ResourceType};
 use controller::Controller;
-use protocol::{
-    ErrorCode, Request, TopicName, api::incremental_alter_configs::AlterConfigsResourceResponse,
-};
+use protocol::{ErrorCode, Request, api::incremental_alter_configs::AlterConfigsResourceResponse};
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
-    security::{Operation, Resource},
+    api::{Broker, RequestContext, active_controller::decide_or_forward, config_access},
+    security::Operation,
 };
 
 /// A request that alters the configuration of resources.
@@ -48,7 +46,8 @@ pub(super) async fn alter<R: Alteration>(
         let mut denied = Vec::new();
         request.resources().retain(|resource| {
             let id = R::id(resource);
-            authorize(broker, context, id).map_err(|error| denied.push(failure(id, error))).is_ok()
+            let authorized = config_access::authorize(broker, context, Operation::AlterConfigs, id);
+            authorized.map_err(|error| denied.push(failure(id, error))).is_ok()
         });
         let response = request.decide(controller).await?;
         Ok(R::response([R::results(&response), &denied].concat()))
@@ -79,29 +78,7 @@ fn all_applied<R: Alteration>(
     })
 }
 
-/// An unknown resource type needs the cluster permission; the controller then refuses it.
-fn authorize(
-    broker: &Broker,
-    context: &RequestContext,
-    (resource_type, name): (i8, &str),
-) -> Result<(), ErrorCode> {
-    let check = |resource, error| {
-        context.allows(broker, Operation::AlterConfigs, resource).then_some(()).ok_or(error)
-    };
-    match ResourceType::from_code(resource_type) {
-        Some(ResourceType::Topic) => {
-            check(Resource::Topic(&TopicName::from(name)), ErrorCode::TopicAuthorizationFailed)
-        }
-        Some(ResourceType::Group) => {
-            check(Resource::Group(name), ErrorCode::GroupAuthorizationFailed)
-        }
-        Some(ResourceType::Broker | ResourceType::ClientMetrics) | None => {
-            check(Resource::Cluster, ErrorCode::ClusterAuthorizationFailed)
-        }
-    }
-}
-
-fn failure(
+pub(super) fn failure(
     (resource_type, name): (i8, &str),
     error_code: ErrorCode,
 ) -> AlterConfigsResourceResponse {

@@ -16,6 +16,8 @@ use crate::{
     security::{Operation, Resource},
 };
 
+const HIDDEN_TOPICS: &str = "The group is assigned a topic that the client may not describe.";
+
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
@@ -28,6 +30,8 @@ pub(super) async fn handle(
         let described = describe(&broker, &context, &group_id);
         let mut described = described.unwrap_or_else(|error_code| DescribedGroup {
             error_code,
+            error_message: (error_code == ErrorCode::TopicAuthorizationFailed)
+                .then(|| HIDDEN_TOPICS.to_owned()),
             group_id: group_id.clone(),
             ..Default::default()
         });

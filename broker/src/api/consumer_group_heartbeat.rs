@@ -27,12 +27,16 @@ pub(super) async fn handle(
     if !broker.serves_consumer_protocol() {
         return error_response(ErrorCode::UnsupportedVersion);
     }
+    let (group, read) = (&request.group_id, Operation::Read);
+    if let Err(error_code) = group_access::authorize(&broker, &context, read, group.as_str()) {
+        return error_response(error_code);
+    }
+    // The topics of a regular expression are filtered instead, when the coordinator resolves it.
     let mut topics = request.subscribed_topic_names.iter().flatten();
     if !topics.all(|topic| context.allows(&broker, Operation::Describe, Resource::Topic(topic))) {
         return error_response(ErrorCode::TopicAuthorizationFailed);
     }
     let client = group_access::client_context(&broker, &context);
-    let (group, read) = (&request.group_id, Operation::Read);
     let result =
         group_access::submit(&broker, &context, group, read, |groups, request_id, _, now| {
             groups.consumer_group_heartbeat(request_id, &client, &request, now)

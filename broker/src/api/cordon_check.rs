@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, config_alteration::failure},
     config::cordon,
     security::{Operation, Resource},
 };
@@ -30,9 +30,11 @@ pub(super) fn refuse_unknown_paths(
         let Some(reason) = is_own.then(|| invalid_entry(broker, resource)).flatten() else {
             return true;
         };
-        // The reason lists the directories. The controller refuses an unauthorized request.
+        // The reason lists the directories.
         if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
-            return true;
+            let id = (resource.resource_type, resource.resource_name.as_str());
+            refused.push(failure(id, ErrorCode::ClusterAuthorizationFailed));
+            return false;
         }
         refused.push(AlterConfigsResourceResponse {
             error_code: ErrorCode::InvalidConfig,

@@ -10,7 +10,10 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward, throttling::mutations},
+    api::{
+        Broker, RequestContext, active_controller::decide_or_forward, auto_creation,
+        metadata::is_internal, throttling::mutations,
+    },
     security::{Operation, Resource},
 };
 
@@ -22,14 +25,12 @@ pub(super) async fn handle(
     let names: Vec<_> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let validate_only = request.validate_only;
     let decide = async |controller: &Controller, mut request: CreateTopicsRequest| {
-        let is_authorized =
-            |resource: Resource<'_>| context.allows(&broker, Operation::Create, resource);
-        let (allowed, denied): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut request.topics).into_iter().partition(|topic| {
-                is_authorized(Resource::Cluster) || is_authorized(Resource::Topic(&topic.name))
-            });
+        let (allowed, denied): (Vec<_>, Vec<_>) = std::mem::take(&mut request.topics)
+            .into_iter()
+            .partition(|topic| may_create(&broker, &context, &topic.name));
         request.topics = allowed;
         let mut response = mutations::create_topics(&broker, &context, controller, request).await?;
+        response.topics.iter_mut().for_each(|topic| withhold_configs(&broker, &context, topic));
         let denied = denied.into_iter().map(|topic| topic.name);
         response.topics.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
         Ok(response)
@@ -46,6 +47,27 @@ pub(super) async fn handle(
         topics: error_results(names, error_code).collect(),
         ..CreateTopicsResponse::default()
     })
+}
+
+fn may_create(broker: &Broker, context: &RequestContext, name: &TopicName) -> bool {
+    // A broker creates the coordinators' topics, and needs no right but ClusterAction.
+    (is_internal(name) && context.may_see(broker, Operation::ClusterAction, Resource::Cluster))
+        || auto_creation::may_create(broker, context, name)
+}
+
+/// Leaves only the name and id of a created topic, unless the principal has DescribeConfigs on it.
+fn withhold_configs(broker: &Broker, context: &RequestContext, topic: &mut CreatableTopicResult) {
+    if topic.error_code.is_none()
+        && !context.may_see(broker, Operation::DescribeConfigs, Resource::Topic(&topic.name))
+    {
+        *topic = CreatableTopicResult {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            topic_config_error_code: ErrorCode::TopicAuthorizationFailed,
+            configs: Some(Vec::new()),
+            ..CreatableTopicResult::default()
+        };
+    }
 }
 
 fn error_results(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ::metadata::ClusterImage;
 use controller::Controller;
 use protocol::{
-    ErrorCode, TopicId,
+    ErrorCode, TopicId, TopicName,
     api::delete_topics::{
         DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
     },
@@ -36,15 +36,18 @@ pub(super) async fn handle(
             });
         }
         let image = controller.image();
-        let (allowed, denied): (Vec<_>, Vec<_>) = requested
-            .iter()
-            .cloned()
-            .partition(|topic| may_delete(&broker, &context, &image, topic));
+        let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+        for topic in &requested {
+            match refusal(&broker, &context, &image, topic) {
+                Some(result) => refused.push(result),
+                None => allowed.push(topic.clone()),
+            }
+        }
         // `allowed` includes the entries of `topic_names`, which would otherwise get two results.
         request.topic_names.clear();
         request.topics = allowed;
         let mut response = mutations::delete_topics(&broker, &context, controller, request).await?;
-        response.responses.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
+        response.responses.extend(refused);
         Ok(response)
     };
     let is_visible = |image: &ClusterImage, response: &DeleteTopicsResponse| {
@@ -70,19 +73,42 @@ fn requested_topics(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTo
     names.map(|name| DeleteTopicState { name: Some(name), ..DeleteTopicState::default() }).collect()
 }
 
-/// An unknown topic id passes: the controller responds with UNKNOWN_TOPIC_ID.
-fn may_delete(
+/// The result for a topic that the principal may not delete. Without Describe, it tells neither
+/// whether a name exists, nor the name of an id.
+fn refusal(
     broker: &Broker,
     context: &RequestContext,
     image: &ClusterImage,
     topic: &DeleteTopicState,
-) -> bool {
-    let by_id = || image.topics().by_id(topic.topic_id).map(|topic| &topic.name);
-    topic
-        .name
-        .as_ref()
-        .or_else(by_id)
-        .is_none_or(|name| context.allows(broker, Operation::Delete, Resource::Topic(name)))
+) -> Option<DeletableTopicResult> {
+    if context.may_see(broker, Operation::Delete, Resource::Cluster) {
+        return None;
+    }
+    let refuse = |name: Option<&TopicName>, error_code| {
+        let (name, topic_id) = (name.cloned(), topic.topic_id);
+        Some(DeletableTopicResult { name, topic_id, error_code, ..Default::default() })
+    };
+    let name = match (&topic.name, topic.topic_id) {
+        (Some(name), _) => name,
+        // The controller refuses an entry without a name and an id.
+        (None, TopicId::ZERO) => return None,
+        (None, id) => match image.topics().by_id(id) {
+            Some(found) => &found.name,
+            // The controller decides on a later image, which may have a topic with this id.
+            None => return refuse(None, ErrorCode::UnknownTopicId),
+        },
+    };
+    let resource = Resource::Topic(name);
+    let may_delete = context.allows(broker, Operation::Delete, resource);
+    if !context.may_see(broker, Operation::Describe, resource) {
+        refuse(topic.name.as_ref(), ErrorCode::TopicAuthorizationFailed)
+    } else if may_delete {
+        None
+    } else if image.topics().get(name.as_str()).is_none() {
+        refuse(Some(name), ErrorCode::UnknownTopicOrPartition)
+    } else {
+        refuse(Some(name), ErrorCode::TopicAuthorizationFailed)
+    }
 }
 
 fn error_results(

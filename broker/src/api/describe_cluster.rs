@@ -32,6 +32,14 @@ pub(super) async fn handle(
         controller_id: BrokerId(-1),
         ..DescribeClusterResponse::default()
     };
+    // Kafka's controllers require Alter. A node has ClusterAction, and knows the voters anyway.
+    if context.connection.kind == ListenerKind::Controller
+        && !context.may_see(&broker, Operation::ClusterAction, Resource::Cluster)
+        && !context.allows(&broker, Operation::Alter, Resource::Cluster)
+    {
+        let message = "DescribeCluster on a controller listener needs Alter on the cluster";
+        return error_response(ErrorCode::ClusterAuthorizationFailed, message);
+    }
     let listener_type = match context.connection.kind {
         ListenerKind::Broker => BROKERS,
         ListenerKind::Controller => CONTROLLERS,
@@ -48,7 +56,7 @@ pub(super) async fn handle(
     }
     let operations = match request.include_cluster_authorized_operations {
         false => i32::MIN,
-        true if !context.allows(&broker, Operation::Describe, Resource::Cluster) => 0,
+        true if !context.may_see(&broker, Operation::Describe, Resource::Cluster) => 0,
         true => context.authorized_operations(&broker, Resource::Cluster),
     };
     let is_stale = request.catch_up

@@ -15,7 +15,7 @@ use ::metadata::{
     },
 };
 use protocol::{
-    BrokerId, ErrorCode, TopicName,
+    BrokerId, ErrorCode,
     api::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
         DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym, RESOURCE_BROKER,
@@ -26,10 +26,10 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext, broker_loggers},
+    api::{Broker, RequestContext, broker_loggers, config_access},
     config::{describe_broker, describe_cluster_default, group_layers, topic_config},
     network::ListenerKind,
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The limit on the groups and subscriptions in one request. Any name is valid for them, and each
@@ -63,7 +63,8 @@ pub(super) async fn handle(
             };
             let (error_code, error_message, entries) = match described {
                 Ok(entries) => (ErrorCode::None, None, entries),
-                Err((error, message)) => (error, Some(message), Vec::new()),
+                // Without a message, a client shows its own text for the code.
+                Err((error, text)) => (error, Some(text).filter(|it| !it.is_empty()), Vec::new()),
             };
             // An empty key list selects all keys, as null does.
             let keys: BTreeSet<_> = resource.configuration_keys.iter().flatten().collect();
@@ -101,18 +102,21 @@ fn describe(
     request: &DescribeConfigsRequest,
 ) -> Result<Vec<DescribeConfigsResourceResult>, DescribeError> {
     let name = resource.resource_name.as_str();
+    let id = (resource.resource_type, name);
+    config_access::authorize(broker, context, Operation::DescribeConfigs, id)
+        .map_err(|error| (error, String::new()))?;
     if resource.resource_type == RESOURCE_BROKER_LOGGER {
-        return broker_loggers::describe(broker, context, name);
+        return broker_loggers::describe(broker, name);
     }
     let entries = match ResourceType::from_code(resource.resource_type) {
         Some(_) if context.connection.kind == ListenerKind::Controller => {
             let message = "A controller listener describes only broker-loggers: ask a broker";
             Err((ErrorCode::InvalidRequest, message.to_owned()))
         }
-        Some(ResourceType::Topic) => describe_topic_resource(broker, context, name),
-        Some(ResourceType::Broker) => describe_broker_resource(broker, context, name),
-        Some(ResourceType::Group) => describe_group_resource(broker, context, name),
-        Some(ResourceType::ClientMetrics) => describe_subscription_resource(broker, context, name),
+        Some(ResourceType::Topic) => describe_topic_resource(broker, name),
+        Some(ResourceType::Broker) => describe_broker_resource(broker, name),
+        Some(ResourceType::Group) => describe_group_resource(broker, name),
+        Some(ResourceType::ClientMetrics) => describe_subscription_resource(broker, name),
         None => {
             let message = format!("Unsupported resource type: {}", resource.resource_type);
             Err((ErrorCode::InvalidRequest, message))
@@ -121,15 +125,7 @@ fn describe(
     Ok(entries?.into_iter().map(|entry| result(entry, request)).collect())
 }
 
-fn describe_topic_resource(
-    broker: &Broker,
-    context: &RequestContext,
-    name: &str,
-) -> Result<Vec<ConfigEntry>, DescribeError> {
-    let topic = TopicName::from(name);
-    if !context.allows(broker, Operation::DescribeConfigs, Resource::Topic(&topic)) {
-        return Err((ErrorCode::TopicAuthorizationFailed, String::new()));
-    }
+fn describe_topic_resource(broker: &Broker, name: &str) -> Result<Vec<ConfigEntry>, DescribeError> {
     if let Err(reason) = ::metadata::validate_topic_name(name) {
         return Err((ErrorCode::InvalidTopicException, reason.to_string()));
     }
@@ -142,14 +138,7 @@ fn describe_topic_resource(
 }
 
 /// A group without a configuration has the broker's values, whether or not the group exists.
-fn describe_group_resource(
-    broker: &Broker,
-    context: &RequestContext,
-    name: &str,
-) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !context.allows(broker, Operation::DescribeConfigs, Resource::Group(name)) {
-        return Err((ErrorCode::GroupAuthorizationFailed, String::new()));
-    }
+fn describe_group_resource(broker: &Broker, name: &str) -> Result<Vec<ConfigEntry>, DescribeError> {
     if name.is_empty() {
         return Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()));
     }
@@ -158,12 +147,8 @@ fn describe_group_resource(
 
 fn describe_subscription_resource(
     broker: &Broker,
-    context: &RequestContext,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
-        return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
-    }
     if name.is_empty() {
         let message = "Client metrics subscription name must not be empty";
         return Err((ErrorCode::InvalidRequest, message.to_owned()));
@@ -174,12 +159,8 @@ fn describe_subscription_resource(
 
 fn describe_broker_resource(
     broker: &Broker,
-    context: &RequestContext,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, DescribeError> {
-    if !context.allows(broker, Operation::DescribeConfigs, Resource::Cluster) {
-        return Err((ErrorCode::ClusterAuthorizationFailed, String::new()));
-    }
     let image = broker.image();
     let dynamic = |resource: &ConfigResource| image.configs().of(resource);
     let dynamic_cluster = dynamic(&ConfigResource::every_broker());

@@ -10,7 +10,7 @@ use protocol::{
 };
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, config_access::may_describe},
     config::broker_key,
     runtime::YieldBudget,
     security::{Operation, Resource},
@@ -27,8 +27,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeMetadataRequest,
 ) -> DescribeMetadataResponse {
-    let may = |operation, resource: Resource<'_>| context.allows(&broker, operation, resource);
-    if !may(Operation::Describe, Resource::Cluster) {
+    if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
         let error_code = ErrorCode::ClusterAuthorizationFailed;
         return DescribeMetadataResponse { error_code, ..DescribeMetadataResponse::default() };
     }
@@ -39,9 +38,7 @@ pub(super) async fn handle(
     let mut response = DescribeMetadataResponse { index, ..DescribeMetadataResponse::default() };
     if request.first_topic.is_none() {
         let mut records = image.redacted_cluster_records(broker_key);
-        if !may(Operation::DescribeConfigs, Resource::Cluster) {
-            hide_config_values(&mut records);
-        }
+        hide_config_values(&broker, &context, &mut records);
         response.records = RecordBatch::pack(&records, level).records;
     }
     let names = request.topics.map(BTreeSet::from_iter);
@@ -50,7 +47,10 @@ pub(super) async fn handle(
     for topic in image.topics().iter() {
         let resource = Resource::Topic(&topic.name);
         let is_requested = names.as_ref().is_none_or(|names| names.contains(&topic.name));
-        if topic.name < first || !is_requested || !may(Operation::Describe, resource) {
+        if topic.name < first
+            || !is_requested
+            || !context.may_see(&broker, Operation::Describe, resource)
+        {
             continue;
         }
         if bytes >= PAGE_BYTES_MAX {
@@ -58,9 +58,7 @@ pub(super) async fn handle(
             break;
         }
         let mut records = image.redacted_topic_records(topic);
-        if !may(Operation::DescribeConfigs, resource) {
-            hide_config_values(&mut records);
-        }
+        hide_config_values(&broker, &context, &mut records);
         for step in records.chunks(RECORDS_PER_STEP_MAX) {
             budget.maybe_yield().await;
             let encoded = RecordBatch::pack(step, level).records;
@@ -71,9 +69,12 @@ pub(super) async fn handle(
     response
 }
 
-fn hide_config_values(records: &mut [MetadataRecord]) {
+/// Removes the values that DescribeConfigs would refuse.
+fn hide_config_values(broker: &Broker, context: &RequestContext, records: &mut [MetadataRecord]) {
     for record in records {
-        if let MetadataRecord::Config(config) = record {
+        if let MetadataRecord::Config(config) = record
+            && !may_describe(broker, context, (config.resource_type, &config.resource_name))
+        {
             config.value = None;
         }
     }

@@ -22,11 +22,16 @@ pub(super) async fn handle(
     context: RequestContext,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
+    // A topic that is left out of a listing is no denial.
+    let check = match request.topics.is_empty() {
+        true => RequestContext::may_see,
+        false => RequestContext::allows,
+    };
     let pager = Pager {
         image: &broker.image(),
         listener: &context.connection.listener,
         partitions_max: broker.config.described_partitions_max,
-        may_describe: &|name| context.allows(&broker, Operation::Describe, Resource::Topic(name)),
+        may_describe: &|name| check(&context, &broker, Operation::Describe, Resource::Topic(name)),
         operations: &|name| context.authorized_operations(&broker, Resource::Topic(name)),
     };
     pager.page(request)

@@ -45,6 +45,6 @@ fn describe(
     }
     let mut state = broker.transactions.describe(transactional_id);
     (state.topics)
-        .retain(|it| context.allows(broker, Operation::Describe, Resource::Topic(&it.topic)));
+        .retain(|it| context.may_see(broker, Operation::Describe, Resource::Topic(&it.topic)));
     state
 }

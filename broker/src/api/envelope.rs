@@ -1,8 +1,11 @@
 //! Envelope (KIP-590): a request that a broker forwards on behalf of its client.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -32,7 +35,7 @@ pub(super) async fn handle(
     }
 }
 
-/// Dispatches the enclosed request as the enclosed principal. Returns the encoded response.
+/// Dispatches the enclosed request as the enclosed principal and host. Returns the encoded response.
 async fn dispatch_inner(
     broker: Arc<Broker>,
     outer: RequestContext,
@@ -41,9 +44,12 @@ async fn dispatch_inner(
     controller_for_cluster_action(&broker, &outer)?;
     let principal = envelope.request_principal.and_then(Principal::from_bytes);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    // ACLs apply to the client's host, and not to the forwarding broker's.
+    let client_address = address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let misdirected = Arc::<AtomicBool>::default();
     let context = |header: &RequestHeader| RequestContext {
         principal,
+        client_address,
         misdirected: Some(Arc::clone(&misdirected)),
         ..RequestContext::new(outer.connection, outer.connection_state, header)
     };
@@ -73,4 +79,10 @@ async fn dispatch_inner(
         // No forwardable API defers or omits its response.
         Outcome::Later(_) | Outcome::Nothing => Err(ErrorCode::UnknownServerError),
     }
+}
+
+/// An IPv4 or IPv6 address in network byte order.
+fn address(bytes: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }

@@ -17,7 +17,7 @@ use std::{sync::Arc, time::Duration};
 
 use protocol::{
     BrokerId, ErrorCode, TopicId, TopicName,
-    api::fetch::{FetchRequest, FetchResponse},
+    api::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse},
 };
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -94,7 +94,7 @@ async fn fetch(
     if replica >= BrokerId(0)
         && !context.allows(broker, Operation::ClusterAction, Resource::Cluster)
     {
-        return (MemoryPermit::default(), error_response(ErrorCode::ClusterAuthorizationFailed));
+        return (MemoryPermit::default(), refuse_follower(request));
     }
     let isolation = FetchIsolation::for_request(replica, request.isolation_level);
     let follower = (replica >= BrokerId(0))
@@ -144,6 +144,25 @@ async fn fetch(
     fetch.respond(pass)
 }
 
+/// The response to a fetch that claims to be a replica's, without ClusterAction. As in Kafka, each
+/// partition gets TOPIC_AUTHORIZATION_FAILED. Neither a session nor a follower's position changes.
+fn refuse_follower(request: FetchRequest) -> FetchResponse {
+    // An incremental request may name no partition. This error makes the sender name them all.
+    if request.session_epoch > 0 {
+        let error_code = ErrorCode::FetchSessionIdNotFound;
+        return FetchResponse { error_code, ..FetchResponse::default() };
+    }
+    let responses = request.topics.into_iter().map(|topic| {
+        let refuse = |index| partition_read::failure(index, ErrorCode::TopicAuthorizationFailed);
+        FetchableTopicResponse {
+            partitions: topic.partitions.iter().map(|it| refuse(it.partition)).collect(),
+            topic: topic.topic,
+            topic_id: topic.topic_id,
+        }
+    });
+    FetchResponse { responses: responses.collect(), ..FetchResponse::default() }
+}
+
 fn wait_max(request: &FetchRequest) -> Duration {
     Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0))
 }
@@ -182,6 +201,7 @@ fn begin_session(
         epoch: request.session_epoch,
         uses_topic_ids: by_id,
         is_follower,
+        principal: context.principal.clone(),
         partitions,
         forgotten,
     };

@@ -15,13 +15,13 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext, auto_creation, transaction_access},
+    api::{Broker, RequestContext, auto_creation, group_access, transaction_access},
     coordinators::{
         group::{self, OFFSETS_TOPIC},
         internal_topics::TRANSACTIONS_TOPIC,
         transaction,
     },
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The first version that takes several keys (KIP-699).
@@ -67,16 +67,26 @@ pub(super) async fn handle(
     };
     let key_type = match request.key_type {
         KEY_GROUP => Ok(KeyType::Group),
-        KEY_TRANSACTION => require_transactions(&broker).await.map(|()| KeyType::Transaction),
+        KEY_TRANSACTION => Ok(KeyType::Transaction),
         _ => Err(refusal(ErrorCode::InvalidRequest)),
     };
-    if let Ok(key_type) = key_type {
-        auto_creation::create_internal(&broker, &context, key_type.topic()).await;
-    }
     let (mut seen, mut coordinators) = (BTreeSet::new(), Vec::new());
+    let mut prepared: Option<Result<(), Refusal>> = None;
     // Duplicates are skipped.
     for key in keys.into_iter().filter(|key| seen.insert(key.clone())) {
-        let found = key_type.clone().and_then(|it| coordinator_of(&broker, &context, it, &key));
+        let authorized = key_type.clone().and_then(|it| authorize(&broker, &context, it, &key));
+        let found = match authorized {
+            Ok(key_type) => {
+                // Only an authorized key has the coordinator's topic created.
+                let ready = match prepared.take() {
+                    Some(ready) => ready,
+                    None => prepare(&broker, key_type).await,
+                };
+                prepared = Some(ready.clone());
+                ready.and_then(|()| coordinator_of(&broker, &context, key_type, &key))
+            }
+            Err(refusal) => Err(refusal),
+        };
         coordinators.push(match found {
             Ok(coordinator) => Coordinator { key, ..coordinator },
             Err((error_code, message)) => Coordinator {
@@ -103,6 +113,30 @@ pub(super) async fn handle(
     }
 }
 
+fn authorize(
+    broker: &Broker,
+    context: &RequestContext,
+    key_type: KeyType,
+    key: &str,
+) -> Result<KeyType, Refusal> {
+    let authorized = match key_type {
+        KeyType::Group => group_access::authorize(broker, context, Operation::Describe, key),
+        KeyType::Transaction => {
+            transaction_access::authorize(broker, context, Operation::Describe, key)
+        }
+    };
+    authorized.map(|()| key_type).map_err(refusal)
+}
+
+/// Creates the coordinator's topic if it is missing.
+async fn prepare(broker: &Broker, key_type: KeyType) -> Result<(), Refusal> {
+    if key_type == KeyType::Transaction {
+        require_transactions(broker).await?;
+    }
+    auto_creation::create_internal(broker, key_type.topic()).await;
+    Ok(())
+}
+
 /// INVALID_REQUEST is fatal to a producer, so it is returned only on current metadata. Clients would
 /// retry COORDINATOR_NOT_AVAILABLE until they time out, and never show the reason.
 async fn require_transactions(broker: &Broker) -> Result<(), Refusal> {
@@ -125,17 +159,8 @@ fn coordinator_of(
 ) -> Result<Coordinator, Refusal> {
     let image = broker.image();
     let partition = match key_type {
-        KeyType::Group => {
-            if !context.allows(broker, Operation::Describe, Resource::Group(key)) {
-                return Err(refusal(ErrorCode::GroupAuthorizationFailed));
-            }
-            group::partition_for(&image, &key.into())
-        }
-        KeyType::Transaction => {
-            transaction_access::authorize(broker, context, Operation::Describe, key)
-                .map_err(refusal)?;
-            transaction::partition_for(&image, &key.into())
-        }
+        KeyType::Group => group::partition_for(&image, &key.into()),
+        KeyType::Transaction => transaction::partition_for(&image, &key.into()),
     };
     let partition = partition.ok_or_else(|| missing_topic(broker, key_type))?.partition;
     let found = image.topics().get(key_type.topic()).and_then(|topic| {

@@ -1,10 +1,10 @@
 //! The steps that all group requests share: authorize the operation, and find the group's
 //! coordinator shard.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
-use coordinator::{ClientContext, Effects, Groups, Now, RequestId, Response};
-use protocol::{ErrorCode, GroupId};
+use coordinator::{ClientContext, Effects, Groups, Now, RequestId, Response, TopicAccess};
+use protocol::{ErrorCode, GroupId, TopicName};
 
 use crate::{
     api::{Broker, RequestContext},
@@ -15,6 +15,19 @@ use crate::{
     security::{Operation, Resource},
 };
 
+/// Errors: GROUP_AUTHORIZATION_FAILED.
+pub(super) fn authorize(
+    broker: &Broker,
+    context: &RequestContext,
+    operation: Operation,
+    group: &str,
+) -> Result<(), ErrorCode> {
+    match context.allows(broker, operation, Resource::Group(group)) {
+        true => Ok(()),
+        false => Err(ErrorCode::GroupAuthorizationFailed),
+    }
+}
+
 /// The shard that coordinates a group, if this broker leads it.
 ///
 /// Errors: GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR.
@@ -24,20 +37,40 @@ pub(super) fn coordinator_of(
     group: &GroupId,
     operation: Operation,
 ) -> Result<Arc<Shard<GroupShard>>, ErrorCode> {
-    if !context.allows(broker, operation, Resource::Group(group.as_str())) {
-        return Err(ErrorCode::GroupAuthorizationFailed);
-    }
+    authorize(broker, context, operation, group.as_str())?;
     broker.groups.shard_for(&broker.image(), group)
 }
 
 /// The client details that the coordinator records for a joining member.
-pub(super) fn client_context(broker: &Broker, context: &RequestContext) -> ClientContext {
+pub(super) fn client_context(broker: &Arc<Broker>, context: &RequestContext) -> ClientContext {
+    let topic_access = || -> Arc<dyn TopicAccess> {
+        Arc::new(MemberRights { broker: Arc::clone(broker), context: context.clone() })
+    };
     ClientContext {
         api_version: context.api_version,
         client_id: context.client_id.clone().unwrap_or_default(),
         // The format of Java's `InetAddress::toString`, which Kafka's tools display.
         client_host: format!("/{}", context.connection.peer.ip()),
         random: broker.env.entropy.uuid(),
+        topic_access: broker.authorizer.is_enabled().then(topic_access),
+    }
+}
+
+/// The rights of a member, which limit the topics that its regular expression matches.
+struct MemberRights {
+    broker: Arc<Broker>,
+    context: RequestContext,
+}
+
+impl TopicAccess for MemberRights {
+    fn may_describe(&self, topic: &TopicName) -> bool {
+        self.context.may_see(&self.broker, Operation::Describe, Resource::Topic(topic))
+    }
+}
+
+impl fmt::Debug for MemberRights {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("MemberRights").field(&self.context.principal).finish()
     }
 }
 

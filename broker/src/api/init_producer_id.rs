@@ -14,7 +14,7 @@ use protocol::{
 use super::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
-    security::{Operation, Resource},
+    security::{Operation, Resource, ResourceType},
 };
 
 /// The first version that may return PRODUCER_FENCED.
@@ -42,12 +42,16 @@ async fn init(
     request: InitProducerIdRequest,
 ) -> Result<(ProducerId, ProducerEpoch), ErrorCode> {
     let Some(id) = request.transactional_id.map(TransactionalId::from) else {
-        if !context.allows(broker, Operation::IdempotentWrite, Resource::Cluster) {
+        // KIP-679: producers are idempotent by default, so Write on any topic suffices.
+        if !context.allows_any(broker, Operation::Write, ResourceType::Topic)
+            && !context.allows(broker, Operation::IdempotentWrite, Resource::Cluster)
+        {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         return Ok((broker.producer_ids.next().await?, ProducerEpoch(0)));
     };
     if id.as_str().is_empty() {
+        transaction_access::authorize(broker, context, Operation::Write, "")?;
         return Err(ErrorCode::InvalidRequest);
     }
     transaction_access::check_write(broker, context, &id)?;

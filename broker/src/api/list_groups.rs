@@ -17,10 +17,10 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ListGroupsRequest,
 ) -> ListGroupsResponse {
-    let may_describe_all = context.allows(&broker, Operation::Describe, Resource::Cluster);
+    let may_describe_all = context.may_see(&broker, Operation::Describe, Resource::Cluster);
     let may_describe = |group: &ListedGroup| {
         let group = Resource::Group(group.group_id.as_str());
-        may_describe_all || context.allows(&broker, Operation::Describe, group)
+        may_describe_all || context.may_see(&broker, Operation::Describe, group)
     };
     let mut response = ListGroupsResponse::default();
     for coordinator in broker.groups.shards() {

@@ -17,6 +17,7 @@ use crate::{
     api::{
         Broker, RequestContext,
         dispatch::{Reply, time_suspensions},
+        topic_access,
     },
     metrics::Waits,
     replica_manager::{
@@ -24,7 +25,7 @@ use crate::{
         served_by::ServedBy,
     },
     runtime::YieldBudget,
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).
@@ -49,9 +50,13 @@ pub(super) async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let authorized =
+            topic_access::authorize(&broker, &context, Operation::Describe, &topic.name);
         for requested in topic.partitions {
             budget.maybe_yield().await;
-            let found = if duplicates.contains(&(topic.name.clone(), requested.partition_index)) {
+            let found = if let Err(error) = authorized {
+                Err(error)
+            } else if duplicates.contains(&(topic.name.clone(), requested.partition_index)) {
                 Err(ErrorCode::InvalidRequest)
             } else {
                 find(
@@ -94,9 +99,6 @@ async fn find(
     started_at: Instant,
     waits: &mut Waits,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-    if !context.allows(broker, Operation::Describe, Resource::Topic(topic)) {
-        return Err(ErrorCode::TopicAuthorizationFailed);
-    }
     let at = OffsetSpec::from_request(requested.timestamp, context.api_version)?;
     let partition =
         broker.replicas.partitions.by_name(&broker.image(), topic, requested.partition_index)?;

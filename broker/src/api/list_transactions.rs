@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use protocol::api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
-use super::transaction_access::authorize;
 use crate::{
     api::{Broker, RequestContext},
-    security::Operation,
+    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(
@@ -17,7 +16,8 @@ pub(super) async fn handle(
 ) -> ListTransactionsResponse {
     let mut response = broker.transactions.list(request).await;
     response.transaction_states.retain(|state| {
-        authorize(&broker, &context, Operation::Describe, state.transactional_id.as_str()).is_ok()
+        let id = Resource::TransactionalId(state.transactional_id.as_str());
+        context.may_see(&broker, Operation::Describe, id)
     });
     response
 }

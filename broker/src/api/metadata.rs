@@ -29,8 +29,7 @@ pub(super) async fn handle(
 ) -> MetadataResponse {
     let requested = RequestedTopics::new(&request, context.api_version);
     if let RequestedTopics::ByName(names) = &requested
-        && request.allow_auto_topic_creation
-        && broker.config.auto_create_topics_enable
+        && creates_topics(&broker, &request)
     {
         auto_creation::create_missing(&broker, &context, names).await;
     }
@@ -45,11 +44,15 @@ pub(super) async fn handle(
         topics: builder.topics(requested),
         cluster_authorized_operations: match request.include_cluster_authorized_operations {
             false => i32::MIN,
-            true if !context.allows(&broker, Operation::Describe, Resource::Cluster) => 0,
+            true if !context.may_see(&broker, Operation::Describe, Resource::Cluster) => 0,
             true => context.authorized_operations(&broker, Resource::Cluster),
         },
         ..MetadataResponse::default()
     }
+}
+
+fn creates_topics(broker: &Broker, request: &MetadataRequest) -> bool {
+    request.allow_auto_topic_creation && broker.config.auto_create_topics_enable
 }
 
 /// The `controller_id` reported to clients: the active controller if it is a live broker, otherwise
@@ -136,10 +139,11 @@ impl ResponseBuilder<'_> {
         match requested {
             RequestedTopics::All => {
                 let topics = self.image.topics().iter();
-                topics
-                    .filter(|topic| self.may_describe(&topic.name))
-                    .map(|t| self.topic(t))
-                    .collect()
+                let is_listed = |topic: &&Topic| {
+                    let topic = Resource::Topic(&topic.name);
+                    self.context.may_see(self.broker, Operation::Describe, topic)
+                };
+                topics.filter(is_listed).map(|topic| self.topic(topic)).collect()
             }
             RequestedTopics::ByName(names) => {
                 names.into_iter().map(|name| self.by_name(name)).collect()
@@ -162,6 +166,10 @@ impl ResponseBuilder<'_> {
             ErrorCode::TopicAuthorizationFailed
         } else if let Some(topic) = self.image.topics().get(name.as_str()) {
             return self.topic(topic);
+        } else if creates_topics(self.broker, self.request)
+            && !auto_creation::may_create(self.broker, self.context, &name)
+        {
+            ErrorCode::TopicAuthorizationFailed
         } else if ::metadata::validate_topic_name(name.as_str()).is_err() {
             ErrorCode::InvalidTopicException
         } else {

@@ -13,10 +13,10 @@ use protocol::{
     },
 };
 
-use super::group_access;
+use super::{group_access, topic_access};
 use crate::{
     api::{Broker, RequestContext},
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The first version that names topics by id.
@@ -27,10 +27,12 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
+    let authorized =
+        group_access::authorize(&broker, &context, Operation::Read, request.group_id.as_str());
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut to_commit = Vec::with_capacity(request.topics.len());
     for topic in std::mem::take(&mut request.topics) {
-        let (valid, rejected) = validate_topic(&broker, &context, topic);
+        let (valid, rejected) = validate_topic(&broker, &context, topic, authorized);
         to_commit.push(valid);
         topics.push(rejected);
     }
@@ -66,10 +68,11 @@ fn validate_topic(
     broker: &Broker,
     context: &RequestContext,
     mut topic: OffsetCommitRequestTopic,
+    authorized: Result<(), ErrorCode>,
 ) -> (OffsetCommitRequestTopic, OffsetCommitResponseTopic) {
     let image = broker.image();
     let id = (context.api_version >= TOPIC_ID_FROM).then_some(topic.topic_id);
-    let found = readable_topic(broker, context, &image, &topic.name, id);
+    let found = authorized.and_then(|()| readable_topic(broker, context, &image, &topic.name, id));
     let check = |partition: &OffsetCommitRequestPartition| match found {
         Ok(topic) if topic.partition(partition.partition_index).is_some() => ErrorCode::None,
         Ok(_) => ErrorCode::UnknownTopicOrPartition,
@@ -103,14 +106,12 @@ pub(super) fn readable_topic<'a>(
     name: &TopicName,
     id: Option<TopicId>,
 ) -> Result<&'a Topic, ErrorCode> {
-    let topic = match id {
-        Some(id) => image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?,
-        None => image.topics().get(name.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)?,
+    let Some(id) = id else {
+        topic_access::authorize(broker, context, Operation::Read, name)?;
+        return image.topics().get(name.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition);
     };
-    match context.allows(broker, Operation::Read, Resource::Topic(&topic.name)) {
-        true => Ok(topic),
-        false => Err(ErrorCode::TopicAuthorizationFailed),
-    }
+    let topic = image.topics().by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+    topic_access::authorize(broker, context, Operation::Read, &topic.name).map(|()| topic)
 }
 
 async fn commit(

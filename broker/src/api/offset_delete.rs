@@ -23,6 +23,10 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
+    let (group, delete) = (request.group_id.clone(), Operation::Delete);
+    if let Err(error_code) = group_access::authorize(&broker, &context, delete, group.as_str()) {
+        return OffsetDeleteResponse { error_code, ..OffsetDeleteResponse::default() };
+    }
     let mut rejected = Vec::new();
     for topic in &mut request.topics {
         let image = broker.image();
@@ -48,8 +52,6 @@ pub(super) async fn handle(
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
 
-    let group = request.group_id.clone();
-    let delete = Operation::Delete;
     let result = group_access::submit(
         &broker,
         &context,

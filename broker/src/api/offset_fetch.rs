@@ -168,7 +168,9 @@ impl OffsetReader<'_> {
         }
         let id_of = |name: &TopicName| self.image.topics().get(name.as_str()).map(|topic| topic.id);
         let by_id = self.context.api_version >= TOPIC_ID_FROM;
-        let topics = topics.into_iter().filter(|(name, _)| self.may_describe(name));
+        let topics = topics.into_iter().filter(|(name, _)| {
+            self.context.may_see(self.broker, Operation::Describe, Resource::Topic(name))
+        });
         let respond = |(name, partitions)| {
             let topic_id = id_of(&name);
             // A deleted topic has no id to put in the response.

@@ -13,7 +13,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, topic_access},
     runtime::YieldBudget,
     security::{Operation, Resource},
 };
@@ -49,8 +49,9 @@ async fn find(
     requested: &OffsetForLeaderPartition,
     started_at: Instant,
 ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-    if !context.allows(broker, Operation::Describe, Resource::Topic(topic)) {
-        return Err(ErrorCode::TopicAuthorizationFailed);
+    // A follower needs no right on the topic.
+    if !context.may_see(broker, Operation::ClusterAction, Resource::Cluster) {
+        topic_access::authorize(broker, context, Operation::Describe, topic)?;
     }
     let partition =
         broker.replicas.partitions.by_name(&broker.image(), topic, requested.partition)?;

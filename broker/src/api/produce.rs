@@ -30,6 +30,7 @@ use crate::{
         current_leaders::add_to_produce,
         dispatch::{Reply, time_suspensions},
         metadata::is_internal,
+        topic_access::{TopicRef, authorize_named},
     },
     metrics::Waits,
     replica_manager::partition::{
@@ -75,13 +76,14 @@ pub(super) async fn handle(
     let mut responses = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
+        let authorized = authorize_topic(&broker, &context, &topic);
         for partition in &topic.partition_data {
             budget.maybe_yield().await;
             let batch = batches.next().expect("`reclaim` yields one item per partition");
             let appended = match acks {
                 Ok(acks) => {
                     let verified = verified.next().unwrap_or_else(|| without_id(batch.as_ref()));
-                    let destination = Destination::new(&topic, partition.index);
+                    let destination = Destination::new(&topic, partition.index, authorized);
                     append(&broker, &context, &destination, batch, acks, verified).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
@@ -147,12 +149,31 @@ struct Destination<'a> {
     topic: &'a protocol::TopicName,
     topic_id: protocol::TopicId,
     partition: PartitionIndex,
+    /// The result of [`authorize_topic`].
+    authorized: Result<(), ErrorCode>,
 }
 
 impl<'a> Destination<'a> {
-    fn new(topic: &'a TopicProduceData, partition: PartitionIndex) -> Self {
-        Self { topic: &topic.name, topic_id: topic.topic_id, partition }
+    fn new(
+        topic: &'a TopicProduceData,
+        partition: PartitionIndex,
+        authorized: Result<(), ErrorCode>,
+    ) -> Self {
+        Self { topic: &topic.name, topic_id: topic.topic_id, partition, authorized }
     }
+}
+
+/// Checks Write once for all partitions of a topic.
+fn authorize_topic(
+    broker: &Broker,
+    context: &RequestContext,
+    topic: &TopicProduceData,
+) -> Result<(), ErrorCode> {
+    let topic = match context.api_version >= TOPIC_ID_FROM {
+        true => TopicRef::Id(topic.topic_id),
+        false => TopicRef::Name(&topic.name),
+    };
+    authorize_named(broker, context, Operation::Write, topic)
 }
 
 /// A request without a transactional id cannot be authorized for a transactional batch.
@@ -209,6 +230,11 @@ async fn try_append(
     verified: Verified,
     follows_refused: bool,
 ) -> Result<AppendResult, RefusedBatch> {
+    // As in Kafka, the transactional id is authorized before the topic.
+    let unauthorized = ErrorCode::TransactionalIdAuthorizationFailed;
+    if verified.as_ref().is_err_and(|refusal| refusal.error == unauthorized) {
+        return Err(unauthorized.into());
+    }
     let partition = writable_partition(broker, context, destination)?;
     let Some(batch) = batch else {
         let message = "Produce requests must contain one record batch a partition";
@@ -231,16 +257,21 @@ fn writable_partition(
     context: &RequestContext,
     destination: &Destination<'_>,
 ) -> Result<Arc<Partition>, ErrorCode> {
+    destination.authorized?;
     let (partitions, image) = (&broker.replicas.partitions, broker.image());
     let partition = match context.api_version >= TOPIC_ID_FROM {
         true => partitions.by_id(&image, destination.topic_id, destination.partition)?,
         false => partitions.by_name(&image, destination.topic, destination.partition)?,
     };
-    if !context.allows(broker, Operation::Write, Resource::Topic(partition.topic())) {
-        return Err(ErrorCode::TopicAuthorizationFailed);
-    }
-    if is_internal(partition.topic()) && context.client_id.as_deref() != Some(ADMIN_CLIENT) {
-        return Err(ErrorCode::InvalidTopicException);
+    if is_internal(partition.topic()) {
+        if context.client_id.as_deref() != Some(ADMIN_CLIENT) {
+            return Err(ErrorCode::InvalidTopicException);
+        }
+        // Any client can claim that id, and these records set the offsets of every group and the
+        // state of every transaction. Write on all topics must not grant that.
+        if !context.allows(broker, Operation::Alter, Resource::Cluster) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
     }
     Ok(partition)
 }

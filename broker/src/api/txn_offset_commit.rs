@@ -11,12 +11,12 @@ use protocol::{
     },
 };
 
-use super::{offset_commit::readable_topic, transaction_access};
+use super::{group_access, offset_commit::readable_topic, transaction_access};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::transaction::AddPartitions,
     replica_manager::partition::VerificationGuard,
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The first version whose clients handle COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
@@ -64,10 +64,7 @@ fn authorize(
 ) -> Result<(), ErrorCode> {
     let id = request.transactional_id.as_str();
     transaction_access::authorize(broker, context, Operation::Write, id)?;
-    match context.allows(broker, Operation::Read, Resource::Group(request.group_id.as_str())) {
-        true => Ok(()),
-        false => Err(ErrorCode::GroupAuthorizationFailed),
-    }
+    group_access::authorize(broker, context, Operation::Read, request.group_id.as_str())
 }
 
 /// Resolves a topic's name and id, and moves the partitions that cannot be committed to a response.

@@ -25,7 +25,10 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
-    if let Some(message) = refuse_kafka_release(&request) {
+    // The controller refuses an unauthorized request.
+    if let Some(message) = refuse_kafka_release(&request)
+        && context.may_see(&broker, Operation::Alter, Resource::Cluster)
+    {
         let (error_code, error_message) = (ErrorCode::InvalidUpdateVersion, Some(message));
         return UpdateFeaturesResponse { error_code, error_message, ..Default::default() };
     }

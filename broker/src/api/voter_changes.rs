@@ -79,6 +79,8 @@ async fn change<R: Request>(
             decide_or_forward(broker, context, request, decide, |_, _| true).await
         }
         ListenerKind::Broker => {
+            // Also checked here, so that an unauthorized client cannot have connections opened.
+            authorize(broker, context)?;
             broker.forwarder.forward_alone(context.requester(), &request, context.api_version).await
         }
     }

@@ -20,9 +20,8 @@ pub(super) async fn handle(
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
     // Alter lets an operator abort a hanging transaction (KIP-1037).
-    let is_authorized = [Operation::Alter, Operation::ClusterAction]
-        .into_iter()
-        .any(|operation| context.allows(&broker, operation, Resource::Cluster));
+    let is_authorized = context.may_see(&broker, Operation::Alter, Resource::Cluster)
+        || context.allows(&broker, Operation::ClusterAction, Resource::Cluster);
     let (deadline, mut budget) = (MarkerWriter::deadline(), YieldBudget::start());
     let mut markers = Vec::with_capacity(request.markers.len());
     for marker in &request.markers {

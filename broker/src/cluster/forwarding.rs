@@ -76,9 +76,31 @@ impl Forwarder {
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
         debug!(api = R::KEY.name(), "forwarding to the active controller");
+        self.with_retries(|| self.forward_once(channel, requester, request, version_max)).await
+    }
+
+    /// Sends a request of this node itself, without an Envelope, and retries it like a forwarded
+    /// one. `error_of` finds NOT_CONTROLLER in a response.
+    pub(crate) async fn send_as_node<R: Request>(
+        &self,
+        request: &R,
+        error_of: fn(&R::Response) -> ErrorCode,
+    ) -> Result<R::Response, ErrorCode> {
+        let attempt = || async move {
+            let response = self.cluster.channel.call(request, error_of).await.ok();
+            let response = response.filter(|it| error_of(it) != ErrorCode::NotController);
+            response.ok_or(ErrorCode::NotController)
+        };
+        self.with_retries(attempt).await
+    }
+
+    async fn with_retries<T, Attempt: Future<Output = Result<T, ErrorCode>>>(
+        &self,
+        attempt: impl Fn() -> Attempt,
+    ) -> Result<T, ErrorCode> {
         let with_retries = async {
             loop {
-                match self.forward_once(channel, requester, request, version_max).await {
+                match attempt().await {
                     Err(ErrorCode::NotController) => {
                         let changed = self.cluster.active_controller.wait_for_change();
                         let _changed = timeout(RETRY_BACKOFF, changed).await;

@@ -11,6 +11,8 @@ use std::{
 use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 use tokio::time::Instant;
 
+use crate::security::Principal;
+
 /// A session used within this time is not evicted, except that a follower's new session may evict a
 /// consumer's. Kafka's `min.incremental.fetch.session.eviction.ms`.
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
@@ -87,10 +89,11 @@ struct Session {
     last_used: Instant,
     uses_topic_ids: bool,
     is_follower: bool,
+    principal: Principal,
 }
 
 impl Session {
-    fn new(uses_topic_ids: bool, is_follower: bool, now: Instant) -> Self {
+    fn new(uses_topic_ids: bool, is_follower: bool, principal: Principal, now: Instant) -> Self {
         Self {
             next_epoch: 1,
             partitions: BTreeMap::new(),
@@ -99,7 +102,14 @@ impl Session {
             last_used: now,
             uses_topic_ids,
             is_follower,
+            principal,
         }
+    }
+
+    /// Whether a request may use or close this session. Another principal could otherwise read its
+    /// topics' names, move its offsets, or keep a follower from catching up.
+    fn belongs_to(&self, request: &SessionRequest) -> bool {
+        self.is_follower == request.is_follower && self.principal == request.principal
     }
 
     fn upsert(&mut self, params: FetchPartition) {
@@ -150,6 +160,7 @@ pub(crate) struct SessionRequest {
     pub(crate) epoch: i32,
     pub(crate) uses_topic_ids: bool,
     pub(crate) is_follower: bool,
+    pub(crate) principal: Principal,
     pub(crate) partitions: Vec<FetchPartition>,
     pub(crate) forgotten: Vec<FetchKey>,
 }
@@ -216,7 +227,9 @@ impl FetchSessionCache {
         mut new_id: impl FnMut() -> i32,
     ) -> Result<FetchContext, ErrorCode> {
         if matches!(request.epoch, EPOCH_FINAL | EPOCH_INITIAL) {
-            self.sessions.remove(&request.session_id);
+            if self.sessions.get(&request.session_id).is_some_and(|it| it.belongs_to(&request)) {
+                self.sessions.remove(&request.session_id);
+            }
             let partitions = deduplicate(request.partitions);
             let wants_session = request.epoch == EPOCH_INITIAL;
             let session_limit = wants_session
@@ -228,7 +241,12 @@ impl FetchSessionCache {
                 let session_id = std::iter::repeat_with(&mut new_id)
                     .find(|id| *id > 0 && !self.sessions.contains_key(id))
                     .expect("the sequence of candidate ids is endless");
-                let mut session = Session::new(request.uses_topic_ids, request.is_follower, now);
+                let mut session = Session::new(
+                    request.uses_topic_ids,
+                    request.is_follower,
+                    request.principal,
+                    now,
+                );
                 for params in &context.partitions {
                     session.upsert(params.clone());
                 }
@@ -237,8 +255,9 @@ impl FetchSessionCache {
             }
             return Ok(context);
         }
-        let session =
-            self.sessions.get_mut(&request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let session = self.sessions.get_mut(&request.session_id);
+        let session = session.filter(|session| session.belongs_to(&request));
+        let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.next_epoch != request.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -366,6 +385,7 @@ mod tests {
             epoch,
             uses_topic_ids: false,
             is_follower: false,
+            principal: Principal::anonymous(),
             partitions,
             forgotten: vec![],
         }
@@ -391,6 +411,26 @@ mod tests {
             sessions.new_context(request(9, 1, vec![partition(1, 8)]), now, || 0).unwrap();
         assert!(context.incremental);
         assert_eq!(context.partitions, [partition(0, 5), partition(1, 8)]);
+    }
+
+    #[test]
+    fn session_is_neither_used_nor_closed_by_another_principal_or_role() {
+        let (now, mut sessions) = (Instant::now(), FetchSessionCache::new(10));
+        sessions.new_context(request(0, 0, vec![partition(0, 5)]), now, || 9).unwrap();
+        for (principal, is_follower) in
+            [(Principal::user("other"), false), (Principal::anonymous(), true)]
+        {
+            let foreign = |epoch| SessionRequest {
+                principal: principal.clone(),
+                is_follower,
+                ..request(9, epoch, vec![partition(0, 99)])
+            };
+            let used = sessions.new_context(foreign(1), now, || 0);
+            assert_eq!(used, Err(ErrorCode::FetchSessionIdNotFound));
+            sessions.new_context(foreign(EPOCH_FINAL), now, || 0).unwrap();
+        }
+        let context = sessions.new_context(request(9, 1, vec![]), now, || 0).unwrap();
+        assert_eq!(context.partitions, [partition(0, 5)]);
     }
 
     #[test]

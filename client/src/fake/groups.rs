@@ -269,6 +269,7 @@ impl FakeBroker {
             client_id: header.client_id.clone().unwrap_or_default(),
             client_host: "fake".to_owned(),
             random: Uuid(u128::from(request_id.0).to_be_bytes()),
+            topic_access: None,
         };
         let request_id = self.state().coordinator.submit(|it, request_id, now| match api {
             ApiKey::JoinGroup => it.groups.join_group(

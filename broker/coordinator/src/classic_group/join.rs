@@ -1,6 +1,6 @@
 //! JoinGroup: admits new members and handles rejoins.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{
@@ -13,7 +13,7 @@ use super::{
     member::{PendingRequest, join_error, timeout},
     rebalance::State,
 };
-use crate::{RequestId, Response, effects::EffectsBuilder};
+use crate::{RequestId, Response, TopicAccess, effects::EffectsBuilder};
 
 /// How long a new member may wait for its first generation. It can't heartbeat until then, so
 /// without this limit a dead client would hold up one rebalance after another.
@@ -30,6 +30,8 @@ pub struct ClientContext {
     pub client_host: String,
     /// Randomness for a new member id, if one is needed.
     pub random: Uuid,
+    /// Limits the topics that the sender's regular expression matches. `None` without ACLs.
+    pub topic_access: Option<Arc<dyn TopicAccess>>,
 }
 
 /// The limit on a member's protocol metadata. Kafka returns the same error when it writes the

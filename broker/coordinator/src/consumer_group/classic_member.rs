@@ -70,7 +70,9 @@ impl ConsumerGroup {
         let metadata = metadata(&sender.member.metadata, context, request, &subscription);
         let owned = resolve_topic_ids(&subscription.owned_partitions, topics);
         let mut update = Update::new(self, topics, sender);
-        update.update_member_metadata(metadata, now).map_err(rejected)?;
+        update
+            .update_member_metadata(metadata, context.topic_access.as_deref(), now)
+            .map_err(rejected)?;
         update.maybe_bump_group_epoch(config.consumer_assignors);
         update.maybe_update_target_assignment(config.consumer_assignors);
         update.reconcile(Some(&owned));

@@ -123,7 +123,8 @@ impl ConsumerGroup {
             ![JOIN_GROUP_MEMBER_EPOCH, sender.member.current.epoch].contains(&request.member_epoch);
 
         let mut update = Update::new(self, topics, sender);
-        update.update_member_metadata(metadata(&update.member.metadata, context, request), now)?;
+        let metadata = metadata(&update.member.metadata, context, request);
+        update.update_member_metadata(metadata, context.topic_access.as_deref(), now)?;
         update.maybe_bump_group_epoch(config.consumer_assignors);
         if !update.delays_assignment(config.consumer_assignment_interval, now) {
             update.maybe_update_target_assignment(config.consumer_assignors);

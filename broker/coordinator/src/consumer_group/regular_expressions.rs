@@ -8,7 +8,10 @@ use protocol::{
 };
 
 use super::{Rejection, member::Member};
-use crate::{pattern::compile, topics::Topics};
+use crate::{
+    pattern::compile,
+    topics::{TopicAccess, Topics},
+};
 
 /// The minimum time between two resolutions of a pattern, since topics are often created in bursts.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -60,17 +63,20 @@ impl RegularExpressions {
     }
 }
 
-/// Resolves a pattern to the topics that match it.
+/// Resolves a pattern to the topics that match it, and that `access` may describe.
 pub(super) fn resolve(
     pattern: &str,
     topics: &dyn Topics,
+    access: Option<&dyn TopicAccess>,
     now: Timestamp,
 ) -> Result<ConsumerGroupRegularExpressionValue, Rejection> {
     let regex = compile(pattern).map_err(|error| {
         let message = format!("SubscribedTopicRegex is not valid: {error}");
         Rejection::new(ErrorCode::InvalidRegularExpression, message)
     })?;
-    let is_match = |name: &&TopicName| regex.is_match(name.as_str().as_bytes());
+    let is_match = |name: &&TopicName| {
+        regex.is_match(name.as_str().as_bytes()) && access.is_none_or(|it| it.may_describe(name))
+    };
     Ok(ConsumerGroupRegularExpressionValue {
         topics: topics.names().filter(is_match).cloned().collect(),
         version: topics.version(),

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     Now,
-    topics::{Topics, metadata_hash},
+    topics::{TopicAccess, Topics, metadata_hash},
 };
 
 /// A view of the group with the pending changes applied.
@@ -78,6 +78,7 @@ impl<'a> Update<'a> {
     pub(super) fn update_member_metadata(
         &mut self,
         metadata: ConsumerGroupMemberMetadataValue,
+        access: Option<&dyn TopicAccess>,
         now: Now,
     ) -> Result<(), Rejection> {
         let before = std::mem::replace(&mut self.member.metadata, metadata);
@@ -89,7 +90,7 @@ impl<'a> Update<'a> {
         if *metadata != before {
             self.records.push(self.group.metadata_record(&self.member_id, metadata));
         }
-        self.resolve_patterns(now)?;
+        self.resolve_patterns(access, now)?;
         if regex_changed {
             let members = self.members().map(|(_, member)| member);
             let unused: Vec<String> = self.group.unused_patterns(members).cloned().collect();
@@ -101,15 +102,22 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    /// Resolves the member's pattern if it is new, and refreshes the outdated ones.
-    fn resolve_patterns(&mut self, now: Now) -> Result<(), Rejection> {
+    /// Resolves the member's pattern if it is new, and refreshes the outdated ones. With ACLs, a
+    /// member refreshes only its own: its rights say nothing about another member's topics.
+    fn resolve_patterns(
+        &mut self,
+        access: Option<&dyn TopicAccess>,
+        now: Now,
+    ) -> Result<(), Rejection> {
         let known = &self.group.regular_expressions;
         let is_new = |pattern: &&String| !known.contains(pattern);
         let new = self.member.metadata.subscribed_topic_regex.iter().filter(is_new);
         let outdated = known.outdated(self.topics.version(), now.timestamp);
+        let own = self.member.metadata.subscribed_topic_regex.as_ref();
+        let outdated = outdated.filter(|pattern| access.is_none() || own == Some(*pattern));
         let patterns: Vec<String> = new.chain(outdated).cloned().collect();
         for pattern in patterns {
-            let resolved = resolve(&pattern, self.topics, now.timestamp)?;
+            let resolved = resolve(&pattern, self.topics, access, now.timestamp)?;
             self.records.push(self.group.pattern_record(&pattern, Some(resolved.clone())));
             self.regular_expressions.to_mut().insert(pattern, resolved);
         }

@@ -133,6 +133,7 @@ impl Scenario {
             client_id: "client".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
             random: Uuid([u8::try_from(request_id.0 % 251).unwrap(); 16]),
+            topic_access: None,
         };
         let effects = self.groups.consumer_group_heartbeat(request_id, &context, request, self.now);
         self.apply(effects);

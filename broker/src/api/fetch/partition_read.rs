@@ -1,10 +1,10 @@
 //! The read of one partition of a fetch.
 
-use std::{pin::pin, sync::Arc};
+use std::{collections::BTreeMap, pin::pin, sync::Arc};
 
 use bytes::Bytes;
 use protocol::{
-    BrokerId, ErrorCode, Offset,
+    BrokerId, ErrorCode, Offset, PartitionIndex,
     api::fetch::{EpochEndOffset, PartitionData},
     bug,
     records::Batches,
@@ -16,13 +16,16 @@ use super::{
     throttling::{PassThrottles, Throttling},
 };
 use crate::{
-    api::dispatch::time_suspensions,
+    api::{
+        dispatch::time_suspensions,
+        topic_access::{TopicRef, authorize_named},
+    },
     metrics::Waits,
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
         partition::{FetchIsolation, Follower, LogReadInfo, Partition, ReadSpec, Records},
     },
-    security::{Operation, Resource},
+    security::Operation,
 };
 
 /// The last version whose clients do not refresh their metadata on KAFKA_STORAGE_ERROR.
@@ -69,6 +72,24 @@ impl<'a> Fetch<'a> {
         }
     }
 
+    /// Checks Read once per topic and pass, so a revoked right also ends a waiting fetch. A follower
+    /// has ClusterAction, and needs no right on the topic.
+    pub(super) fn authorize<'t>(
+        &self,
+        topic: &'t FetchTopic,
+        checked: &mut BTreeMap<&'t FetchTopic, Result<(), ErrorCode>>,
+    ) -> Result<(), ErrorCode> {
+        if self.follower.is_some() || !self.broker.authorizer.is_enabled() {
+            return Ok(());
+        }
+        let named = match topic {
+            FetchTopic::Id(id) => TopicRef::Id(*id),
+            FetchTopic::Name(name) => TopicRef::Name(name),
+        };
+        let check = || authorize_named(self.broker, self.context, Operation::Read, named);
+        *checked.entry(topic).or_insert_with(check)
+    }
+
     pub(super) async fn read_partition(
         &self,
         requested: &FetchPartition,
@@ -79,10 +100,6 @@ impl<'a> Fetch<'a> {
         waits: &mut Waits,
     ) -> Result<PartitionResult, ErrorCode> {
         let partition = self.partition(requested)?;
-        let topic = Resource::Topic(partition.topic());
-        if !self.context.allows(self.broker, Operation::Read, topic) {
-            return Err(ErrorCode::TopicAuthorizationFailed);
-        }
         let spec = ReadSpec {
             offset: requested.fetch_offset,
             bytes_max: usize::try_from(requested.max_bytes).unwrap_or(0).min(limits.bytes_max),
@@ -173,14 +190,7 @@ impl<'a> Fetch<'a> {
             }
             other => other,
         };
-        let mut data = PartitionData {
-            partition_index: requested.partition,
-            error_code,
-            high_watermark: Offset(-1),
-            preferred_read_replica: BrokerId(-1),
-            records: Some(Bytes::new()),
-            ..PartitionData::default()
-        };
+        let mut data = failure(requested.partition, error_code);
         if error_code == ErrorCode::OffsetOutOfRange && self.follower.is_some() {
             // The log start offset saves the follower a ListOffsets request.
             let start = self.partition(requested).ok().and_then(|at| at.leader_log_start_offset());
@@ -193,6 +203,17 @@ impl<'a> Fetch<'a> {
             readable_end: Offset(-1),
             throttling: Throttling::None,
         }
+    }
+}
+
+pub(super) fn failure(partition_index: PartitionIndex, error_code: ErrorCode) -> PartitionData {
+    PartitionData {
+        partition_index,
+        error_code,
+        high_watermark: Offset(-1),
+        preferred_read_replica: BrokerId(-1),
+        records: Some(Bytes::new()),
+        ..PartitionData::default()
     }
 }
 

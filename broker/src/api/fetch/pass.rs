@@ -150,8 +150,14 @@ impl<'a> Fetch<'a> {
         };
         let mut budget = YieldBudget::start();
         let bytes_max = self.limits.bytes_max.min(self.free_bytes() / FREE_MEMORY_DIVISOR);
+        let mut authorized = BTreeMap::new();
         for requested in &self.session_context.partitions {
             budget.maybe_yield().await;
+            if let Err(error) = self.authorize(&requested.topic, &mut authorized) {
+                pass.urgent = true;
+                pass.results.push((requested.key(), self.error_result(requested, error)));
+                continue;
+            }
             let left = ReadLimits {
                 // Concurrent fetches use the same budget.
                 bytes_max: bytes_max.saturating_sub(pass.bytes).min(self.free_bytes()),

@@ -9,7 +9,7 @@ use protocol::{
     api::produce::ProduceRequest, records::BatchHeader,
 };
 
-use super::{Destination, writable_partition};
+use super::{Destination, authorize_topic, writable_partition};
 use crate::{
     api::{Broker, RequestContext, metadata::is_internal, transaction_access},
     coordinators::transaction::AddPartitions,
@@ -45,15 +45,20 @@ pub(super) async fn verify(
 ) -> Vec<Verified> {
     let mut destinations = Vec::with_capacity(batches.len());
     for topic in &request.topic_data {
+        let authorized = authorize_topic(broker, context, topic);
         let partitions = topic.partition_data.iter();
-        destinations.extend(partitions.map(|it| Destination::new(topic, it.index)));
+        destinations.extend(partitions.map(|it| Destination::new(topic, it.index, authorized)));
     }
+    let mut id_authorized = None;
     let (mut budget, mut producer) = (YieldBudget::start(), None);
     let mut started = Vec::with_capacity(batches.len());
     for (destination, batch) in destinations.into_iter().zip(batches) {
         budget.maybe_yield().await;
         started.push(header(batch.as_ref()).map_or(Ok(None), |header| {
-            start(broker, context, transactional_id, &destination, &header, &mut producer)
+            (*id_authorized.get_or_insert_with(|| {
+                transaction_access::authorize(broker, context, Operation::Write, transactional_id)
+            }))?;
+            start(broker, context, &destination, &header, &mut producer)
         }));
     }
     let guards = || started.iter().flatten().flatten();
@@ -87,12 +92,10 @@ pub(super) async fn verify(
 fn start(
     broker: &Broker,
     context: &RequestContext,
-    transactional_id: &str,
     destination: &Destination<'_>,
     header: &BatchHeader,
     producer: &mut Option<(ProducerId, ProducerEpoch)>,
 ) -> Result<Option<(TopicPartition, VerificationGuard)>, RefusedBatch> {
-    transaction_access::authorize(broker, context, Operation::Write, transactional_id)?;
     let partition = writable_partition(broker, context, destination)?;
     if is_internal(partition.topic()) {
         return Err(ErrorCode::InvalidTopicException.into());

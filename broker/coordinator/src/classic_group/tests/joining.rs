@@ -113,6 +113,7 @@ fn invalid_join_requests_are_rejected() {
             client_id: "a".to_owned(),
             client_host: String::new(),
             random: Uuid::ZERO,
+            topic_access: None,
         };
         let request = JoinGroupRequest {
             group_id: GroupId::from(group_id),
