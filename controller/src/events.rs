@@ -81,6 +81,18 @@ impl ClusterEventsRequest {
     }
 }
 
+impl ClusterEvent {
+    /// The topic that the event names, if any. A reassignment names it only in its `reason`.
+    #[must_use]
+    pub fn named_topic(&self) -> Option<TopicName> {
+        if !self.kind.starts_with("reassignment-") {
+            return self.topic.clone();
+        }
+        let partition = self.reason.as_deref()?.split(' ').next()?;
+        Some(partition.rsplit_once('-').map_or(partition, |(topic, _)| topic).into())
+    }
+}
+
 /// The most recent cluster events.
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {

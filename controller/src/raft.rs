@@ -17,6 +17,7 @@ mod network;
 mod newcomer;
 mod peer_link;
 pub mod rebuild;
+mod request_checks;
 mod runtime;
 mod snapshots;
 mod state_machine;
@@ -126,6 +127,8 @@ pub(crate) struct Quorum {
     incoming: Mutex<IncomingSnapshot>,
     /// The cluster id and target of the last misdirected request, so that it is logged only once.
     last_misdirected: Mutex<Option<(String, VoterKey)>>,
+    /// The reason for the last refusal of an impossible request, so that it is logged only once.
+    last_refusal: Mutex<String>,
     /// `None` unless this node started as a newcomer.
     newcomer: Option<Newcomer>,
     log: LogEnd,
@@ -254,6 +257,7 @@ impl Quorum {
             fault_handler,
             observer,
             incoming: Mutex::default(),
+            last_refusal: Mutex::default(),
             last_misdirected: Mutex::default(),
             newcomer,
             log: log.end(),

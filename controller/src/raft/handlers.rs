@@ -1,5 +1,5 @@
-//! Handlers for the other voters' Raft requests. They check the target, apply the lease and
-//! newcomer rules, and delegate to openraft.
+//! Handlers for the other voters' Raft requests. They check the target and the content, apply the
+//! lease and newcomer rules, and delegate to openraft.
 
 use std::sync::PoisonError;
 
@@ -7,6 +7,7 @@ use openraft::{
     errors::{Fatal, RaftError},
     raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
 };
+use openraft_rt::WatchReceiver as _;
 use protocol::ErrorCode;
 use tokio::time::Instant;
 
@@ -18,10 +19,11 @@ use super::{
         snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
         vote::{RaftVoteRequest, RaftVoteResponse},
     },
+    request_checks::{Receiver, Refusal, check_image, fit},
     stored::{Position, decode_entry},
     type_config::{Entry, LogId, Snapshot, SnapshotMeta, TypeConfig, Vote, VoterKey},
 };
-use crate::controller::locked;
+use crate::{blocking, controller::locked};
 
 impl Quorum {
     pub(crate) async fn append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
@@ -39,15 +41,21 @@ impl Quorum {
         self.check_leader_accepted(request.is_followed)?;
         let entries: Result<Vec<Entry>, _> =
             request.entries.into_iter().map(decode_entry).collect();
-        let entries = entries.map_err(|error| {
-            tracing::error!(%error, "cannot decode a log entry from the leader");
-            ErrorCode::UnsupportedVersion
-        })?;
+        let entries = entries.map_err(|error| self.refuse(Refusal::undecodable(error)))?;
+        let RaftAppendRequest { ballot, previous, committed, .. } = request;
+        let checked = self.receiver().check_append(ballot, previous, committed, &entries);
+        checked.map_err(|refusal| self.refuse(refusal))?;
+        // openraft would commit a position beyond the end of the log if its term is lower. After
+        // the conflicting entries are truncated, the leader's next request brings it again.
+        let last = self.log.last_log_id().map(Position::from);
+        let committed = committed.filter(|committed| {
+            last.is_none_or(|last| committed.term >= last.term) || fit(Some(*committed), last)
+        });
         let request = AppendEntriesRequest {
-            vote: Vote::from(request.ballot),
-            prev_log_id: request.previous.map(LogId::from),
+            vote: Vote::from(ballot),
+            prev_log_id: previous.map(LogId::from),
             entries,
-            leader_commit: request.committed.map(LogId::from),
+            leader_commit: committed.map(LogId::from),
         };
         let _shared = self.ballot_lock.read().await;
         let response = self.raft.append_entries(request).await.map_err(unavailable)?;
@@ -82,6 +90,7 @@ impl Quorum {
 
     async fn try_vote(&self, request: RaftVoteRequest) -> Result<RaftVoteResponse, ErrorCode> {
         self.check_target(&request.cluster_id, request.target)?;
+        self.receiver().check_vote(request.ballot).map_err(|refusal| self.refuse(refusal))?;
         let candidate = VoteRequest::new(Vote::from(request.ballot), request.last.map(LogId::from));
         let response =
             self.consider_vote(candidate, request.pre_vote).await.map_err(unavailable)?;
@@ -106,6 +115,8 @@ impl Quorum {
     ) -> Result<RaftSnapshotResponse, ErrorCode> {
         self.check_target(&request.cluster_id, request.target)?;
         self.check_leader_accepted(false)?;
+        let checked = self.receiver().check_snapshot(request.ballot, &request.description);
+        checked.map_err(|refusal| self.refuse(refusal))?;
         let complete = {
             let mut incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
             incoming.add_chunk(&request)?
@@ -114,6 +125,9 @@ impl Quorum {
         if let Some(snapshot) = complete {
             let meta = SnapshotMeta::try_from(request.description)
                 .map_err(|_| ErrorCode::InvalidRequest)?;
+            let copy = Snapshot { meta: meta.clone(), snapshot: snapshot.clone() };
+            let checked = blocking::run(move || check_image(copy)).await;
+            checked.map_err(|refusal| self.refuse(refusal))?;
             let snapshot = Snapshot { meta, snapshot };
             let vote = Vote::from(request.ballot);
             let _shared = self.ballot_lock.read().await;
@@ -125,6 +139,23 @@ impl Quorum {
             response.ballot = (&own_vote).into();
         }
         Ok(response)
+    }
+
+    fn receiver(&self) -> Receiver {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let applied = metrics.last_applied.map(Position::from);
+        Receiver { key: self.config.key, term: metrics.current_term, applied }
+    }
+
+    /// The sender retries many times per second, so a reason is logged only when it changes.
+    fn refuse(&self, Refusal { error, reason }: Refusal) -> ErrorCode {
+        let mut last = locked(&self.last_refusal);
+        if *last != reason {
+            tracing::error!(reason, "refused a Raft request");
+            *last = reason;
+        }
+        error
     }
 
     /// Rejects the leader's request if this node is a newcomer that does not accept that leader
