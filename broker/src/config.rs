@@ -6,6 +6,7 @@
 //! file's text and the environment in [`Sources`], so loading calls the operating system only for
 //! config providers and for host names in `max.connections.per.ip.overrides`.
 
+mod authorizer;
 mod cluster_id;
 mod console;
 pub(crate) mod cordon;
@@ -42,6 +43,7 @@ use coordinator::GroupConfig;
 use metadata::config::Overrides;
 use protocol::BrokerId;
 
+pub use authorizer::AuthorizerSettings;
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
 pub use delegation_tokens::DelegationTokenSettings;
@@ -101,6 +103,8 @@ pub struct BrokerConfig {
     pub inter_broker_listener_name: String,
     /// The names of the controller listeners. A broker-only node connects to the first.
     pub controller_listener_names: Vec<String>,
+    /// The authorizer's settings. `None` if everything is allowed.
+    pub authorizer: Option<AuthorizerSettings>,
     /// The configured voters or bootstrap servers.
     pub quorum: Quorum,
     /// Whether this node is configured as the quorum's only voter.
@@ -298,6 +302,8 @@ impl BrokerConfig {
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
+        let has_other_voters = roles.controller && !is_quorum_of_one;
+        let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised
             .iter()
@@ -318,6 +324,7 @@ impl BrokerConfig {
             advertised_controller_listeners,
             inter_broker_listener_name: endpoints.inter_broker_listener,
             controller_listener_names: endpoints.controller_listeners,
+            authorizer,
             quorum,
             is_quorum_of_one,
             quorum_auto_join: settings.boolean("controller.quorum.auto.join.enable"),

@@ -3,6 +3,7 @@
 #[cfg(feature = "cli")]
 pub(crate) mod advertised_check;
 mod assembly;
+mod authorizers;
 mod background_tasks;
 mod critical_tasks;
 mod dynamic_config;
@@ -144,6 +145,7 @@ impl Node {
             controller,
         };
         node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
+        node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
         for acceptor in bound.controllers {
             let running = serve(acceptor, &node.broker);
             node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));

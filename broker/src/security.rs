@@ -5,11 +5,13 @@ mod authorizer;
 mod delegation_tokens;
 mod principal;
 pub(crate) mod quota;
+mod resource;
 mod scram_users;
 
 pub(crate) use audit::{Audit, FailedLogin};
-pub(crate) use authorizer::{Authorizer, Resource};
+pub(crate) use authorizer::Authorizer;
 pub(crate) use delegation_tokens::TokenSigner;
 pub(crate) use principal::Principal;
 pub(crate) use protocol::acl::{Operation, ResourceType};
+pub(crate) use resource::Resource;
 pub(crate) use scram_users::{derive_scram_keys, scram_credential};

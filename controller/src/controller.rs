@@ -3,6 +3,7 @@
 //! Each method returns the response, or a top-level error code. The server puts that code into the
 //! right response field, and authorizes the request.
 
+mod acls;
 mod administration;
 mod balancing;
 mod client_quotas;

@@ -80,6 +80,16 @@ metrics! {
         CONNECTIONS_FAILED: Counter = "ottla_connections_failed" { listener };
     }
 
+    "Every node: authorization and audit" {
+        /// Operations that the authorizer denied, whether or not they were logged. Items that are
+        /// left out of a listing do not count.
+        AUTHORIZATION_DENIALS: Counter = "ottla_authorization_denials";
+        /// Failed TLS handshakes and SASL logins, whether or not they were logged.
+        FAILED_LOGINS: Counter = "ottla_failed_logins";
+        /// ACLs in force on this node; 0 without an authorizer.
+        ACLS: Gauge = "ottla_acls";
+    }
+
     "Brokers: partitions and replication" {
         /// Replicas assigned to this broker.
         PARTITIONS: Gauge = "kafka_server_replicamanager_partitioncount";

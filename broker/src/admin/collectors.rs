@@ -9,6 +9,7 @@ mod logs;
 mod process;
 mod replicas;
 mod requests;
+mod security;
 mod telemetry;
 mod transactions;
 
@@ -48,5 +49,6 @@ pub(super) async fn scrape(
         balancer::write(controller, &mut page);
     }
     requests::write(&broker.metrics, &mut page);
+    security::write(broker, &mut page);
     page.finish()
 }

@@ -1,18 +1,31 @@
 //! The authorization checks of a request, for its principal and its client's address.
 
+use protocol::ApiKey;
+
 use super::{Broker, RequestContext};
-use crate::security::{Operation, Resource, ResourceType};
+use crate::{
+    network::ListenerKind,
+    security::{Authorizer, Operation, Resource, ResourceType},
+};
 
 impl RequestContext {
+    /// The authorizer of the request's listener.
+    pub(super) fn authorizer<'a>(&self, broker: &'a Broker) -> &'a Authorizer {
+        match self.connection.kind {
+            ListenerKind::Broker => &broker.authorizer,
+            ListenerKind::Controller => &broker.controller_authorizer,
+        }
+    }
+
     /// Whether the operation is allowed. A denial goes to the audit log.
     pub(super) fn allows(&self, broker: &Broker, operation: Operation, on: Resource<'_>) -> bool {
-        broker.authorizer.allows(&self.principal, self.client_address, operation, on)
+        self.authorizer(broker).allows(&self.principal, self.client_address, operation, on)
     }
 
     /// Like [`Self::allows`], but without the audit log: for filtering a listing, and for the first
     /// of two rights of which either suffices.
     pub(super) fn may_see(&self, broker: &Broker, operation: Operation, on: Resource<'_>) -> bool {
-        broker.authorizer.may_see(&self.principal, self.client_address, operation, on)
+        self.authorizer(broker).may_see(&self.principal, self.client_address, operation, on)
     }
 
     /// Whether the operation is allowed on at least one resource of a type. Not audited.
@@ -22,11 +35,41 @@ impl RequestContext {
         operation: Operation,
         of: ResourceType,
     ) -> bool {
-        broker.authorizer.allows_any(&self.principal, self.client_address, operation, of)
+        self.authorizer(broker).allows_any(&self.principal, self.client_address, operation, of)
     }
 
     /// The bit field of the operations that are allowed on a resource (KIP-430).
     pub(super) fn authorized_operations(&self, broker: &Broker, on: Resource<'_>) -> i32 {
-        broker.authorizer.authorized_operations(&self.principal, self.client_address, on)
+        self.authorizer(broker).authorized_operations(&self.principal, self.client_address, on)
+    }
+
+    /// Admits only super users until the listener's ACLs are loaded. The error is the reason to
+    /// close the connection: clients retry after a disconnect, but not after a denial.
+    ///
+    /// A broker listener accepts no connection until then. A controller listener must, so that the
+    /// quorum can form.
+    pub(super) fn check_acls_loaded(&self, broker: &Broker, api: ApiKey) -> Result<(), String> {
+        use ApiKey::{RaftAppend, RaftRegister, RaftSnapshot, RaftVote, VoterIdentity};
+        let authorizer = self.authorizer(broker);
+        let needs_no_right =
+            matches!(api, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
+        if self.connection.kind == ListenerKind::Broker
+            || needs_no_right
+            || authorizer.is_loaded()
+            || authorizer.is_super_user(&self.principal)
+        {
+            return Ok(());
+        }
+        let advice = match api {
+            RaftAppend | RaftVote | RaftSnapshot | RaftRegister | VoterIdentity => {
+                "; add every controller to super.users, or their quorum cannot form"
+            }
+            _ => "",
+        };
+        Err(format!(
+            "{} from {:?}, which is no super user, before this controller has loaded its ACLs{advice}",
+            api.name(),
+            self.principal
+        ))
     }
 }

@@ -30,7 +30,10 @@ pub(crate) struct Broker {
     pub(crate) dynamic_config: Arc<DynamicConfig>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) audit: Arc<Audit>,
-    pub(crate) authorizer: Authorizer,
+    /// The authorizer of the broker listeners and the admin port.
+    pub(crate) authorizer: Arc<Authorizer>,
+    /// The authorizer of the controller listeners.
+    pub(crate) controller_authorizer: Arc<Authorizer>,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,
     /// Present if delegation tokens are enabled.

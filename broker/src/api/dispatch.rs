@@ -156,6 +156,7 @@ impl Call {
         } else if api.key != ApiKey::ApiVersions {
             return Err(format!("{} has no version {api_version}", api.key.name()));
         }
+        self.context.check_acls_loaded(&self.broker, api.key)?;
         self.broker.metrics.requests.record(api.key);
         let summary = RequestSummary {
             kind: RequestKind::Api(api.key),

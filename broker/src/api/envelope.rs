@@ -41,7 +41,11 @@ async fn dispatch_inner(
     outer: RequestContext,
     envelope: EnvelopeRequest,
 ) -> Result<Bytes, ErrorCode> {
-    controller_for_cluster_action(&broker, &outer)?;
+    let controller = controller_for_cluster_action(&broker, &outer)?;
+    // A standby's ACLs may be behind, and its denial would be final for the client.
+    if broker.controller_authorizer.is_enabled() && !controller.is_active() {
+        return Err(ErrorCode::NotController);
+    }
     let principal = envelope.request_principal.and_then(Principal::from_bytes);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     // ACLs apply to the client's host, and not to the forwarding broker's.

@@ -83,6 +83,9 @@ static APIS: &[Api] = &[
     api!(end_txn::handle, Brokers),
     api!(write_txn_markers::handle, Brokers),
     api!(txn_offset_commit::handle, Brokers),
+    api!(describe_acls::handle, Both),
+    api!(alter_acls::create, Both).forwardable(),
+    api!(alter_acls::delete, Both).forwardable(),
     api!(describe_configs::handle, Both),
     api!(alter_configs::handle, Both).forwardable(),
     api!(alter_replica_log_dirs::handle, Brokers),
@@ -140,6 +143,7 @@ static APIS: &[Api] = &[
     api!(recovery::report_logs, Controllers),
     api!(recovery::manage, Both).forwardable(),
     api!(describe_balancer::handle, Both).forwardable(),
+    api!(explain_authorization::handle, Brokers),
 ];
 
 impl Api {

@@ -197,8 +197,11 @@ impl MetadataFollower {
     ) -> Result<(), DecodeError> {
         let is_snapshot = response.snapshot.is_some();
         let batches = response.entries.into_iter().map(|entry| entry.batch);
-        let records = decode(response.snapshot.into_iter().chain(batches))?;
+        let mut records = decode(response.snapshot.into_iter().chain(batches))?;
         if is_snapshot {
+            if bug!(SnapshotKeepsRevokedAcls) {
+                records.extend(self.image.acl_records());
+            }
             self.image = ClusterImage::default();
         }
         for record in &records {

@@ -391,7 +391,7 @@ fn validation_errors_name_the_problem_and_the_fix() {
             "the value must be at least 20, or elections",
         ),
         (&["default.replication.factor=0"], "the value must be from 1 to 32767"),
-        (&["authorizer.class.name=org.example.Authorizer"], "every client has full access"),
+        (&["authorizer.class.name=org.example.Authorizer"], "the only authorizer is"),
         (&["request.timeout.ms=-5"], "request.timeout.ms=-5 (--set): the value can't be negative"),
         (
             &["max.connections.per.ip=0"],

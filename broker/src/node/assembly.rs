@@ -5,7 +5,7 @@ use std::sync::Arc;
 use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
 use metadata::Settings;
 
-use super::identity;
+use super::{authorizers, identity};
 use crate::{
     api::Broker,
     cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authorizer, quota::QuotaManager},
+    security::{Audit, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -58,9 +58,12 @@ pub(super) fn assemble(
     ));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
     let audit = Arc::<Audit>::default();
+    let (authorizer, controller_authorizer) =
+        authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
     Broker {
-        authorizer: Authorizer::new(Arc::clone(&audit)),
+        authorizer,
+        controller_authorizer,
         socket_server: SocketServer::new(
             Arc::clone(&config),
             Arc::clone(&dynamic_config),

@@ -78,6 +78,10 @@ bugs! {
     ActiveWithoutQuorumCheck,
     /// A controller acts on uncommitted metadata.
     PublishUncommittedMetadata,
+    /// A restarted controller authorizes with the ACLs in its store, before it has caught up.
+    ControllerServesStoredAcls,
+    /// A broker adds the ACLs of a snapshot to those that it had.
+    SnapshotKeepsRevokedAcls,
     /// A restarted controller votes while the leader's lease may still rely on it.
     VoteImmediatelyAfterRestart,
     /// A broker that restarts quickly is taken for its previous incarnation.

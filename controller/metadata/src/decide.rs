@@ -16,6 +16,7 @@ use crate::{
     topic_name::InvalidTopicName,
 };
 
+mod acls;
 mod alter_configs;
 mod alter_partition;
 mod assign_directories;
@@ -35,6 +36,9 @@ mod scram_credentials;
 mod slow_log_dirs;
 mod unresponsive;
 
+#[cfg(test)]
+pub(crate) use acls::ACL_TEXT_BYTES_MAX;
+pub use acls::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
 pub use delegation_tokens::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use elect_leaders::ELECTIONS_PER_ROUND_MAX;
 pub use features::{FeatureUpdate, UpgradeType};

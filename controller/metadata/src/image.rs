@@ -11,8 +11,11 @@ use protocol::ProducerId;
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
+    acl::Acls,
     quota::ClientQuotas,
-    record::{FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord},
+    record::{
+        AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord,
+    },
 };
 
 mod broker;
@@ -37,6 +40,7 @@ pub struct ClusterImage {
     credentials: credentials::Credentials,
     configs: Arc<Configs>,
     client_quotas: Arc<ClientQuotas>,
+    acls: Arc<Acls>,
     recovery: Arc<RecoveryRecord>,
     /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
     /// instead of 0.
@@ -72,6 +76,12 @@ impl ClusterImage {
     #[must_use]
     pub fn client_quotas(&self) -> &Arc<ClientQuotas> {
         &self.client_quotas
+    }
+
+    /// The ACLs. Images share the pointer until one changes.
+    #[must_use]
+    pub fn acls(&self) -> &Arc<Acls> {
+        &self.acls
     }
 
     /// The state of the last disaster recovery; the default if there was none.
@@ -119,6 +129,8 @@ impl ClusterImage {
             MetadataRecord::ClientQuota(record) => {
                 Arc::make_mut(&mut self.client_quotas).replay(record)
             }
+            MetadataRecord::Acl(record) => Arc::make_mut(&mut self.acls).insert(&record.0),
+            MetadataRecord::RemoveAcl(record) => Arc::make_mut(&mut self.acls).remove(&record.0),
             MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
             MetadataRecord::ScramCredential(record) => self.credentials.set_scram(record),
@@ -145,11 +157,17 @@ impl ClusterImage {
         }
         records.extend(self.configs.to_records().map(MetadataRecord::from));
         records.extend(self.client_quotas.to_records().map(MetadataRecord::from));
+        records.extend(self.acl_records());
         records.push(
             ProducerIdsRecord { next_producer_id: self.next_producer_id(), ..Default::default() }
                 .into(),
         );
         records
+    }
+
+    /// The part of a snapshot that has the ACLs.
+    pub fn acl_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.acls.iter().map(|acl| AclRecord(acl.clone()).into())
     }
 
     /// A 64-bit hash of the image, for comparing nodes that have applied the same entries.

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod acl;
 pub mod balance;
 pub mod can_stop;
 pub mod config;
@@ -33,6 +34,7 @@ mod test_cluster;
 
 pub use cordon::{CORDONED_LOG_DIRS, Cordon};
 pub use decide::EarlyFencing;
+pub use decide::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
 pub use decide::{
     DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
     Settings, UpgradeType,

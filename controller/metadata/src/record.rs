@@ -11,6 +11,7 @@ use protocol::{Context, DecodeError, Reader, Sink, Stored, Wire};
 
 use crate::MetadataVersion;
 
+mod acl;
 mod broker;
 mod client_quota;
 mod config;
@@ -21,6 +22,7 @@ mod partition;
 mod producer_ids;
 mod topic;
 
+pub use acl::{AclRecord, RemoveAclRecord};
 pub use broker::{
     BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
     LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
@@ -113,6 +115,10 @@ family! {
     Config(ConfigRecord) { 1 => 0 }
     /// Sets or removes one client quota.
     ClientQuota(ClientQuotaRecord) { 4 => 0 }
+    /// Adds an ACL.
+    Acl(AclRecord) { 4 => 0 }
+    /// Removes an ACL.
+    RemoveAcl(RemoveAclRecord) { 4 => 0 }
     /// A finalised feature.
     FeatureLevel(FeatureLevelRecord) { 1 => 0 }
     /// Allocates a block of producer ids.

@@ -32,6 +32,7 @@ impl ClusterImage {
                 }
             }
         }
+        records.extend(self.acl_records());
         let next_producer_id = self.next_producer_id();
         records.push(ProducerIdsRecord { next_producer_id, ..Default::default() }.into());
         records

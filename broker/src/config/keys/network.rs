@@ -77,5 +77,6 @@ metadata::config_keys! {
     /// The purge interval of Kafka's DeleteRecords purgatory, in requests.
     "delete.records.purgatory.purge.interval.requests": Int = "1", ignored(NO_PURGATORY);
     /// Listeners that open before the authorizer is ready.
-    "early.start.listeners": List = null, high, ignored(NO_SECURITY);
+    "early.start.listeners": List = null, high,
+        ignored("controller listeners always open early, and broker listeners never do");
 }

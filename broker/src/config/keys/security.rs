@@ -6,9 +6,14 @@ metadata::config_keys! {
     /// TLS, SASL and delegation tokens.
     pub(crate) SECURITY;
 
-    /// A Java class that authorizes requests. Setting it stops the node from starting: ACLs are not
-    /// supported yet, so every client would have full access.
+    /// `org.apache.kafka.metadata.authorizer.StandardAuthorizer` turns ACLs on. Any other class stops
+    /// the node from starting.
     "authorizer.class.name": String = "", low;
+    /// The principals that may do everything, separated by semicolons: `User:node;User:admin`. The
+    /// controllers must be among them.
+    "super.users": String = "", low;
+    /// Whether everyone may use a resource that has no ACL at all.
+    "allow.everyone.if.no.acl.found": Boolean = "false", low;
     /// A Java class that builds a connection's principal.
     "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         per_broker, plugin;

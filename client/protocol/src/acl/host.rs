@@ -60,6 +60,12 @@ impl HostPattern {
         Some(Self { first, last })
     }
 
+    /// The address, if the pattern matches only one.
+    #[must_use]
+    pub fn single_address(&self) -> Option<IpAddr> {
+        (self.first == self.last).then_some(self.first)
+    }
+
     /// Whether the pattern includes an address.
     #[must_use]
     #[inline]

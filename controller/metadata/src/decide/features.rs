@@ -152,6 +152,11 @@ impl ClusterImage {
         {
             return invalid(&reason);
         }
+        if *name == MetadataVersion::FEATURE
+            && let Some(reason) = self.acl_downgrade_blocker(*level)
+        {
+            return invalid(&reason);
+        }
         if *level < current
             && *upgrade_type == UpgradeType::SafeDowngrade
             && self.loses_metadata(update)

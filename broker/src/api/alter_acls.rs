@@ -1,0 +1,113 @@
+//! CreateAcls and DeleteAcls. Forwarded to the active controller.
+
+use std::sync::Arc;
+
+use ::metadata::{ACLS_PER_REQUEST_MAX, ClusterImage};
+use controller::Controller;
+use protocol::{
+    ErrorCode, Request,
+    api::{
+        create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse},
+        delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse},
+    },
+};
+use tokio::time::Instant;
+
+use crate::{
+    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
+
+pub(super) const NO_AUTHORIZER: &str = "No Authorizer is configured: set authorizer.class.name.";
+
+pub(super) async fn create(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: CreateAclsRequest,
+) -> CreateAclsResponse {
+    let count = request.creations.len();
+    let failure = |error_code| {
+        let result = AclCreationResult { error_code, error_message: message(error_code, count) };
+        CreateAclsResponse { results: vec![result; count], ..CreateAclsResponse::default() }
+    };
+    let decide = async |controller: &Controller, request: CreateAclsRequest| match check(
+        &broker, &context,
+    ) {
+        Ok(()) => controller.create_acls(request).await,
+        Err(error_code) => Ok(failure(error_code)),
+    };
+    let has_success = |response: &CreateAclsResponse| {
+        response.results.iter().any(|result| result.error_code.is_none())
+    };
+    alter(&broker, &context, count, request, decide, has_success).await.unwrap_or_else(failure)
+}
+
+pub(super) async fn delete(
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request: DeleteAclsRequest,
+) -> DeleteAclsResponse {
+    let count = request.filters.len();
+    let failure = |error_code| {
+        let error_message = message(error_code, count);
+        let result = DeleteAclsFilterResult { error_code, error_message, ..Default::default() };
+        DeleteAclsResponse { filter_results: vec![result; count], ..DeleteAclsResponse::default() }
+    };
+    let decide = async |controller: &Controller, request: DeleteAclsRequest| match check(
+        &broker, &context,
+    ) {
+        Ok(()) => controller.delete_acls(request).await,
+        Err(error_code) => Ok(failure(error_code)),
+    };
+    let has_success = |response: &DeleteAclsResponse| {
+        response.filter_results.iter().any(|result| result.error_code.is_none())
+    };
+    alter(&broker, &context, count, request, decide, has_success).await.unwrap_or_else(failure)
+}
+
+fn check(broker: &Broker, context: &RequestContext) -> Result<(), ErrorCode> {
+    if !context.allows(broker, Operation::Alter, Resource::Cluster) {
+        return Err(ErrorCode::ClusterAuthorizationFailed);
+    }
+    context.authorizer(broker).is_enabled().then_some(()).ok_or(ErrorCode::SecurityDisabled)
+}
+
+/// Decides or forwards a request with `count` items. A change is in force on the forwarding broker
+/// before it responds, unless the controller becomes unreachable just then.
+async fn alter<R: Request>(
+    broker: &Broker,
+    context: &RequestContext,
+    count: usize,
+    request: R,
+    decide: impl AsyncFnOnce(&Controller, R) -> Result<R::Response, ErrorCode>,
+    has_success: impl FnOnce(&R::Response) -> bool,
+) -> Result<R::Response, ErrorCode> {
+    if count > ACLS_PER_REQUEST_MAX {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    // The image cannot show a deletion: it may not have had the ACL yet.
+    let is_visible = |_: &ClusterImage, _: &R::Response| true;
+    let response = match decide_or_forward(broker, context, request, decide, is_visible).await {
+        // A controller of an older build does not know the API.
+        Err(ErrorCode::UnsupportedVersion) if !broker.authorizer.is_enabled() => {
+            return Err(ErrorCode::SecurityDisabled);
+        }
+        decided => decided?,
+    };
+    if context.connection.kind == ListenerKind::Broker && has_success(&response) {
+        let _is_current = broker.read_barrier.wait(Instant::now()).await;
+    }
+    Ok(response)
+}
+
+/// The message is repeated for each item, so an oversized request gets none.
+fn message(error_code: ErrorCode, count: usize) -> Option<String> {
+    let message = match error_code {
+        _ if count > ACLS_PER_REQUEST_MAX => return None,
+        ErrorCode::SecurityDisabled => NO_AUTHORIZER,
+        ErrorCode::UnsupportedVersion => "The active controller runs a build without ACLs.",
+        _ => return None,
+    };
+    Some(message.to_owned())
+}

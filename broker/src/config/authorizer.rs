@@ -1,0 +1,159 @@
+//! The settings of Kafka's `StandardAuthorizer`.
+
+use std::collections::BTreeSet;
+
+use protocol::acl::WILDCARD_PRINCIPAL;
+
+use super::{
+    ConfigError, SecurityProtocol,
+    endpoints::Endpoints,
+    sources::{PLUGINS_UNSUPPORTED, Settings},
+};
+
+const CLASS: &str = "authorizer.class.name";
+const SUPER_USERS: &str = "super.users";
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const ANONYMOUS: &str = "User:ANONYMOUS";
+
+/// The settings of a node's authorizer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AuthorizerSettings {
+    /// `super.users`, each as `User:name`.
+    pub super_users: BTreeSet<String>,
+    /// `allow.everyone.if.no.acl.found`.
+    pub allows_without_acls: bool,
+}
+
+impl AuthorizerSettings {
+    /// `None` without an authorizer. `has_other_voters` is whether this node is a controller that
+    /// cannot form a quorum alone.
+    pub(super) fn from_settings(
+        settings: &mut Settings,
+        endpoints: &Endpoints,
+        has_other_voters: bool,
+    ) -> Result<Option<Self>, ConfigError> {
+        match settings.text(CLASS).as_deref() {
+            Some(STANDARD_AUTHORIZER) => {}
+            Some(_) => {
+                return Err(ConfigError::Rule(format!(
+                    "{}: {PLUGINS_UNSUPPORTED}; the only authorizer is {STANDARD_AUTHORIZER}",
+                    settings.describe(CLASS)
+                )));
+            }
+            None => {
+                for key in [SUPER_USERS, ALLOW_EVERYONE] {
+                    if settings.is_set(key) {
+                        let warning = format!("no effect without {CLASS}; everything is allowed");
+                        settings.warn(key, &warning);
+                    }
+                }
+                return Ok(None);
+            }
+        }
+        let allows_without_acls = settings.boolean(ALLOW_EVERYONE);
+        let authorizer = Self { super_users: super_users(settings)?, allows_without_acls };
+        if has_other_voters {
+            authorizer.check_quorum_can_form(settings, endpoints)?;
+        } else if authorizer.super_users.is_empty() && !allows_without_acls {
+            let warning = "only ACLs can allow anything, so this node needs one for ClusterAction \
+                           on the cluster; list the nodes' principals and an administrator";
+            settings.warn(SUPER_USERS, warning);
+        }
+        Ok(Some(authorizer))
+    }
+
+    /// The ACLs are in the quorum's log, so they cannot authorize the messages that form the quorum.
+    /// The other controllers' principals are unknown here, unless no listener authenticates them.
+    fn check_quorum_can_form(
+        &self,
+        settings: &Settings,
+        endpoints: &Endpoints,
+    ) -> Result<(), ConfigError> {
+        let mut listeners =
+            endpoints.listeners.iter().filter(|it| endpoints.is_controller_listener(it));
+        let remedy = if listeners.all(|it| it.protocol == SecurityProtocol::Plaintext) {
+            if self.super_users.contains(ANONYMOUS) {
+                return Ok(());
+            }
+            format!(
+                "on a PLAINTEXT listener they are {ANONYMOUS}, so secure the controller listener, \
+                 or add {ANONYMOUS}, which gives every unauthenticated client full access"
+            )
+        } else if self.super_users.is_empty() {
+            "list their principals".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(ConfigError::Rule(format!(
+            "{}: the controllers must be super users, because ACLs and {ALLOW_EVERYONE} apply only \
+             once their quorum has formed; {remedy}",
+            settings.describe(SUPER_USERS)
+        )))
+    }
+}
+
+/// The entries are separated by semicolons, because a certificate's subject has commas.
+fn super_users(settings: &mut Settings) -> Result<BTreeSet<String>, ConfigError> {
+    let text = settings.text(SUPER_USERS).unwrap_or_default();
+    let users = text.split(';').map(str::trim).filter(|user| !user.is_empty());
+    let users: BTreeSet<String> = users.map(str::to_owned).collect();
+    if users.iter().any(|user| !user.contains(':')) {
+        return Err(ConfigError::Rule(format!(
+            "{}: each entry needs its type, as in User:alice;User:bob",
+            settings.describe(SUPER_USERS)
+        )));
+    }
+    if users.iter().any(|user| user.replace(' ', "").contains(",User:")) {
+        settings
+            .warn(SUPER_USERS, "a comma is part of a name; separate principals with semicolons");
+    }
+    if users.contains(WILDCARD_PRINCIPAL) {
+        settings.warn(SUPER_USERS, "User:* is no wildcard here; it names only the user *");
+    }
+    Ok(users)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{BrokerConfig, Loaded, Sources};
+
+    fn load(sets: &[&str]) -> Result<Loaded, String> {
+        let enabled = format!("{CLASS}={STANDARD_AUTHORIZER}");
+        let sets = [enabled].into_iter().chain(sets.iter().map(ToString::to_string)).collect();
+        BrokerConfig::load(&Sources { sets, ..Sources::default() }).map_err(|it| it.to_string())
+    }
+
+    fn warnings(sets: &[&str]) -> String {
+        load(sets).unwrap().warnings.join("\n")
+    }
+
+    #[test]
+    fn super_users_are_split_at_semicolons_only() {
+        let loaded = load(&["super.users= User:CN=a,OU=b ;;User:c;"]).unwrap();
+        let authorizer = loaded.config.authorizer.unwrap();
+        assert_eq!(Vec::from_iter(authorizer.super_users), ["User:CN=a,OU=b", "User:c"]);
+        assert!(!authorizer.allows_without_acls && loaded.warnings.is_empty());
+        assert!(load(&["super.users=alice"]).unwrap_err().contains("each entry needs its type"));
+    }
+
+    #[test]
+    fn likely_mistakes_warn() {
+        assert!(warnings(&["super.users=User:a, User:b"]).contains("with semicolons"));
+        assert!(warnings(&["super.users=User:*"]).contains("no wildcard"));
+        assert!(warnings(&[]).contains("needs one for ClusterAction"));
+        let without = warnings(&["authorizer.class.name=", "super.users=User:a"]);
+        assert!(without.contains("everything is allowed"), "{without}");
+    }
+
+    #[test]
+    fn a_controller_whose_quorum_could_never_form_does_not_start() {
+        let voters = "controller.quorum.voters=1@localhost:9093,2@localhost:9193,3@localhost:9293";
+        let open = "allow.everyone.if.no.acl.found=true";
+        let error = load(&[voters, open, "super.users=User:a"]).unwrap_err();
+        assert!(error.contains("the controllers must be super users"), "{error}");
+        load(&[voters, "super.users=User:ANONYMOUS"]).unwrap();
+    }
+}
