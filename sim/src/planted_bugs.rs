@@ -123,6 +123,8 @@ planted_bugs! {
     applied_index_written_separately,
     active_without_quorum_check,
     publish_uncommitted_metadata,
+    controller_serves_stored_acls,
+    snapshot_keeps_revoked_acls,
     vote_immediately_after_restart,
     restarted_broker_keeps_registration,
     wiped_voter_votes,

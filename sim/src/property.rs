@@ -67,6 +67,9 @@ properties! {
     PUBLISHED_PREFIX: "published-prefix" = "M5",
     /// No topic id is used twice.
     UNIQUE_TOPIC_IDS: "unique-topic-ids" = "M6",
+    /// A node that has applied a revocation, or has started since, enforces it. Before it has the
+    /// current ACLs, it gives only super users a result.
+    ACLS_ENFORCED: "acls-enforced" = "acls-enforced",
 
     // Consumer groups
     /// A partition has at most one owner in a group.

@@ -1,6 +1,7 @@
 //! The scenarios, grouped by cluster shape. Each combines workloads, faults and checks.
 
 mod acks_one;
+mod acls;
 mod balancing;
 mod client_library;
 mod cluster;
@@ -232,6 +233,12 @@ scenarios! {
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
     }
+    ACLS on (acls::separate_controllers) {
+        acls::revoked_acl_stays_revoked,
+    }
+    ACLS_ON_COMBINED_NODES on (acls::combined_nodes) {
+        acls::node_serves_only_super_users_until_acls_are_loaded,
+    }
     TRANSACTION_SWARMS on (transaction_swarms::with_transactions) {
         transaction_swarms::transaction_swarm_all_faults,
     }
@@ -312,6 +319,8 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     FIVE_CONTROLLERS,
     INITIAL_CONTROLLERS,
     SNAPSHOTS,
+    ACLS,
+    ACLS_ON_COMBINED_NODES,
     QUORUM_FAULTS,
     SPARE_CONTROLLERS,
     ONE_SPARE_CONTROLLER,

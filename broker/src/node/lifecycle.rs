@@ -359,6 +359,10 @@ impl Lifecycle {
                  supports {}, and `ottla cluster` shows the cluster's levels",
                 Feature::ALL.map(|feature| feature.to_string()).join(", ")
             ),
+            ErrorCode::ClusterAuthorizationFailed => "this broker's principal is not in the \
+                 controllers' super.users, and has no ClusterAction on the cluster; the active \
+                 controller's audit log names it"
+                .to_owned(),
             ErrorCode::NotController => "no controller is active yet".to_owned(),
             other => other.to_string(),
         }

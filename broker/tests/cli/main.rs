@@ -11,6 +11,7 @@
 mod node;
 mod session;
 
+mod acls;
 mod advertised;
 mod cluster;
 mod completions;

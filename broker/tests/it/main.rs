@@ -14,6 +14,7 @@ mod node_log;
 mod records;
 mod security_fixture;
 
+mod acls;
 mod admin_port;
 mod api_versions;
 mod automatic_format;

@@ -12,11 +12,14 @@ use protocol::{
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        create_acls::CreateAclsRequest,
         create_partitions::CreatePartitionsRequest,
         create_topics::{CreatableTopic, CreateTopicsRequest},
+        delete_acls::DeleteAclsRequest,
         delete_groups::DeleteGroupsRequest,
         delete_records::DeleteRecordsRequest,
         delete_topics::DeleteTopicsRequest,
+        describe_acls::DescribeAclsRequest,
         describe_balancer::DescribeBalancerRequest,
         describe_cluster::{DescribeClusterRequest, ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS},
         describe_configs::DescribeConfigsRequest,
@@ -27,6 +30,7 @@ use protocol::{
         describe_replicas::DescribeReplicasRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
         elect_leaders::ElectLeadersRequest,
+        explain_authorization::ExplainAuthorizationRequest,
         fetch::FetchRequest,
         find_coordinator::{FindCoordinatorRequest, KEY_GROUP, KEY_TRANSACTION},
         heartbeat::HeartbeatRequest,
@@ -85,6 +89,9 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (26, 0, 5),
     (27, 1, 2),
     (28, 0, 6),
+    (29, 1, 3),
+    (30, 1, 3),
+    (31, 1, 3),
     (32, 1, 4),
     (33, 0, 2),
     (34, 1, 2),
@@ -149,7 +156,8 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_012, 0, 0),
                     (10_013, 0, 0),
                     (10_016, 0, 0),
-                    (10_020, 0, 0)
+                    (10_020, 0, 0),
+                    (10_030, 0, 0)
                 ]
             ]
             .concat()
@@ -213,6 +221,10 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DeleteGroupsRequest::default()).await;
     call_at_every_version(&mut c, ConsumerGroupHeartbeatRequest::default()).await;
     call_at_every_version(&mut c, ConsumerGroupDescribeRequest::default()).await;
+    call_at_every_version(&mut c, DescribeAclsRequest::default()).await;
+    call_at_every_version(&mut c, CreateAclsRequest::default()).await;
+    call_at_every_version(&mut c, DeleteAclsRequest::default()).await;
+    call_at_every_version(&mut c, ExplainAuthorizationRequest::default()).await;
     call_at_every_version(&mut c, ClusterEventsRequest::default()).await;
     call_at_every_version(&mut c, DescribeTopicPartitionsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMetadataRequest::default()).await;

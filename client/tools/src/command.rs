@@ -4,7 +4,9 @@ use std::{future, mem};
 
 use clap::Subcommand;
 
-use crate::{Context, Error, cluster, config, consume, group, perf, probe, produce, topic, txn};
+use crate::{
+    Context, Error, acl, cluster, config, consume, group, perf, probe, produce, topic, txn,
+};
 
 /// A parsed client command.
 #[derive(Debug, Subcommand)]
@@ -24,6 +26,8 @@ pub enum Command {
     Txn(txn::Txn),
     /// Describe, set and unset configurations of topics and brokers.
     Config(config::Config),
+    /// List, add and remove ACLs, and show why an access is allowed or denied.
+    Acl(acl::Acl),
     /// Show the cluster's id, brokers, features, health and quorum.
     Cluster(cluster::Cluster),
     /// Check on its admin port that a node is alive, is ready, or can be stopped.
@@ -41,6 +45,7 @@ impl Command {
             Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,
             Self::Txn(txn) => cancel_on_stop(context, |context| txn.run(context)).await,
             Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
+            Self::Acl(acl) => cancel_on_stop(context, |context| acl.run(context)).await,
             Self::Cluster(cluster) => {
                 let is_endless = cluster.is_endless();
                 match cancel_on_stop(context, |context| cluster.run(context)).await {

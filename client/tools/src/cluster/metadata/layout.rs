@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use metadata::{
     LeaderRecoveryState, MetadataRecord, ResourceType,
-    record::{ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
+    record::{AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
 };
 use protocol::{BrokerId, TopicId, TopicName, Uuid};
 
@@ -24,12 +24,16 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut topic_configs: BTreeMap<String, Configs> = BTreeMap::new();
     let mut broker_configs: BTreeMap<String, Configs> = BTreeMap::new();
     let (mut group_configs, mut subscriptions) = (BTreeMap::new(), BTreeMap::new());
+    let mut acls: BTreeMap<String, Vec<Node>> = BTreeMap::new();
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
             MetadataRecord::RegisterBroker(it) => brokers.push((it.broker_id, broker(it))),
             MetadataRecord::Topic(it) => _ = names.insert(it.name, it.topic_id),
             MetadataRecord::Partition(it) => partitions.entry(it.topic_id).or_default().push(it),
+            MetadataRecord::Acl(AclRecord(it)) => {
+                acls.entry(it.principal.clone()).or_default().push(Node::value(it.to_string()));
+            }
             MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
                 let all = match ResourceType::from_code(resource_type) {
@@ -68,6 +72,12 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("topics", topics),
         ("topic_ids", Node::list(names.iter().map(|(name, id)| (id, Node::value(name.as_str()))))),
         ("configs", configs),
+        (
+            "acls",
+            Node::list(
+                acls.into_iter().map(|(principal, own)| (principal, Node::list((1..).zip(own)))),
+            ),
+        ),
         ("producer_ids", Node::fields([("next_block_start", Node::value(next_producer_id))])),
     ])
 }

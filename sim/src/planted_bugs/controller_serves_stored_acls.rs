@@ -1,0 +1,18 @@
+//! A restarted controller authorizes with the ACLs in its store.
+//!
+//! A controller rebuilds its image from its own log before it hears from the quorum. If an ACL was
+//! revoked while it was down, its holder can use this controller until it has caught up, which takes
+//! as long as the controller is cut off.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::ACLS_ENFORCED;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::ControllerServesStoredAcls,
+    title: "A restarted controller authorizes with its stored ACLs",
+    tier: Tier::Canary,
+    hunting_ground: "node_serves_only_super_users_until_acls_are_loaded",
+    properties: &[ACLS_ENFORCED],
+};
