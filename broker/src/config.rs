@@ -4,7 +4,7 @@
 //! `docs/configuration.md`. The environment overrides the file, and the command line overrides
 //! both. The result is a fully parsed and validated [`BrokerConfig`]. The caller supplies the
 //! file's text and the environment in [`Sources`], so loading calls the operating system only for
-//! config providers and for host names in `max.connections.per.ip.overrides`.
+//! config providers, for the JAAS file and for host names in `max.connections.per.ip.overrides`.
 
 mod authorizer;
 mod cluster_id;
@@ -27,6 +27,7 @@ mod replica_selector;
 mod reserve;
 mod roles;
 mod rules;
+mod sasl;
 mod sources;
 mod system;
 pub(crate) mod topic_config;
@@ -43,6 +44,7 @@ use coordinator::GroupConfig;
 use metadata::config::Overrides;
 use protocol::BrokerId;
 
+pub use self::sasl::SaslSettings;
 pub use authorizer::AuthorizerSettings;
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
@@ -59,11 +61,11 @@ pub use roles::Roles;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
+pub(crate) use self::sasl::{JwksSource, OAuthSettings, SaslListener};
 pub(crate) use groups::group_layers;
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
 pub(crate) use reserve::Reserve;
-#[cfg(feature = "cli")]
 pub(crate) use system::read_text;
 
 use endpoints::Endpoints;
@@ -103,6 +105,8 @@ pub struct BrokerConfig {
     pub inter_broker_listener_name: String,
     /// The names of the controller listeners. A broker-only node connects to the first.
     pub controller_listener_names: Vec<String>,
+    /// The logins that the listeners accept, and the node's own.
+    pub sasl: SaslSettings,
     /// The authorizer's settings. `None` if everything is allowed.
     pub authorizer: Option<AuthorizerSettings>,
     /// The configured voters or bootstrap servers.
@@ -302,6 +306,7 @@ impl BrokerConfig {
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
+        let sasl = SaslSettings::from_settings(settings, &endpoints, &sources.environment)?;
         let has_other_voters = roles.controller && !is_quorum_of_one;
         let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
         let (advertised_controller_listeners, advertised_listeners) = endpoints
@@ -324,6 +329,7 @@ impl BrokerConfig {
             advertised_controller_listeners,
             inter_broker_listener_name: endpoints.inter_broker_listener,
             controller_listener_names: endpoints.controller_listeners,
+            sasl,
             authorizer,
             quorum,
             is_quorum_of_one,

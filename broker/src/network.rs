@@ -14,7 +14,9 @@ mod response_writer;
 mod socket_server;
 
 pub(crate) use frame_reader::Frame;
-pub(crate) use handler::{ConnectionContext, Handler, Handling, ListenerKind, Outcome};
+pub(crate) use handler::{
+    ConnectionContext, Handler, Handling, ListenerKind, LoginLimits, Outcome,
+};
 pub(crate) use listener::Acceptor;
 pub(crate) use memory_budget::{MemoryBudget, MemoryPermit};
 pub(crate) use response::{EncodedResponse, ErrorCounts};

@@ -34,6 +34,7 @@ use crate::{
     network::Acceptor,
     replica_manager::log_dirs::LogManager,
     runtime::{Env, Shutdown, blocking},
+    security::Authenticator,
 };
 use assembly::{assemble, start_controller, supervisor};
 use critical_tasks::CriticalTasks;
@@ -106,6 +107,7 @@ impl Node {
         phase: &NodePhase,
         admin: Option<&AdminPort>,
     ) -> Result<Self, Error> {
+        let authenticator = Authenticator::load(&config).await?;
         phase.set(Phase::Starting("opening its directories"));
         let identity = {
             let (config, env) = (config.clone(), env.clone());
@@ -128,8 +130,15 @@ impl Node {
             }
             false => None,
         };
-        let broker =
-            assemble(config, env, metrics, identity.cluster_id, log_dirs, controller.clone());
+        let broker = assemble(
+            config,
+            env,
+            metrics,
+            identity.cluster_id,
+            log_dirs,
+            controller.clone(),
+            authenticator,
+        );
         let broker = Arc::new(broker);
 
         let mut node = Self {
@@ -146,6 +155,8 @@ impl Node {
         };
         node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
         node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
+        let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
+        node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
         for acceptor in bound.controllers {
             let running = serve(acceptor, &node.broker);
             node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));

@@ -1,14 +1,17 @@
 //! Principals, authorization with ACLs, and the audit log.
 
 mod audit;
+mod authenticator;
 mod authorizer;
 mod delegation_tokens;
+mod jwks;
 mod principal;
 pub(crate) mod quota;
 mod resource;
 mod scram_users;
 
 pub(crate) use audit::{Audit, FailedLogin};
+pub(crate) use authenticator::{Authenticator, ListenerAuthenticator};
 pub(crate) use authorizer::Authorizer;
 pub(crate) use delegation_tokens::TokenSigner;
 pub(crate) use principal::Principal;

@@ -80,6 +80,28 @@ metrics! {
         CONNECTIONS_FAILED: Counter = "ottla_connections_failed" { listener };
     }
 
+    "Every node: SASL" {
+        /// Connections that have logged in.
+        SASL_LOGINS: Counter =
+            "kafka_server_socket_server_metrics_successful_authentication" { listener, mechanism };
+        /// Connections that were closed before their login: for wrong credentials, another request,
+        /// or `ottla.sasl.login.timeout.ms`.
+        SASL_FAILED_LOGINS: Counter =
+            "kafka_server_socket_server_metrics_failed_authentication" { listener };
+        /// Sessions renewed by re-authentication.
+        SASL_REAUTHENTICATIONS: Counter =
+            "kafka_server_socket_server_metrics_successful_reauthentication" { listener };
+        /// Re-authentications that failed, and closed their connection.
+        SASL_FAILED_REAUTHENTICATIONS: Counter =
+            "kafka_server_socket_server_metrics_failed_reauthentication" { listener };
+        /// Connections that were closed for a request after their session had expired.
+        SASL_EXPIRED_SESSIONS: Counter = "ottla_sasl_expired_sessions" { listener };
+        /// Keys of the JWKS that can verify an OAUTHBEARER token.
+        JWKS_KEYS: Gauge = "ottla_jwks_keys" { listener };
+        /// Refreshes of the JWKS that failed. The listener keeps its last keys.
+        JWKS_FAILED_FETCHES: Counter = "ottla_jwks_failed_fetches" { listener };
+    }
+
     "Every node: authorization and audit" {
         /// Operations that the authorizer denied, whether or not they were logged. Items that are
         /// left out of a listing do not count.

@@ -5,6 +5,7 @@
 mod balancer;
 mod controllers;
 mod groups;
+mod logins;
 mod logs;
 mod process;
 mod replicas;
@@ -49,6 +50,7 @@ pub(super) async fn scrape(
         balancer::write(controller, &mut page);
     }
     requests::write(&broker.metrics, &mut page);
+    logins::write(&broker.authenticator, &mut page);
     security::write(broker, &mut page);
     page.finish()
 }

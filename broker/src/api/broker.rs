@@ -18,7 +18,7 @@ use crate::{
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
-    security::{Audit, Authorizer, quota::QuotaManager},
+    security::{Audit, Authenticator, Authorizer, quota::QuotaManager},
 };
 
 /// The components that request handlers use, by layer.
@@ -31,6 +31,7 @@ pub(crate) struct Broker {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) audit: Arc<Audit>,
     /// The authorizer of the broker listeners and the admin port.
+    pub(crate) authenticator: Authenticator,
     pub(crate) authorizer: Arc<Authorizer>,
     /// The authorizer of the controller listeners.
     pub(crate) controller_authorizer: Arc<Authorizer>,

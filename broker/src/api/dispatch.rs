@@ -1,5 +1,6 @@
 //! The one dispatch point. Every request passes it, including the one inside an Envelope.
 //!
+//! On a SASL listener, the connection's [`Login`] first decides whether the request may start.
 //! [`Call::dispatch`] checks the API key and version, and counts the request. [`Call::serve`] decodes
 //! it, runs its handler and encodes the handler's [`Reply`]. No handler reads or writes the wire.
 //!
@@ -7,6 +8,7 @@
 //! waits for several reasons measures them itself, and returns [`Waits`] with its reply.
 
 use std::{
+    fmt::Display,
     future::{poll_fn, ready},
     pin::{Pin, pin},
     sync::Arc,
@@ -19,14 +21,14 @@ use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::{
-    Broker, RequestContext, api_versions, request_context::ConnectionState, table::Api,
-    throttling::Meter,
+    Broker, RequestContext, api_versions, login::Login, request_context::ConnectionState,
+    sasl_authenticate, table::Api, throttling::Meter,
 };
 use crate::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
-        ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling, MemoryPermit,
-        Outcome,
+        ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling, LoginLimits,
+        MemoryPermit, Outcome,
     },
 };
 
@@ -45,6 +47,8 @@ pub(super) enum Reply<Response> {
     None,
     /// The connection must close, for this reason.
     Close(String),
+    /// A login has failed: the connection closes after the response, if there is one.
+    Last(Option<Response>),
 }
 
 /// The return type of a handler for `Response`: that response, a [`Reply`], or a reply with the
@@ -80,15 +84,38 @@ pub(crate) struct RequestHandler {
 
 impl RequestHandler {
     pub(crate) fn new(broker: Arc<Broker>, connection: ConnectionContext) -> Self {
-        Self { broker, connection: Arc::new(connection), state: Arc::default() }
+        let connection = Arc::new(connection);
+        let login = Login::new(&broker, &connection).map(Box::new);
+        let state = Arc::new(ConnectionState { login, ..ConnectionState::default() });
+        Self { broker, connection, state }
     }
 }
 
 impl Handler for RequestHandler {
-    fn start(&self, frame: Frame) -> Result<(RequestSummary, Handling), String> {
-        let (connection, state) = (Arc::clone(&self.connection), Arc::clone(&self.state));
-        let context = |header: &_| RequestContext::new(connection, state, header);
-        Call::new(Arc::clone(&self.broker), frame, context).map_err(malformed_header)?.dispatch()
+    fn start(&self, frame: Frame, received: Instant) -> Result<(RequestSummary, Handling), String> {
+        let (broker, state) = (Arc::clone(&self.broker), Arc::clone(&self.state));
+        let login = self.state.login.as_deref();
+        if login.is_some_and(Login::expects_bare_token) {
+            return Ok(sasl_authenticate::start_bare(broker, state, frame));
+        }
+        let context = |header: &_| RequestContext::new(Arc::clone(&self.connection), state, header);
+        let call = Call::new(broker, frame, context).map_err(malformed_header)?;
+        if let Some(login) = login {
+            // The number is not quoted: it may be two bytes of a password that was sent bare.
+            let key = ApiKey::try_from(call.header.api_key).map_err(|_| "unknown API key")?;
+            login.admit(key, received).map_err(|violation| violation.to_string())?;
+        }
+        call.dispatch()
+    }
+
+    fn login_limits(&self) -> Option<LoginLimits> {
+        self.state.login.as_ref()?.limits(&self.broker)
+    }
+
+    fn login_aborted(&self, reason: &dyn Display) {
+        if let Some(login) = &self.state.login {
+            login.abort(&self.broker, reason);
+        }
     }
 
     fn take_mute(&self) -> Option<BoxFuture<'static, ()>> {
@@ -107,8 +134,8 @@ impl Handler for RequestHandler {
         if self.broker.config.request_slow_time.is_some_and(|slow| completed.service_time() >= slow)
         {
             metrics.requests.record_slow(kind);
-            let ConnectionContext { peer, principal, .. } = &*self.connection;
-            metrics.slow_request_log.write(completed, *peer, principal);
+            let principal = self.state.principal(&self.connection);
+            metrics.slow_request_log.write(completed, self.connection.peer, principal);
         }
     }
 
@@ -186,7 +213,10 @@ impl Call {
     {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
-        let meter = Meter::start(&broker, &context, bytes.len());
+        let meter = match context.is_part_of_login(api.key) {
+            true => None,
+            false => Meter::start(&broker, &context, bytes.len()),
+        };
         // Kafka has no response for a malformed body: it closes the connection.
         let request = match decode::<R>(body, version) {
             Ok(request) => request,
@@ -212,6 +242,7 @@ impl Call {
                 Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
                 Reply::None => Outcome::Nothing,
                 Reply::Close(reason) => Outcome::Close(reason),
+                Reply::Last(response) => Outcome::Last(response.map(encode)),
             };
         (outcome, waits)
     }

@@ -81,7 +81,9 @@ async fn dispatch_inner(
             Err(ErrorCode::InvalidRequest)
         }
         // No forwardable API defers or omits its response.
-        Outcome::Later(_) | Outcome::Nothing => Err(ErrorCode::UnknownServerError),
+        Outcome::Later(_) | Outcome::Nothing | Outcome::Last(_) => {
+            Err(ErrorCode::UnknownServerError)
+        }
     }
 }
 

@@ -6,14 +6,16 @@ use std::{
 };
 
 use ::metadata::config::ClientAttributes;
-use protocol::{BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
+use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
-use super::{refused_batches::RefusedBatches, throttling::PendingMute};
+use super::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
 use crate::{cluster::Requester, network::ConnectionContext, security::Principal};
 
 /// State that handlers keep between the requests of one connection.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
+    /// Present on a listener that uses SASL.
+    pub(super) login: Option<Box<Login>>,
     /// The broker whose heartbeats arrive on this connection.
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
@@ -22,12 +24,21 @@ pub(super) struct ConnectionState {
     pub(super) client_software: OnceLock<(String, String)>,
 }
 
+impl ConnectionState {
+    /// The principal of the SASL login, or else the one that the connection has started with.
+    pub(super) fn principal<'a>(&'a self, connection: &'a ConnectionContext) -> &'a Principal {
+        self.login.as_deref().and_then(Login::principal).unwrap_or(&connection.principal)
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct RequestContext {
     pub(super) connection: Arc<ConnectionContext>,
     pub(super) connection_state: Arc<ConnectionState>,
     /// The connection's principal, or the one that an Envelope carries.
     pub(super) principal: Principal,
+    /// Whether the connection has logged in with a delegation token.
+    pub(super) is_token_login: bool,
     /// The connection's peer, or the client's address that an Envelope carries.
     pub(super) client_address: IpAddr,
     pub(super) client_id: Option<String>,
@@ -45,7 +56,8 @@ impl RequestContext {
         header: &RequestHeader,
     ) -> Self {
         Self {
-            principal: connection.principal.clone(),
+            principal: connection_state.principal(&connection).clone(),
+            is_token_login: connection_state.login.as_deref().is_some_and(Login::is_token_login),
             client_address: connection.peer.ip(),
             connection,
             connection_state,
@@ -54,6 +66,14 @@ impl RequestContext {
             api_version: header.api_version,
             misdirected: None,
         }
+    }
+
+    /// Whether the request comes before the connection's login, or re-authenticates it.
+    pub(super) fn is_part_of_login(&self, api: ApiKey) -> bool {
+        self.connection_state.login.as_ref().is_some_and(|login| {
+            login.principal().is_none()
+                || matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)
+        })
     }
 
     /// The client, for matching it against client metrics subscriptions.

@@ -171,7 +171,7 @@ fn with_throttle_time<M: Message + Send + 'static>(reply: Reply<M>, delay: Durat
         Reply::Now(response) => Reply::Now(set(response)),
         Reply::WithPermit(response, permit) => Reply::WithPermit(set(response), permit),
         Reply::Later(response) => Reply::Later(Box::pin(response.map(set))),
-        Reply::None | Reply::Close(_) => reply,
+        Reply::None | Reply::Close(_) | Reply::Last(_) => reply,
     }
 }
 

@@ -9,7 +9,9 @@ use std::{
 };
 
 use metadata::{
-    config::{ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides, listener_limit_key},
+    config::{
+        ConfigDef, ConfigValue, Effect, InvalidConfig, Overrides, is_sasl_key, listener_limit_key,
+    },
     near_miss,
 };
 use storage::properties;
@@ -58,7 +60,15 @@ impl Assignment {
 
 impl fmt::Display for Assignment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={} ({})", self.key, self.text.trim(), self.origin)
+        let text = self.text.trim();
+        let is_secret = matches!(
+            keys::lookup(&self.key),
+            Some(KeyKind::Key(def) | KeyKind::ListenerOverride(def)) if def.is_sensitive()
+        );
+        // A config provider's variable only says where the secret is.
+        let is_variable = text.starts_with("${") && text.find('}') == Some(text.len() - 1);
+        let text = if is_secret && !is_variable { "[hidden]" } else { text };
+        write!(f, "{}={text} ({})", self.key, self.origin)
     }
 }
 
@@ -98,8 +108,8 @@ impl Setting {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Settings {
     settings: BTreeMap<&'static str, Setting>,
-    /// The connection limits of single listeners, by their prefixed keys.
-    listener_limits: Overrides,
+    /// The connection limits and security settings of single listeners, by their prefixed keys.
+    listener_overrides: Overrides,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
     /// Whether the node has no configuration file.
@@ -228,7 +238,14 @@ impl Settings {
                 let unresolved = |reason| ConfigError::Rule(format!("{assignment}: {reason}"));
                 let resolved = providers.resolve(text).map_err(unresolved)?;
                 let setting = Setting::parse(def, assignment.clone(), resolved)?;
-                self.listener_limits.insert(key.clone(), setting.text().to_owned());
+                self.listener_overrides.insert(key.clone(), setting.text().to_owned());
+                return Ok(());
+            }
+            Some(KeyKind::ListenerOverride(def)) if is_listener_security_key(def) => {
+                let unresolved = |reason| ConfigError::Rule(format!("{assignment}: {reason}"));
+                let resolved = providers.resolve(text).map_err(unresolved)?;
+                let setting = Setting::parse(def, assignment.clone(), resolved)?;
+                self.listener_overrides.insert(key.to_lowercase(), setting.text().to_owned());
                 return Ok(());
             }
             Some(KeyKind::ListenerOverride(def)) => {
@@ -323,7 +340,7 @@ impl Settings {
         self.settings
             .iter()
             .map(|(name, setting)| ((*name).to_owned(), setting.text().to_owned()))
-            .chain(self.listener_limits.clone())
+            .chain(self.listener_overrides.clone())
             .collect()
     }
 
@@ -401,6 +418,11 @@ impl Settings {
     fn negative_value_error(&self, name: &str) -> ConfigError {
         ConfigError::Rule(format!("{}: the value can't be negative", self.describe(name)))
     }
+}
+
+/// Whether a key of TLS or SASL takes effect, and so also with the prefix of a listener.
+fn is_listener_security_key(def: &ConfigDef) -> bool {
+    def.effect == Effect::Honoured && (def.name.starts_with("ssl.") || is_sasl_key(def.name))
 }
 
 fn definition(name: &str) -> &'static ConfigDef {

@@ -5,6 +5,9 @@
 //! the next request, but responses are sent in request order. If a client stops reading responses,
 //! the connection stops reading requests, and eventually times out.
 //!
+//! Until a connection has logged in, it has a deadline, and reads a request only after the previous
+//! response is sent. A frame behind a login therefore gets the limits that the login has earned.
+//!
 //! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
 //! its client gives up. It reuses the clock reads of its timeouts where it can.
 
@@ -71,6 +74,8 @@ pub(super) struct Connection<H> {
     idle_since: Instant,
     /// The deadline for pending requests, set when the client closes its side.
     closes_at: Option<Instant>,
+    /// Present until the connection has logged in.
+    login_deadline: Option<Instant>,
 }
 
 impl<H: Handler> Connection<H> {
@@ -84,11 +89,17 @@ impl<H: Handler> Connection<H> {
         let ConnectionContext { peer, kind, .. } = context;
         let idle_max = server.config.connections_max_idle;
         let request_memory = server.request_memory(kind).clone();
+        let mut frames = FrameReader::new(read, server.request_bytes_max(kind), request_memory);
+        let handler = new_handler(context);
+        let login = handler.login_limits();
+        if let Some(login) = login {
+            frames.begin_login(login.request_bytes_max, server.login_memory(kind).clone());
+        }
         Self {
-            handler: new_handler(context),
+            handler,
             peer,
             idle_max,
-            frames: FrameReader::new(read, server.request_bytes_max(kind), request_memory),
+            frames,
             writer: ResponseWriter::new(write, idle_max, server.response_memory.clone()),
             read_ahead: VecDeque::new(),
             starting: None,
@@ -100,6 +111,7 @@ impl<H: Handler> Connection<H> {
             close_reason: None,
             idle_since: Instant::now(),
             closes_at: None,
+            login_deadline: login.map(|login| login.deadline),
         }
     }
 
@@ -112,6 +124,18 @@ impl<H: Handler> Connection<H> {
             // Clients may disconnect at any time, even in the middle of a request.
             Err(CloseReason::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
                 debug!(%peer, %error, "connection lost");
+            }
+            // Anyone can cause these, so they go to the rate-limited audit log.
+            Err(CloseReason::Frame(error)) if self.login_deadline.is_some() => {
+                open.record_failure();
+                self.handler.login_aborted(&error);
+            }
+            Err(CloseReason::Refused(reason)) if self.login_deadline.is_some() => {
+                open.record_failure();
+                self.handler.login_aborted(&reason);
+            }
+            Err(CloseReason::LoginTimeout) => {
+                self.handler.login_aborted(&"no login within ottla.sasl.login.timeout.ms");
             }
             Err(CloseReason::Frame(error)) => {
                 open.record_failure();
@@ -158,6 +182,10 @@ impl<H: Handler> Connection<H> {
             let idle = !busy && self.frames.is_between_frames();
             let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_deadline()));
             let ends_at = ends_at.filter(|_| self.mute.is_none());
+            let ends_at = [ends_at, self.login_deadline].into_iter().flatten().min();
+            let may_read = self.is_reading
+                && self.read_ahead.len() < REQUESTS_AHEAD_MAX
+                && !(busy && self.login_deadline.is_some());
             let handler = &self.handler;
             let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
             tokio::select! {
@@ -181,13 +209,10 @@ impl<H: Handler> Connection<H> {
                     self.idle_since = Instant::now();
                 }
                 () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
-                frame = self.frames.next(),
-                    if self.is_reading && self.read_ahead.len() < REQUESTS_AHEAD_MAX =>
-                {
-                    self.on_frame(frame)?;
-                }
+                frame = self.frames.next(), if may_read => self.on_frame(frame)?,
                 () = sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
-                    return Ok(());
+                    let is_late = ends_at == self.login_deadline;
+                    return if is_late { Err(CloseReason::LoginTimeout) } else { Ok(()) };
                 }
             }
         }
@@ -201,6 +226,7 @@ impl<H: Handler> Connection<H> {
     fn should_coalesce(&self) -> bool {
         self.is_reading
             && self.writer.is_busy()
+            && self.login_deadline.is_none()
             && self.mute.is_none()
             && self.starting.is_none()
             && self.read_ahead.is_empty()
@@ -212,6 +238,7 @@ impl<H: Handler> Connection<H> {
         match frame {
             Err(
                 error @ (FrameError::Oversized { .. }
+                | FrameError::OversizedLogin { .. }
                 | FrameError::Negative(_)
                 | FrameError::OtherProtocol(_)),
             ) => {
@@ -243,11 +270,11 @@ impl<H: Handler> Connection<H> {
         if self.may_start()
             && let Some((frame, received)) = self.read_ahead.pop_front()
         {
-            let received = self.long_poll_ended.map_or(received, |ended| ended.max(received));
+            let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
             let now = Instant::now();
-            match self.handler.start(frame) {
+            match self.handler.start(frame, received) {
                 Ok((request, handling)) => {
-                    self.starting = Some((handling, RequestTrace::start(request, received, now)));
+                    self.starting = Some((handling, RequestTrace::start(request, queued, now)));
                 }
                 Err(reason) => self.refuse(reason),
             }
@@ -261,16 +288,26 @@ impl<H: Handler> Connection<H> {
         if !waits.requested.is_zero() {
             self.long_poll_ended = Some(now);
         }
+        if self.login_deadline.is_some() && self.handler.login_limits().is_none() {
+            self.login_deadline = None;
+            self.frames.end_login();
+        }
+        if matches!(outcome, Outcome::Last(_)) {
+            self.is_reading = false;
+            self.read_ahead.clear();
+        }
         match outcome {
-            Outcome::Response(response) if self.pending_responses.is_empty() => {
+            Outcome::Response(response) | Outcome::Last(Some(response))
+                if self.pending_responses.is_empty() =>
+            {
                 self.send(response, trace, now);
             }
-            Outcome::Response(response) => {
+            Outcome::Response(response) | Outcome::Last(Some(response)) => {
                 trace.responded(now);
                 self.pending_responses.push_back((Box::pin(std::future::ready(response)), trace));
             }
             Outcome::Later(response) => self.pending_responses.push_back((response, trace)),
-            Outcome::Nothing => self.handler.completed(&trace.complete(now)),
+            Outcome::Nothing | Outcome::Last(None) => self.handler.completed(&trace.complete(now)),
             Outcome::Close(reason) => {
                 self.handler.completed(&trace.complete(now));
                 self.refuse(reason);
@@ -304,6 +341,7 @@ impl<H: Handler> Connection<H> {
 enum CloseReason {
     Frame(FrameError),
     Refused(String),
+    LoginTimeout,
     Io(std::io::Error),
 }
 

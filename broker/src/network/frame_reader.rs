@@ -27,6 +27,9 @@ const STEP_BYTES_MAX: usize = 1 << 20;
 /// Requests up to this size never wait for the budget. A connection holds only a few of them.
 const SMALL_BYTES_MAX: usize = 4 << 10;
 
+/// The same before a login. It covers a large JWT, so that a flood of large frames delays no login.
+const SMALL_LOGIN_BYTES_MAX: usize = 16 << 10;
+
 /// How long a partial frame may go without a new byte. A stalled sender holds broker memory; a slow
 /// one still completes.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,6 +46,11 @@ pub(crate) struct Frame {
 pub(crate) enum FrameError {
     #[error("request of {length} bytes exceeds the limit of {max} (socket.request.max.bytes)")]
     Oversized { length: i32, max: usize },
+    #[error(
+        "request of {length} bytes before authentication exceeds the limit of {max} \
+         (sasl.server.max.receive.size)"
+    )]
+    OversizedLogin { length: i32, max: usize },
     #[error("the client sent {0}, but this listener serves the Kafka protocol in plaintext")]
     OtherProtocol(&'static str),
     #[error("invalid request: negative length {0}")]
@@ -61,6 +69,8 @@ pub(crate) struct FrameReader<R> {
     stream: R,
     bytes_max: usize,
     budget: MemoryBudget,
+    /// Until a login: the size limit and the budget that apply after it.
+    after_login: Option<(usize, MemoryBudget)>,
     prefix: LengthPrefix,
     /// The body bytes read so far.
     buffer: BytesMut,
@@ -94,12 +104,30 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             stream,
             bytes_max,
             budget,
+            after_login: None,
             prefix: LengthPrefix::default(),
             buffer: BytesMut::new(),
             body: None,
             deadline: None,
             pending_permit: None,
             large_frames_paused: false,
+        }
+    }
+
+    /// Lowers the size limit, and takes memory from another budget, until [`Self::end_login`].
+    pub(crate) fn begin_login(&mut self, bytes_max: usize, budget: MemoryBudget) {
+        self.after_login = Some((self.bytes_max, std::mem::replace(&mut self.budget, budget)));
+        self.bytes_max = self.bytes_max.min(bytes_max);
+    }
+
+    /// Restores the size limit and the budget.
+    ///
+    /// # Panics
+    /// Inside a frame, whose memory must come from one budget.
+    pub(crate) fn end_login(&mut self) {
+        assert!(self.body.is_none(), "no frame is read during a login request");
+        if let Some(limits) = self.after_login.take() {
+            (self.bytes_max, self.budget) = limits;
         }
     }
 
@@ -148,6 +176,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             Err(_) => Err(FrameError::Negative(declared)),
             Ok(length) if length > self.bytes_max => Err(match other_protocol(self.prefix.bytes) {
                 Some(protocol) => FrameError::OtherProtocol(protocol),
+                None if self.after_login.is_some() => {
+                    FrameError::OversizedLogin { length: declared, max: self.bytes_max }
+                }
                 None => FrameError::Oversized { length: declared, max: self.bytes_max },
             }),
             Ok(length) => Ok(Some(length)),
@@ -175,15 +206,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Acquires memory for the next part of the body. The wait does not count towards the sender's
     /// stall timeout.
     async fn grow(&mut self, length: usize, granted: usize) {
+        let small =
+            if self.after_login.is_some() { SMALL_LOGIN_BYTES_MAX } else { SMALL_BYTES_MAX };
         let Self { budget, buffer, pending_permit, deadline, .. } = self;
         let body = self.body.as_mut().expect("a body is being read");
-        if self.large_frames_paused && length > SMALL_BYTES_MAX && granted == 0 {
+        if self.large_frames_paused && length > small && granted == 0 {
             return std::future::pending().await;
         }
         let step = granted.clamp(STEP_BYTES_MIN, STEP_BYTES_MAX).min(length - granted);
         let immediate = match pending_permit {
             // Small requests such as heartbeats never wait behind large, slow ones.
-            None if length <= SMALL_BYTES_MAX => Some(budget.acquire_up_to(step)),
+            None if length <= small => Some(budget.acquire_up_to(step)),
             None => budget.try_acquire(step, &body.permit),
             Some(_) => None,
         };
@@ -388,6 +421,26 @@ mod tests {
             assert_eq!(matches!(error, FrameError::Negative(_)), length < 0, "{error}");
             assert_eq!(matches!(error, FrameError::Oversized { .. }), length > 0, "{error}");
         }
+    }
+
+    /// CVE-2022-34917: a client that has not logged in takes no memory from those that have.
+    #[tokio::test]
+    async fn frames_before_a_login_have_their_own_limit_and_budget() {
+        let (budget, login_budget) = (MemoryBudget::new(MIB), MemoryBudget::new(MIB));
+        let (mut client, mut frames) = reader(&budget);
+        frames.begin_login(100 << 10, login_budget.clone());
+        for length in [100 << 10, (100 << 10) + 1] {
+            client
+                .write_all(&[&length_prefix(length)[..], &vec![7; length]].concat())
+                .await
+                .unwrap();
+        }
+        let _first = frames.next().await.unwrap().unwrap();
+        assert_eq!((budget.free_bytes(), login_budget.free_bytes()), (MIB, MIB - (100 << 10)));
+        assert!(matches!(frames.next().await, Err(FrameError::OversizedLogin { .. })));
+        frames.end_login();
+        let _second = frames.next().await.unwrap().unwrap();
+        assert_eq!(budget.free_bytes(), MIB - (101 << 10));
     }
 
     fn length_above(max: usize) -> i32 {

@@ -1,8 +1,9 @@
 //! The interface between a connection and the layer that serves its requests.
 
-use std::net::SocketAddr;
+use std::{fmt::Display, net::SocketAddr};
 
 use futures_util::future::BoxFuture;
+use tokio::time::Instant;
 
 use super::{EncodedResponse, ErrorCounts, Frame};
 use crate::{
@@ -12,11 +13,18 @@ use crate::{
 
 /// Serves the requests of one connection.
 pub(crate) trait Handler: Send + Sync + 'static {
-    /// Starts a request. The connection starts its next request only after the future completes.
+    /// Starts a request whose last byte was read at `received`. The connection starts its next
+    /// request only after the future completes.
     ///
     /// # Errors
     /// The reason to close the connection, for a frame that is no request of a served API.
-    fn start(&self, frame: Frame) -> Result<(RequestSummary, Handling), String>;
+    fn start(&self, frame: Frame, received: Instant) -> Result<(RequestSummary, Handling), String>;
+
+    /// The limits of a connection that has yet to log in. `None` once it has, or if it need not.
+    fn login_limits(&self) -> Option<LoginLimits>;
+
+    /// Called when the node closes a connection that has yet to log in.
+    fn login_aborted(&self, reason: &dyn Display);
 
     /// Called when a request has started. If its client is throttled, the connection starts no
     /// further request until the returned future completes (KIP-219).
@@ -32,6 +40,13 @@ pub(crate) trait Handler: Send + Sync + 'static {
     fn closed(&self);
 }
 
+/// The limits of a connection until it has logged in.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoginLimits {
+    pub(crate) request_bytes_max: usize,
+    pub(crate) deadline: Instant,
+}
+
 /// A running handler. It yields its result, and the part of its time that it spent waiting.
 pub(crate) type Handling = BoxFuture<'static, (Outcome, Waits)>;
 
@@ -45,6 +60,8 @@ pub(crate) enum Outcome {
     Nothing,
     /// The connection must close, for this reason: the protocol has no response for the case.
     Close(String),
+    /// A login has failed, and the handler has logged it. The connection closes after the response.
+    Last(Option<EncodedResponse>),
 }
 
 /// The set of APIs that a listener serves.
@@ -65,5 +82,6 @@ pub(crate) struct ConnectionContext {
     pub(crate) kind: ListenerKind,
     /// The listener's name, which selects the endpoints in a Metadata response.
     pub(crate) listener: String,
+    /// The principal, unless the listener uses SASL.
     pub(crate) principal: Principal,
 }

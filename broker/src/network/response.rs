@@ -63,6 +63,12 @@ impl EncodedResponse {
         Self { chunks: encoder.chunks.finish(), permit, errors: encoder.errors }
     }
 
+    /// A frame without a response header: a token after a SaslHandshake of version 0.
+    pub(crate) fn bare(bytes: Bytes) -> Self {
+        let chunks = if bytes.is_empty() { Vec::new() } else { vec![bytes] };
+        Self { chunks, permit: MemoryPermit::default(), errors: ErrorCounts::new() }
+    }
+
     /// The response as one buffer, for embedding in an Envelope response.
     pub(crate) fn into_bytes(self) -> Bytes {
         match <[Bytes; 1]>::try_from(self.chunks) {

@@ -22,6 +22,10 @@ const QUORUM_REQUEST_BYTES_MAX: usize = 100 << 20;
 /// The memory budget for the responses of all connections. Fetch responses shrink as it fills.
 const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
 
+/// The memory budget for the requests of connections that have yet to log in, for each kind of
+/// listener. It is separate, so that such connections cannot delay the requests of the others.
+const LOGIN_MEMORY_BYTES: usize = 16 << 20;
+
 /// State shared by all listeners and connections of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct SocketServer {
@@ -38,6 +42,8 @@ pub(crate) struct SocketServer {
     connections_accepted: Arc<AtomicU64>,
     request_memory: MemoryBudget,
     controller_request_memory: MemoryBudget,
+    login_memory: MemoryBudget,
+    controller_login_memory: MemoryBudget,
     pub(crate) response_memory: MemoryBudget,
 }
 
@@ -61,6 +67,8 @@ impl SocketServer {
             connections_accepted: Arc::default(),
             request_memory: MemoryBudget::new(queued_max),
             controller_request_memory: MemoryBudget::new(queued_max.max(QUORUM_REQUEST_BYTES_MAX)),
+            login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
+            controller_login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
             response_memory: MemoryBudget::new(RESPONSE_MEMORY_BYTES),
         }
     }
@@ -75,6 +83,14 @@ impl SocketServer {
         match kind {
             ListenerKind::Broker => &self.request_memory,
             ListenerKind::Controller => &self.controller_request_memory,
+        }
+    }
+
+    /// The request memory budget of the connections that have yet to log in.
+    pub(super) fn login_memory(&self, kind: ListenerKind) -> &MemoryBudget {
+        match kind {
+            ListenerKind::Broker => &self.login_memory,
+            ListenerKind::Controller => &self.controller_login_memory,
         }
     }
 

@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, quota::QuotaManager},
+    security::{Audit, Authenticator, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -32,6 +32,7 @@ pub(super) fn assemble(
     cluster_id: String,
     log_dirs: LogManager,
     controller: Option<Arc<Controller>>,
+    authenticator: Authenticator,
 ) -> Broker {
     let shutdown = ShutdownPhases::default();
     let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
@@ -62,6 +63,7 @@ pub(super) fn assemble(
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
     Broker {
+        authenticator,
         authorizer,
         controller_authorizer,
         socket_server: SocketServer::new(

@@ -200,6 +200,8 @@ bugs! {
     BalancerIgnoresOutage,
     /// A broker reports `throttle_time_ms`, but keeps serving the connection (KIP-219).
     ThrottledConnectionKeepsReading,
+    /// A SASL session still serves requests after its expiry, without re-authentication (KIP-368).
+    SessionOutlivesExpiry,
 }
 
 #[cfg(not(museum))]

@@ -4,11 +4,16 @@
 
 mod client;
 pub mod jaas;
+pub mod jwt;
 mod mechanism;
 pub mod oauthbearer;
 pub mod plain;
 pub mod scram;
 mod server;
+pub mod session;
+
+#[cfg(test)]
+mod tests;
 
 pub use client::{Client, ClientError, ClientStep, Login, LoginError};
 pub use mechanism::Mechanism;

@@ -25,21 +25,29 @@ impl Users {
         self.0.is_empty()
     }
 
-    /// Checks a client's message. An unknown user costs the same work as a wrong password.
-    pub(crate) fn authenticate(&self, message: &[u8]) -> Result<Identity, Failure> {
-        let [authorization_id, name, password] =
-            parse(message).ok_or_else(|| Failure::new(None, Reason::Malformed))?;
-        let fail = |reason| Err(Failure::new(Some(name), reason));
-        if !authorization_id.is_empty() && authorization_id != name {
-            return fail(Reason::OtherAuthorizationId);
-        }
+    /// Checks a name and a password. An unknown user costs the same work as a wrong password.
+    ///
+    /// # Errors
+    /// The reason, which the client must not learn.
+    pub fn verify(&self, name: &str, password: &str) -> Result<(), Reason> {
         let (given, expected) = (hash(password), self.0.get(name));
         let is_equal = std::hint::black_box(*expected.unwrap_or(&given) == given);
         match expected {
-            Some(_) if is_equal => Ok(Identity::user(name)),
-            Some(_) => fail(Reason::WrongPassword),
-            None => fail(Reason::UnknownUser),
+            Some(_) if is_equal && !password.is_empty() => Ok(()),
+            Some(_) => Err(Reason::WrongPassword),
+            None => Err(Reason::UnknownUser),
         }
+    }
+
+    /// Checks a client's message.
+    pub(crate) fn authenticate(&self, message: &[u8]) -> Result<Identity, Failure> {
+        let [authorization_id, name, password] =
+            parse(message).ok_or_else(|| Failure::new(None, Reason::Malformed))?;
+        let fail = |reason| Failure::new(Some(name), reason);
+        if !authorization_id.is_empty() && authorization_id != name {
+            return Err(fail(Reason::OtherAuthorizationId));
+        }
+        self.verify(name, password).map(|()| Identity::user(name)).map_err(fail)
     }
 }
 

@@ -95,6 +95,14 @@ pub enum Reason {
     InvalidToken(&'static str),
     #[error("invalid bearer token: the JWKS has no key for its key id and algorithm")]
     UnknownSigningKey,
+    #[error("the listener has not enabled this mechanism")]
+    UnsupportedMechanism,
+    #[error("SaslHandshake and SaslAuthenticate are out of order")]
+    OutOfOrder,
+    #[error("a re-authentication cannot change the mechanism")]
+    OtherMechanism,
+    #[error("a re-authentication cannot change the principal")]
+    OtherPrincipal,
 }
 
 impl Failure {
@@ -127,13 +135,13 @@ impl Failure {
 }
 
 /// The server's side of one exchange.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Server {
     mechanism: Mechanism,
     state: State,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum State {
     Started(Nonce),
     SentScramFirst(Box<SentFirst>),

@@ -11,6 +11,7 @@ mod connection_limits;
 mod def;
 mod group;
 mod layers;
+mod sasl_keys;
 mod topic;
 mod topic_keys;
 mod value;
@@ -26,6 +27,7 @@ pub use connection_limits::{listener_limit_key, parse_host_limits};
 pub use def::{BrokerSynonym, ConfigDef, ConfigType, Effect, Importance, Unit, Update, Valid};
 pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
+pub use sasl_keys::is_sasl_key;
 pub use topic::{
     CleanupPolicy, CompressionType, TimestampType, TopicConfig, describe_topic, validate_topic,
 };

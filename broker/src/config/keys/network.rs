@@ -2,7 +2,6 @@
 
 const NOT_YET: &str = "not implemented yet";
 const NO_PURGATORY: &str = "delayed requests need no purging";
-const NO_SECURITY: &str = "TLS and authentication are not supported yet";
 
 metadata::config_keys! {
     /// Sockets, connections and requests.
@@ -40,9 +39,8 @@ metadata::config_keys! {
     "max.connection.creation.rate": Int = "2147483647", at_least(0), cluster_wide;
     /// The idle time after which a connection is closed, in milliseconds; -1 means never.
     "connections.max.idle.ms": Long = "600000";
-    /// The delay before a connection is closed after a failed authentication, in milliseconds.
-    "connection.failed.authentication.delay.ms": Int = "100",
-        at_least(0), low, ignored(NO_SECURITY);
+    /// The delay of the response to a failed SASL login, in milliseconds.
+    "connection.failed.authentication.delay.ms": Int = "100", at_least(0), low;
     /// The limit on queued requests. At the limit, the broker stops reading from connections.
     "queued.max.requests": Int = "500", at_least(1), high, ignored(NOT_YET);
     /// The memory limit for buffered requests, in bytes. At the limit, the broker stops reading

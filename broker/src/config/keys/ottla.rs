@@ -54,6 +54,8 @@ metadata::config_keys! {
     /// `controller.quorum.voters` bootstrap a new quorum. This keeps controllers that have all lost
     /// their disks from starting an empty cluster while those brokers are down.
     "ottla.quorum.bootstrap.brokers": List = "";
+    /// The time within which a new connection to a SASL listener must log in, in milliseconds.
+    "ottla.sasl.login.timeout.ms": Int = "10000", at_least(1);
     /// The number of metadata log entries between two snapshots.
     "ottla.metadata.snapshot.entries": Long = "2000", at_least(1);
     /// The number of metadata log entries retained behind a snapshot, so that a slightly lagging

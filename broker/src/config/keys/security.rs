@@ -1,6 +1,7 @@
 //! The keys of TLS, SASL and delegation tokens.
 
 const NO_SECURITY: &str = "TLS and authentication are not supported yet";
+const NO_KERBEROS: &str = "Kerberos is not supported";
 
 metadata::config_keys! {
     /// TLS, SASL and delegation tokens.
@@ -19,9 +20,9 @@ metadata::config_keys! {
         per_broker, plugin;
     /// Java classes that create security providers.
     "security.providers": String = null, low, plugin;
-    /// The session lifetime after which a client must reauthenticate, in milliseconds; 0 means
-    /// never.
-    "connections.max.reauth.ms": Long = "0", ignored(NO_SECURITY);
+    /// The lifetime of a SASL session, in milliseconds, within which the client must
+    /// re-authenticate. With 0, only the expiry of a token ends a session.
+    "connections.max.reauth.ms": Long = "0";
     /// Whether clients must present a certificate.
     "ssl.client.auth": String = "none",
         one_of(&["required", "requested", "none"]), per_broker, ignored(NO_SECURITY);
@@ -70,34 +71,40 @@ metadata::config_keys! {
     "ssl.cipher.suites": List = "", per_broker, ignored(NO_SECURITY);
     /// A Java class that creates TLS engines.
     "ssl.engine.factory.class": Class = null, low, per_broker, plugin;
-    /// The enabled SASL mechanisms.
-    "sasl.enabled.mechanisms": List = "GSSAPI", per_broker, ignored(NO_SECURITY);
+    /// The mechanisms of the SASL listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. The
+    /// default, Kerberos, stops a node with such a listener from starting.
+    "sasl.enabled.mechanisms": List = "GSSAPI";
     /// The SASL mechanism between brokers.
     "sasl.mechanism.inter.broker.protocol": String = "GSSAPI", per_broker, ignored(NO_SECURITY);
     /// The size limit of a request before authentication, in bytes.
-    "sasl.server.max.receive.size": Int = "524288", ignored(NO_SECURITY);
-    /// The JAAS login configuration.
-    "sasl.jaas.config": Password = null, per_broker, ignored(NO_SECURITY);
+    "sasl.server.max.receive.size": Int = "524288";
+    /// The JAAS entry with PLAIN's users and the node's own login. It takes the prefix
+    /// `listener.name.LISTENER.MECHANISM.`.
+    "sasl.jaas.config": Password = null;
     /// A Java class that checks clients' credentials.
-    "sasl.server.callback.handler.class": Class = null, plugin;
-    /// A Java class that provides the broker's own credentials.
-    "sasl.client.callback.handler.class": Class = null, plugin;
+    /// Any but Kafka's own stops a node that uses SASL from starting.
+    "sasl.server.callback.handler.class": Class = null;
+    /// A Java class that provides the node's own credentials.
+    /// Any but Kafka's own stops a node that uses SASL from starting.
+    "sasl.client.callback.handler.class": Class = null;
     /// A Java class that implements SASL login.
-    "sasl.login.class": Class = null, plugin;
+    /// Any but Kafka's own stops a node that uses SASL from starting.
+    "sasl.login.class": Class = null;
     /// A Java class that handles SASL login callbacks.
-    "sasl.login.callback.handler.class": Class = null, plugin;
+    /// Any but Kafka's own stops a node that uses SASL from starting.
+    "sasl.login.callback.handler.class": Class = null;
     /// The name of the service in Kerberos.
-    "sasl.kerberos.service.name": String = null, per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.service.name": String = null, ignored(NO_KERBEROS);
     /// The path of `kinit`.
-    "sasl.kerberos.kinit.cmd": String = "/usr/bin/kinit", per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.kinit.cmd": String = "/usr/bin/kinit", ignored(NO_KERBEROS);
     /// The fraction of a Kerberos ticket's lifetime after which it is renewed.
-    "sasl.kerberos.ticket.renew.window.factor": Double = "0.8", per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.ticket.renew.window.factor": Double = "0.8", ignored(NO_KERBEROS);
     /// The jitter of the Kerberos ticket renewal time.
-    "sasl.kerberos.ticket.renew.jitter": Double = "0.05", per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.ticket.renew.jitter": Double = "0.05", ignored(NO_KERBEROS);
     /// The minimum time between two Kerberos renewals, in milliseconds.
-    "sasl.kerberos.min.time.before.relogin": Long = "60000", per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.min.time.before.relogin": Long = "60000", ignored(NO_KERBEROS);
     /// The rules that map a Kerberos principal to a short name.
-    "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", per_broker, ignored(NO_SECURITY);
+    "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", ignored(NO_KERBEROS);
     /// The fraction of a token's lifetime after which it is refreshed.
     "sasl.login.refresh.window.factor": Double = "0.8", per_broker, ignored(NO_SECURITY);
     /// The jitter of the token refresh time.
@@ -118,8 +125,8 @@ metadata::config_keys! {
     "sasl.oauthbearer.jwt.retriever.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
         plugin;
     /// A Java class that checks tokens.
-    "sasl.oauthbearer.jwt.validator.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
-        plugin;
+    /// Any but Kafka's own stops a node that uses SASL from starting.
+    "sasl.oauthbearer.jwt.validator.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator";
     /// The scope of a token request.
     "sasl.oauthbearer.scope": String = null, ignored(NO_SECURITY);
     /// The client id of a token request.
@@ -152,26 +159,25 @@ metadata::config_keys! {
     /// A template file for assertions.
     "sasl.oauthbearer.assertion.template.file": String = null, ignored(NO_SECURITY);
     /// The claim of a token that holds the scope.
-    "sasl.oauthbearer.scope.claim.name": String = "scope", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.scope.claim.name": String = "scope", low, ignored("ACLs do not use scopes");
     /// The claim of a token that holds the subject.
-    "sasl.oauthbearer.sub.claim.name": String = "sub", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.sub.claim.name": String = "sub", low;
     /// The URL of the identity provider's token endpoint.
     "sasl.oauthbearer.token.endpoint.url": String = null, ignored(NO_SECURITY);
-    /// The URL of the JSON Web Key Set (JWKS) that verifies tokens.
-    "sasl.oauthbearer.jwks.endpoint.url": String = null, ignored(NO_SECURITY);
+    /// The `https://`, `http://` or `file:/` URL of the JSON Web Key Set (JWKS) that verifies tokens.
+    "sasl.oauthbearer.jwks.endpoint.url": String = null;
     /// The JWKS refresh interval, in milliseconds.
-    "sasl.oauthbearer.jwks.endpoint.refresh.ms": Long = "3600000", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.jwks.endpoint.refresh.ms": Long = "3600000", low;
     /// The initial backoff after a failed JWKS fetch, in milliseconds.
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": Long = "100", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms": Long = "100", low;
     /// The maximum backoff after a failed JWKS fetch, in milliseconds.
-    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": Long = "10000",
-        low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": Long = "10000", low;
     /// The tolerated clock skew between the broker and the identity provider, in seconds.
-    "sasl.oauthbearer.clock.skew.seconds": Int = "30", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.clock.skew.seconds": Int = "30", low;
     /// The audiences that a token may have.
-    "sasl.oauthbearer.expected.audience": List = "", low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.expected.audience": List = "", low;
     /// The issuer that a token must have.
-    "sasl.oauthbearer.expected.issuer": String = null, low, ignored(NO_SECURITY);
+    "sasl.oauthbearer.expected.issuer": String = null, low;
     /// The key that delegation tokens are signed with, the same on all nodes. Setting it enables
     /// tokens, and changing it invalidates all of them.
     "delegation.token.secret.key": Password = null;
@@ -183,7 +189,7 @@ metadata::config_keys! {
     /// milliseconds.
     "delegation.token.expiry.check.interval.ms": Long = "3600000", at_least(1), low;
     /// Whether tokens are accepted without a check of their audience.
-    "sasl.oauthbearer.allow.unverified.audience": Boolean = "false", ignored(NO_SECURITY);
+    "sasl.oauthbearer.allow.unverified.audience": Boolean = "false";
     /// Whether tokens are accepted without a check of their issuer.
-    "sasl.oauthbearer.allow.unverified.issuer": Boolean = "false", ignored(NO_SECURITY);
+    "sasl.oauthbearer.allow.unverified.issuer": Boolean = "false";
 }

@@ -15,7 +15,7 @@ use super::{
 use crate::{Accounts, Failure, Identity, Reason};
 
 /// A server that has sent its first message.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SentFirst {
     algorithm: Algorithm,
     name: String,

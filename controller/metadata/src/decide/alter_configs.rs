@@ -22,7 +22,7 @@ use crate::{
     ClusterImage, ConfigResource, MetadataRecord, ResourceType,
     config::{
         BrokerSynonym, CLIENT_METRICS_KEYS, ConfigDef, ConfigType, GROUP_KEYS, Layers, Overrides,
-        TopicConfig, Update, listener_limit_key, topic_key, validate_topic,
+        TopicConfig, Update, is_sasl_key, listener_limit_key, topic_key, validate_topic,
     },
     election::ElectionTrigger,
     record::ConfigRecord,
@@ -370,6 +370,9 @@ fn check_broker_key(
     }
     if !(1..=UNKNOWN_KEY_BYTES_MAX).contains(&key.len()) {
         return invalid(format!("A config name must have 1 to {UNKNOWN_KEY_BYTES_MAX} bytes."));
+    }
+    if is_sasl_key(key) {
+        return invalid(format!("Cannot update these configs dynamically: Set({key})"));
     }
     // Kafka stores unknown keys, which plugins may read.
     let Some(def) = (settings.broker_key)(listener_limit_key(key).unwrap_or(key)) else {

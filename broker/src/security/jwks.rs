@@ -1,0 +1,129 @@
+//! The signing keys of an identity provider, kept fresh.
+//!
+//! The keys are fetched at start, on a timer, and when a token names an unknown key. After a failed
+//! fetch the last keys stay, so that an outage of the provider does not stop valid logins.
+
+mod fetch;
+
+use std::{sync::Arc, time::Duration};
+
+use arc_swap::ArcSwap;
+use sasl::jwt::KeySet;
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
+use tracing::warn;
+
+use crate::{
+    config::{JwksSource, OAuthSettings},
+    metrics::Counter,
+    runtime::blocking,
+};
+
+/// The shortest time between two fetches for unknown keys. Any client can cause such a fetch.
+const UNKNOWN_KEY_INTERVAL_MIN: Duration = Duration::from_secs(10);
+
+/// The longest time for which a login waits for the fetch of its key.
+const UNKNOWN_KEY_WAIT_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct JwksCache {
+    settings: OAuthSettings,
+    keys: ArcSwap<KeySet>,
+    /// When an unknown key last caused a fetch. Every fetch holds the lock, so that an older
+    /// response cannot replace a newer one.
+    fetching: Arc<Mutex<Option<Instant>>>,
+    pub(crate) failed_fetches: Counter,
+}
+
+impl JwksCache {
+    /// Fetches the first keys. As in Kafka, a URL is retried for up to the maximum backoff.
+    pub(super) async fn load(settings: &OAuthSettings) -> Result<Arc<Self>, String> {
+        let (key, started) = (&settings.jwks_key, Instant::now());
+        let mut backoff = settings.retry_backoff;
+        let keys = loop {
+            let own = settings.clone();
+            let fetched = blocking::spawn(move || fetch::key_set(&own)).await;
+            let reason = match fetched.expect("fetching doesn't panic") {
+                Ok(keys) => break keys,
+                Err(reason) => reason,
+            };
+            if matches!(settings.jwks, JwksSource::File(_))
+                || started.elapsed() + backoff > settings.retry_backoff_max
+            {
+                return Err(format!("{key}: can't load the JWKS: {reason}"));
+            }
+            sleep(backoff).await;
+            backoff *= 2;
+        };
+        if keys.is_empty() {
+            return Err(format!(
+                "{key}: the JWKS has no key that can verify a token; it needs a signing key of the \
+                 type RSA (2048 bits or more), P-256, P-384 or Ed25519"
+            ));
+        }
+        Ok(Arc::new(Self {
+            settings: settings.clone(),
+            keys: ArcSwap::from_pointee(keys),
+            fetching: Arc::default(),
+            failed_fetches: Counter::default(),
+        }))
+    }
+
+    pub(crate) fn keys(&self) -> Arc<KeySet> {
+        self.keys.load_full()
+    }
+
+    /// Refreshes the keys on a timer. Never returns.
+    pub(super) async fn run(self: Arc<Self>) {
+        let OAuthSettings { refresh_interval, retry_backoff, retry_backoff_max, .. } =
+            self.settings;
+        let mut backoff: Option<Duration> = None;
+        loop {
+            sleep(backoff.map_or(refresh_interval, |it| it.min(refresh_interval))).await;
+            let lock = Arc::clone(&self.fetching).lock_owned().await;
+            let next = backoff.map_or(retry_backoff, |it| it * 2).min(retry_backoff_max);
+            backoff = (!self.refresh(lock).await).then_some(next);
+        }
+    }
+
+    /// A token has named an unknown key, perhaps a new one. Waits briefly for a fetch, if one is
+    /// running or allowed: clients do not retry a refused login.
+    pub(crate) async fn refresh_for_unknown_key(self: &Arc<Self>) {
+        let refreshing = async {
+            let mut last = Arc::clone(&self.fetching).lock_owned().await;
+            if last.is_none_or(|at| at.elapsed() >= UNKNOWN_KEY_INTERVAL_MIN) {
+                *last = Some(Instant::now());
+                self.refresh(last).await;
+            }
+        };
+        // A fetch that takes longer continues, for later logins.
+        let _finished = timeout(UNKNOWN_KEY_WAIT_MAX, refreshing).await;
+    }
+
+    /// Returns whether the fetch has succeeded. The job keeps `lock` even if the caller is dropped.
+    async fn refresh(self: &Arc<Self>, lock: impl Send + 'static) -> bool {
+        let cache = Arc::clone(self);
+        let job = blocking::spawn(move || {
+            let _lock = lock;
+            let key = cache.settings.jwks_key.as_str();
+            match fetch::key_set(&cache.settings) {
+                Ok(keys) => {
+                    // The provider has withdrawn its keys, so none of the old ones may stay.
+                    if keys.is_empty() {
+                        warn!(key, "the JWKS has no usable key; refusing all OAUTHBEARER logins");
+                    }
+                    cache.keys.store(Arc::new(keys));
+                    true
+                }
+                Err(reason) => {
+                    cache.failed_fetches.increment();
+                    warn!(key, reason, "JWKS refresh failed; keeping the current keys");
+                    false
+                }
+            }
+        });
+        job.await.unwrap_or(false)
+    }
+}
