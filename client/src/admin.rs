@@ -17,6 +17,7 @@ mod offsets;
 mod partitions;
 mod producers;
 mod quorum;
+mod quotas;
 mod reassignments;
 mod records;
 mod topics;
@@ -42,6 +43,7 @@ pub use self::{
     hanging::{TRANSACTION_STATE_TOPIC, TransactionSearch},
     producers::{OpenTransaction, PartitionProducers},
     quorum::Quorum,
+    quotas::{QuotaChanges, Quotas},
     reassignments::{
         PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets,
     },
@@ -190,7 +192,9 @@ impl Admin {
                 results.insert(resource, result.map(|()| value));
             }
             let Some(error) = retriable else { break };
-            if retries.back_off_if_retriable(error).await.is_err() {
+            if self.is_throttled_beyond(&error, retries.time_left()).await
+                || retries.back_off_if_retriable(error).await.is_err()
+            {
                 break;
             }
         }

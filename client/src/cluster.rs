@@ -18,7 +18,7 @@ use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicName, TopicPartition,
     api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     backoff::{Backoff, Throttle},
@@ -532,7 +532,7 @@ impl Cluster {
         // Every metadata lookup waits for this request, so give up on an unresponsive broker early
         // and try another. Other requests on the connection keep their own timeouts.
         let limit = self.options().connection.connect_timeout;
-        let Ok(response) = timeout(limit, connection.call(&request)).await else {
+        let Some(response) = connection.within(limit, connection.call(&request)).await else {
             *open = None;
             return Err(Error::from_code(ErrorCode::RequestTimedOut, "Metadata", None));
         };
@@ -635,6 +635,11 @@ pub(crate) struct Retries<'a> {
 }
 
 impl Retries<'_> {
+    /// The time until retries end.
+    pub(crate) fn time_left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
     /// Sleeps until the next attempt is due.
     ///
     /// # Errors

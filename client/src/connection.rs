@@ -5,6 +5,7 @@
 //! and fails all pending requests with the reason. Reconnecting is left to [`crate::Cluster`].
 
 mod driver;
+mod throttle;
 
 use std::{
     collections::BTreeMap,
@@ -92,6 +93,7 @@ struct ConnectionState {
     ended: OnceLock<Error>,
     /// Makes the driver close the connection.
     abandoned: tokio::sync::Notify,
+    throttle: throttle::Throttle,
 }
 
 /// An encoded request that waits to be written.
@@ -203,6 +205,7 @@ impl Connection {
             permits,
             ended: OnceLock::new(),
             abandoned: tokio::sync::Notify::new(),
+            throttle: throttle::Throttle::default(),
         });
         tokio::spawn(driver::run(stream, outgoing, state.clone(), options.response_bytes_max));
         let correlation_id = AtomicI32::new(0);
@@ -477,6 +480,7 @@ impl<R: Request> ResponseFuture<R> {
         let mut from = Reader::new(self.bytes().await?);
         ResponseHeader::read::<R::Response>(&mut from, version)
             .and_then(|_| R::Response::read(&mut from, version))
+            .map(|response| shared.state.throttle.observe(response))
             .map_err(|source| shared.state.malformed::<R::Response>(version, source))
     }
 

@@ -183,6 +183,7 @@ planted_bugs! {
     broker_accepts_older_generation,
     balancer_reacts_to_restart,
     balancer_ignores_outage,
+    throttled_connection_keeps_reading,
 }
 
 /// The bug with this name or code, ignoring case.

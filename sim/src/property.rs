@@ -157,6 +157,8 @@ properties! {
     RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",
     /// The balancer moves nothing in an even cluster, during a restart, or during a large outage.
     BALANCER_RESTRAINT: "balancer-restraint" = "balancer-restraint",
+    /// A throttled client finishes at about the rate of its quota.
+    QUOTA_RATE: "quota-rate" = "quota-rate",
 }
 
 /// The name of the property with this id.

@@ -28,6 +28,7 @@ mod owners;
 mod partition_fixture;
 mod power_loss;
 mod quorum;
+mod quotas;
 mod raw_producer;
 mod reassignment;
 mod rebalances;
@@ -179,6 +180,11 @@ scenarios! {
     LOST_RESPONSES on (owners::with_long_sessions) {
         owners::lost_heartbeat_responses_fence_no_member,
     }
+    QUOTAS on (quotas::three_nodes) {
+        quotas::throttled_producer_and_consumer_finish_across_failover,
+        quotas::producer_without_acks_is_held_to_its_quota,
+        quotas::throttled_admin_creates_all_topics_across_failover,
+    }
     THROTTLES on (throttles::four_brokers) {
         throttles::listed_replicas_catch_up_at_the_throttled_rate,
         throttles::throttled_move_ends_under_load_without_delaying_producers,
@@ -311,6 +317,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     OFFSETS_LOG,
     OFFSET_EXPIRY,
     LOST_RESPONSES,
+    QUOTAS,
     THROTTLES,
     RACKS,
     FIVE_BROKERS,

@@ -112,6 +112,16 @@ metrics! {
         ACLS: Gauge = "ottla_acls";
     }
 
+    "Every node: quotas" {
+        /// Requests that a client quota delayed or refused, and connections that it closed. `quota` is
+        /// the key, such as `producer_byte_rate`.
+        QUOTA_THROTTLED: Counter = "ottla_quota_throttled" { quota };
+        /// The sum of the delays of those requests and connections.
+        QUOTA_THROTTLE_TIME: Counter = "ottla_quota_throttle_seconds" { quota };
+        /// Connections that start no request until their delay has passed.
+        QUOTA_MUTED_CONNECTIONS: Gauge = "ottla_quota_muted_connections";
+    }
+
     "Brokers: partitions and replication" {
         /// Replicas assigned to this broker.
         PARTITIONS: Gauge = "kafka_server_replicamanager_partitioncount";

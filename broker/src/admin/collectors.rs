@@ -8,6 +8,7 @@ mod groups;
 mod logins;
 mod logs;
 mod process;
+mod quotas;
 mod replicas;
 mod requests;
 mod security;
@@ -50,6 +51,7 @@ pub(super) async fn scrape(
         balancer::write(controller, &mut page);
     }
     requests::write(&broker.metrics, &mut page);
+    quotas::write(&broker.metrics, &mut page);
     logins::write(&broker.authenticator, &mut page);
     security::write(broker, &mut page);
     page.finish()

@@ -125,6 +125,11 @@ impl Family<'_> {
         self.write_sample("", &[], None, &seconds(value));
     }
 
+    /// Writes a time as a sample with labels.
+    pub(super) fn sample_seconds(&mut self, label_values: &[&str], value: Duration) {
+        self.write_sample("", label_values, None, &seconds(value));
+    }
+
     /// Writes the cumulative buckets, the sum and the count of a histogram.
     pub(super) fn histogram(&mut self, label_values: &[&str], histogram: &HistogramSnapshot) {
         debug_assert_eq!(label_values.len(), self.labels.len(), "labels of {}", self.name);

@@ -34,6 +34,7 @@ mod perf;
 mod probe;
 mod process;
 mod produce;
+mod quotas;
 mod reassign;
 mod recover;
 mod topics;

@@ -53,6 +53,7 @@ mod pipelining;
 mod produce;
 mod producers;
 mod quorum_start;
+mod quotas;
 mod reassignment;
 mod released_data;
 mod replaced_directories;

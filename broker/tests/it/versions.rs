@@ -6,6 +6,7 @@ use protocol::{
     BrokerId, ErrorCode, Message, Offset, Request,
     api::{
         add_raft_voter::AddRaftVoterRequest,
+        alter_client_quotas::AlterClientQuotasRequest,
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         alter_replica_log_dirs::AlterReplicaLogDirsRequest,
@@ -21,6 +22,7 @@ use protocol::{
         delete_topics::DeleteTopicsRequest,
         describe_acls::DescribeAclsRequest,
         describe_balancer::DescribeBalancerRequest,
+        describe_client_quotas::DescribeClientQuotasRequest,
         describe_cluster::{DescribeClusterRequest, ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS},
         describe_configs::DescribeConfigsRequest,
         describe_groups::DescribeGroupsRequest,
@@ -108,6 +110,8 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (45, 0, 1),
     (46, 0, 0),
     (47, 0, 0),
+    (48, 0, 1),
+    (49, 0, 1),
     (50, 0, 0),
     (51, 0, 0),
     (55, 0, 2),
@@ -216,6 +220,8 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, OffsetCommitRequest::default()).await;
     call_at_every_version(&mut c, OffsetFetchRequest::default()).await;
     call_at_every_version(&mut c, OffsetDeleteRequest::default()).await;
+    call_at_every_version(&mut c, DescribeClientQuotasRequest::default()).await;
+    call_at_every_version(&mut c, AlterClientQuotasRequest::default()).await;
     call_at_every_version(&mut c, DescribeGroupsRequest::default()).await;
     call_at_every_version(&mut c, ListGroupsRequest::default()).await;
     call_at_every_version(&mut c, DeleteGroupsRequest::default()).await;

@@ -11,10 +11,12 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     select,
     sync::{Notify, mpsc},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until},
 };
 
-use super::{CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream};
+use super::{
+    CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream, throttle::Throttle,
+};
 use crate::frame::{FrameReader, write_frame};
 
 /// Drives the connection until it closes, then fails all pending requests.
@@ -25,7 +27,7 @@ pub(super) async fn run(
     response_bytes_max: usize,
 ) {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let in_flight = InFlight::default();
+    let in_flight = InFlight::new(&state.throttle);
     let reason = select! {
         biased;
         reason = read(&mut reader, &in_flight, response_bytes_max) => Some(reason),
@@ -50,7 +52,7 @@ pub(super) async fn run(
 }
 
 /// Matches responses to requests until an error occurs.
-async fn read<S>(stream: &mut S, in_flight: &InFlight, response_bytes_max: usize) -> Disconnect
+async fn read<S>(stream: &mut S, in_flight: &InFlight<'_>, response_bytes_max: usize) -> Disconnect
 where
     S: AsyncRead + Unpin,
 {
@@ -77,12 +79,13 @@ where
 async fn write<S>(
     stream: &mut S,
     outgoing: &mut mpsc::UnboundedReceiver<Outgoing>,
-    in_flight: &InFlight,
+    in_flight: &InFlight<'_>,
 ) -> Option<Disconnect>
 where
     S: AsyncWrite + Unpin,
 {
     while let Some(Outgoing { chunks, pending }) = outgoing.recv().await {
+        in_flight.throttle.wait().await;
         let (api, after, deadline) = (pending.api, pending.timeout, pending.deadline);
         // Register the request first: the response may arrive before the write completes.
         if pending.expects_response {
@@ -90,22 +93,21 @@ where
         } else {
             *in_flight.oneway() = Some(pending);
         }
-        let left = deadline.saturating_duration_since(Instant::now());
-        match timeout(left, write_frame(stream, &chunks)).await {
-            Ok(Ok(())) => {
+        match in_flight.throttle.limit(deadline, after, write_frame(stream, &chunks)).await {
+            Some(Ok(())) => {
                 if let Some(oneway) = in_flight.oneway().take() {
                     oneway.complete(Ok(Bytes::new()));
                 }
             }
-            Ok(Err(error)) => return Some(error.into()),
-            Err(_) => return Some(Disconnect::TimedOut { api, after }),
+            Some(Err(error)) => return Some(error.into()),
+            None => return Some(Disconnect::TimedOut { api, after }),
         }
     }
     None
 }
 
 /// Returns when a request in flight is past its deadline.
-async fn wait_for_timeout(in_flight: &InFlight) -> Disconnect {
+async fn wait_for_timeout(in_flight: &InFlight<'_>) -> Disconnect {
     loop {
         let Some((deadline, expired)) = in_flight.earliest() else {
             in_flight.deadline_changed.notified().await;
@@ -125,8 +127,8 @@ async fn wait_for_timeout(in_flight: &InFlight) -> Disconnect {
 }
 
 /// The requests that wait for a response, in send order.
-#[derive(Default)]
-struct InFlight {
+struct InFlight<'a> {
+    throttle: &'a Throttle,
     pending: Mutex<VecDeque<PendingRequest>>,
     /// The request being written, if it expects no response.
     oneway: Mutex<Option<PendingRequest>>,
@@ -134,10 +136,20 @@ struct InFlight {
     deadline_changed: Notify,
 }
 
-impl InFlight {
+impl<'a> InFlight<'a> {
+    fn new(throttle: &'a Throttle) -> Self {
+        let (pending, oneway, deadline_changed) = Default::default();
+        Self { throttle, pending, oneway, deadline_changed }
+    }
+
+    fn deadline(&self, request: &PendingRequest) -> Instant {
+        self.throttle.extend(request.deadline, request.timeout)
+    }
+
     fn push(&self, request: PendingRequest) {
         let mut pending = self.pending();
-        let is_earliest = pending.iter().all(|other| request.deadline < other.deadline);
+        let is_earliest =
+            pending.iter().all(|other| self.deadline(&request) < self.deadline(other));
         pending.push_back(request);
         if is_earliest {
             self.deadline_changed.notify_one();
@@ -163,9 +175,9 @@ impl InFlight {
     /// The earliest deadline, and the disconnect reason to report when it passes.
     fn earliest(&self) -> Option<(Instant, Disconnect)> {
         let pending = self.pending();
-        let request = pending.iter().min_by_key(|request| request.deadline)?;
+        let request = pending.iter().min_by_key(|request| self.deadline(request))?;
         let reason = Disconnect::TimedOut { api: request.api, after: request.timeout };
-        Some((request.deadline, reason))
+        Some((self.deadline(request), reason))
     }
 
     fn take_all(&self) -> VecDeque<PendingRequest> {

@@ -177,6 +177,27 @@ async fn pipelined_responses_reach_their_callers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn throttle_time_holds_back_requests_and_extends_their_timeouts() {
+    let (connection, mut broker) = connected(options()).await;
+    let throttled = connection.send(&numbered(60_000)).await.unwrap();
+    let in_flight = connection.send(&numbered(0)).await.unwrap();
+    let (first, second) = (broker.metadata().await, broker.metadata().await);
+    broker.respond_with_number(first).await;
+    throttled.response().await.unwrap();
+    let started = Instant::now();
+    assert_eq!(connection.throttle_time(), Duration::from_secs(60));
+
+    let unanswered = connection.send(&numbered(0)).await.unwrap();
+    broker.metadata().await;
+    assert_eq!(started.elapsed().as_secs(), 60);
+    broker.respond_with_number(second).await;
+    in_flight.response().await.unwrap();
+    let error = unanswered.response().await.unwrap_err();
+    assert!(matches!(reason(error), Disconnect::TimedOut { .. }));
+    assert_eq!(started.elapsed().as_secs(), 65);
+}
+
+#[tokio::test(start_paused = true)]
 async fn in_flight_requests_are_limited() {
     let options = ConnectionOptions { in_flight_max: 2, ..options() };
     let (connection, mut broker) = connected(options).await;

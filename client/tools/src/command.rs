@@ -5,7 +5,7 @@ use std::{future, mem};
 use clap::Subcommand;
 
 use crate::{
-    Context, Error, acl, cluster, config, consume, group, perf, probe, produce, topic, txn,
+    Context, Error, acl, cluster, config, consume, group, perf, probe, produce, quota, topic, txn,
 };
 
 /// A parsed client command.
@@ -26,6 +26,8 @@ pub enum Command {
     Txn(txn::Txn),
     /// Describe, set and unset configurations of topics and brokers.
     Config(config::Config),
+    /// List, set and delete client quotas, and show which of them apply to a client.
+    Quota(quota::Quota),
     /// List, add and remove ACLs, and show why an access is allowed or denied.
     Acl(acl::Acl),
     /// Show the cluster's id, brokers, features, health and quorum.
@@ -46,6 +48,7 @@ impl Command {
             Self::Txn(txn) => cancel_on_stop(context, |context| txn.run(context)).await,
             Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
             Self::Acl(acl) => cancel_on_stop(context, |context| acl.run(context)).await,
+            Self::Quota(quota) => cancel_on_stop(context, |context| quota.run(context)).await,
             Self::Cluster(cluster) => {
                 let is_endless = cluster.is_endless();
                 match cancel_on_stop(context, |context| cluster.run(context)).await {

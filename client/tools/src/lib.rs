@@ -21,6 +21,7 @@ mod probe;
 mod produce;
 mod producer_flags;
 mod progress;
+mod quota;
 mod reassignments;
 mod setting;
 mod time;

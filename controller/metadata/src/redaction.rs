@@ -33,6 +33,7 @@ impl ClusterImage {
             }
         }
         records.extend(self.acl_records());
+        records.extend(self.client_quotas().to_records().map(MetadataRecord::from));
         let next_producer_id = self.next_producer_id();
         records.push(ProducerIdsRecord { next_producer_id, ..Default::default() }.into());
         records

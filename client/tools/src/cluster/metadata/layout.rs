@@ -9,7 +9,7 @@ use metadata::{
     LeaderRecoveryState, MetadataRecord, ResourceType,
     record::{AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
 };
-use protocol::{BrokerId, TopicId, TopicName, Uuid};
+use protocol::{BrokerId, TopicId, TopicName, Uuid, quota::QuotaEntity};
 
 use super::tree::Node;
 use crate::output::ids_cell;
@@ -25,6 +25,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut broker_configs: BTreeMap<String, Configs> = BTreeMap::new();
     let (mut group_configs, mut subscriptions) = (BTreeMap::new(), BTreeMap::new());
     let mut acls: BTreeMap<String, Vec<Node>> = BTreeMap::new();
+    let mut quotas: BTreeMap<String, Vec<(String, Node)>> = BTreeMap::new();
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
@@ -33,6 +34,10 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
             MetadataRecord::Partition(it) => partitions.entry(it.topic_id).or_default().push(it),
             MetadataRecord::Acl(AclRecord(it)) => {
                 acls.entry(it.principal.clone()).or_default().push(Node::value(it.to_string()));
+            }
+            MetadataRecord::ClientQuota(it) => {
+                let entity = QuotaEntity::from_wire(&it.entity).unwrap_or_default();
+                quotas.entry(entity.to_string()).or_default().push((it.key, Node::value(it.value)));
             }
             MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
@@ -78,6 +83,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
                 acls.into_iter().map(|(principal, own)| (principal, Node::list((1..).zip(own)))),
             ),
         ),
+        ("quotas", Node::list(quotas.into_iter().map(|(entity, own)| (entity, Node::list(own))))),
         ("producer_ids", Node::fields([("next_block_start", Node::value(next_producer_id))])),
     ])
 }
