@@ -133,6 +133,8 @@ fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
     for CreatableTopicResult { name, error_code, error_message, .. } in response.topics {
         match error_code {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => created.push(name),
+            // The controller logs throttling, at a bounded rate.
+            ErrorCode::ThrottlingQuotaExceeded => {}
             error => {
                 let reason = error_message.unwrap_or_default();
                 warn!(topic = %name, %error, reason, "automatic topic creation failed");

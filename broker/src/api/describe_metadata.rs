@@ -38,6 +38,9 @@ pub(super) async fn handle(
     let mut response = DescribeMetadataResponse { index, ..DescribeMetadataResponse::default() };
     if request.first_topic.is_none() {
         let mut records = image.redacted_cluster_records(broker_key);
+        if !context.may_see(&broker, Operation::DescribeConfigs, Resource::Cluster) {
+            records.retain(|record| !matches!(record, MetadataRecord::ClientQuota(_)));
+        }
         hide_config_values(&broker, &context, &mut records);
         response.records = RecordBatch::pack(&records, level).records;
     }
