@@ -1,1 +1,44 @@
-//! TLS with Kafka's `ssl.*` settings: key stores, trust stores and principal mapping.
+#![doc = include_str!("../README.md")]
+#![warn(missing_docs)]
+
+mod acceptor;
+mod certificate;
+mod connector;
+mod der;
+mod distinguished_name;
+mod error;
+pub mod generate;
+mod handshake_error;
+mod pacing;
+mod principal_mapping;
+mod protocols;
+mod settings;
+mod stores;
+mod stream;
+mod verifier;
+
+#[cfg(test)]
+mod tests;
+
+pub use acceptor::{Accepted, Acceptor};
+pub use certificate::Certificate;
+pub use connector::Connector;
+pub use error::Error;
+pub use handshake_error::{HandshakeError, is_refusal};
+pub use principal_mapping::PrincipalMapping;
+pub use protocols::provider;
+pub use settings::{ClientAuth, KEYS, Settings};
+pub use stores::{Fingerprint, Stores, trusted_certificates};
+pub use stream::Stream;
+
+/// The entry point of the JKS fuzz target: reads a store, with and without its integrity check, and
+/// decrypts its keys.
+#[doc(hidden)]
+pub fn fuzz_jks(bytes: &[u8], password: &str) {
+    let _checked = stores::jks::read(bytes, Some(password));
+    for entry in stores::jks::read(bytes, None).unwrap_or_default() {
+        if let stores::jks::Entry::Key { protected_key, .. } = entry {
+            let _key = stores::jks::decrypt_key(protected_key, password);
+        }
+    }
+}

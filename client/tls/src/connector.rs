@@ -1,0 +1,119 @@
+//! The client side of TLS.
+
+use std::{
+    fmt, io,
+    net::Ipv4Addr,
+    sync::{Arc, PoisonError, RwLock},
+};
+
+use rustls::{
+    ClientConfig, SignatureScheme,
+    client::{ResolvesClientCert, Resumption},
+    pki_types::ServerName,
+    sign::CertifiedKey,
+};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+
+use crate::{
+    Error, HandshakeError, Settings, Stores, Stream, stores::Identity, stream::ReadAhead,
+    verifier::Verifier,
+};
+
+/// Opens TLS connections. Clones share their configuration.
+#[derive(Clone)]
+pub struct Connector {
+    config: Arc<RwLock<Arc<ClientConfig>>>,
+}
+
+impl Connector {
+    /// Loads the stores that the settings name, or the system's roots. It blocks.
+    ///
+    /// # Errors
+    /// The setting that cannot be honoured.
+    pub fn new(settings: &Settings) -> Result<Self, Error> {
+        Self::with_stores(settings, &Stores::load(settings)?)
+    }
+
+    /// Like [`Self::new`], with stores that are already loaded.
+    ///
+    /// # Errors
+    /// There is no trusted certificate.
+    pub fn with_stores(settings: &Settings, stores: &Stores) -> Result<Self, Error> {
+        let verifier = Verifier {
+            trust: stores.trust()?,
+            requires_certificate: true,
+            verifies_host_names: settings.verifies_host_names(),
+        };
+        let mut config = ClientConfig::builder_with_provider(settings.client_suites.provider())
+            .with_protocol_versions(&settings.client_suites.versions())
+            .map_err(|error| Error::new("ssl.cipher.suites", error.to_string()))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(Arc::new(Keys(stores.identities.clone())));
+        // Connections are long-lived, and each should verify the server's current certificate.
+        config.resumption = Resumption::disabled();
+        Ok(Self { config: Arc::new(RwLock::new(Arc::new(config))) })
+    }
+
+    /// Gives later handshakes of this connector and its clones the configuration of `newer`.
+    /// Established connections are not affected.
+    pub fn replace(&self, newer: &Self) {
+        let config = newer.config();
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+    }
+
+    fn config(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Performs the handshake with the server `host`, a name or an address. There is no timeout:
+    /// the caller must add one.
+    ///
+    /// # Errors
+    /// A message for the user. [`is_refusal`](crate::is_refusal) tells whether a retry is futile.
+    pub async fn connect<IO>(&self, host: &str, io: IO) -> io::Result<Stream<IO>>
+    where
+        IO: AsyncRead + AsyncWrite + Unpin,
+    {
+        // No certificate names the placeholder, so it passes only with verification turned off.
+        let name = ServerName::try_from(host.to_owned())
+            .unwrap_or_else(|_| ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into()));
+        let io = ReadAhead::new(io, Vec::new());
+        let handshake = Box::pin(TlsConnector::from(self.config()).connect(name, io));
+        handshake.await.map(Stream::new).map_err(|error| match HandshakeError::from_io(error) {
+            HandshakeError::Io(error) => io::Error::new(
+                error.kind(),
+                format!(
+                    "the connection ended during the TLS handshake ({error}); check that the \
+                     listener uses SSL or SASL_SSL"
+                ),
+            ),
+            refusal => io::Error::new(io::ErrorKind::InvalidData, refusal),
+        })
+    }
+}
+
+impl fmt::Debug for Connector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connector").finish_non_exhaustive()
+    }
+}
+
+/// Chooses a key whose issuer the server names. Unlike Java it otherwise presents the first key,
+/// so that the server's log says why the certificate is refused.
+#[derive(Debug)]
+struct Keys(Vec<Identity>);
+
+impl ResolvesClientCert for Keys {
+    fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        let usable = || self.0.iter().filter(|own| own.key.key.choose_scheme(schemes).is_some());
+        let is_named =
+            |own: &&Identity| own.chain.iter().any(|it| issuers.contains(&&it.issuer_der[..]));
+        usable().find(is_named).or_else(|| usable().next()).map(|own| Arc::clone(&own.key))
+    }
+
+    fn has_certs(&self) -> bool {
+        !self.0.is_empty()
+    }
+}

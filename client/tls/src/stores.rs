@@ -1,0 +1,349 @@
+//! Loads a key store and a trust store. The format is told from the content, because Java also
+//! reads PKCS12 under the default type JKS.
+
+pub(crate) mod jks;
+mod pem;
+mod pkcs12;
+
+use std::{
+    fs,
+    io::{self, Read as _},
+    path::Path,
+    sync::Arc,
+};
+
+use aws_lc_rs::digest;
+use protocol::Secret;
+use rustls::{pki_types::PrivateKeyDer, sign::CertifiedKey};
+
+use crate::{
+    Certificate, ClientAuth, Error, Settings,
+    certificate::Role,
+    der, provider,
+    settings::{
+        KEY_PASSWORD, KEYSTORE_CHAIN, KEYSTORE_KEY, KEYSTORE_LOCATION, KEYSTORE_PASSWORD,
+        KeySource, TRUSTSTORE_CERTIFICATES, TRUSTSTORE_LOCATION, TRUSTSTORE_PASSWORD, TrustSource,
+    },
+    verifier::Trust,
+};
+
+/// The size limit of a store. The bundle of all public roots has about 200 KB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// A private key with its certificate chain, the own certificate first.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    pub(crate) key: Arc<CertifiedKey>,
+    pub(crate) chain: Vec<Certificate>,
+}
+
+/// The content of a key store and a trust store.
+#[derive(Clone, Debug)]
+pub struct Stores {
+    pub(crate) identities: Vec<Identity>,
+    /// Empty if no trust store is configured.
+    trusted: Vec<Certificate>,
+}
+
+/// The reason why a store can't be read. It decides which key the error names.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum StoreError {
+    Content(String),
+    StorePassword,
+    KeyPassword,
+}
+
+impl StoreError {
+    fn content(reason: &str) -> Self {
+        Self::Content(reason.to_owned())
+    }
+
+    fn of(self, store: &str, key: &'static str, password_key: &'static str) -> Error {
+        match self {
+            Self::Content(reason) => Error::new(key, format!("{store} {reason}")),
+            Self::StorePassword => Error::new(
+                password_key,
+                format!("the password of {store} is missing or wrong, or the file is damaged"),
+            ),
+            Self::KeyPassword => Error::new(
+                KEY_PASSWORD,
+                format!("the password of the private key in {store} is missing or wrong"),
+            ),
+        }
+    }
+}
+
+enum Format {
+    Jks,
+    Pkcs12,
+    Pem,
+}
+
+impl Format {
+    fn of(bytes: &[u8]) -> Result<Self, StoreError> {
+        match bytes {
+            [] => Err(StoreError::content("is empty")),
+            [0xfe, 0xed, 0xfe, 0xed, ..] => Ok(Self::Jks),
+            [0xce, 0xce, 0xce, 0xce, ..] => Err(StoreError::content(
+                "is a JCEKS store; convert it with keytool -importkeystore -deststoretype PKCS12",
+            )),
+            // A long form of the length: in text, `0` is followed by ASCII.
+            [der::SEQUENCE, 0x80..=0x84, ..] if Certificate::parse(bytes).is_some() => {
+                Err(StoreError::content(
+                    "is a DER certificate; convert it to PEM with openssl x509 -inform DER",
+                ))
+            }
+            [der::SEQUENCE, 0x80..=0x84, ..] => Ok(Self::Pkcs12),
+            _ if String::from_utf8_lossy(bytes).contains(pem::BEGIN) => Ok(Self::Pem),
+            _ => Err(StoreError::content("is not in the format JKS, PKCS12 or PEM")),
+        }
+    }
+}
+
+impl Stores {
+    /// Reads and decrypts the stores. It blocks.
+    ///
+    /// # Errors
+    /// A store is unreadable, a password is wrong, or rustls can't use a key or its certificate.
+    pub fn load(settings: &Settings) -> Result<Self, Error> {
+        Ok(Self { identities: identities(settings)?, trusted: trusted(settings)? })
+    }
+
+    /// The certificate of each private key.
+    pub fn own_certificates(&self) -> impl Iterator<Item = &Certificate> {
+        self.identities.iter().filter_map(|identity| identity.chain.first())
+    }
+
+    /// The certificates of the private keys, and those of their issuers in the key store.
+    pub fn chain_certificates(&self) -> impl Iterator<Item = &Certificate> {
+        self.identities.iter().flat_map(|identity| &identity.chain)
+    }
+
+    /// The certificates of the trust store. The system's roots are not listed.
+    #[must_use]
+    pub fn trusted_certificates(&self) -> &[Certificate] {
+        &self.trusted
+    }
+
+    /// Checks for defects of the own certificates that rustls clients refuse and Java accepts.
+    ///
+    /// # Errors
+    /// The defect, and how to reissue the certificate.
+    pub fn check_as_server(&self) -> Result<(), String> {
+        self.own_certificates().try_for_each(|own| own.check_end_entity(Role::Server))
+    }
+
+    /// Checks that two nodes with these stores would accept each other, apart from host names.
+    ///
+    /// # Errors
+    /// The reason why the handshake would fail.
+    pub fn check_between_peers(&self, settings: &Settings) -> Result<(), Error> {
+        let trust = self.trust()?;
+        let check = |role| {
+            let mut results = self.identities.iter().map(|own| trust.verify_own(&own.chain, role));
+            let first = results.next().unwrap_or(Ok(()));
+            first.or_else(|reason| results.find(Result::is_ok).unwrap_or(Err(reason)))
+        };
+        check(Role::Server)
+            .and_then(|()| match settings.client_auth() {
+                ClientAuth::None => Ok(()),
+                _ => check(Role::Client),
+            })
+            .map_err(|reason| Error::new(settings.certificate_key(), reason))
+    }
+
+    pub(crate) fn trust(&self) -> Result<Trust, Error> {
+        match self.trusted.is_empty() {
+            true => Trust::new(&system_roots()?),
+            false => Trust::new(&self.trusted),
+        }
+    }
+}
+
+/// The DER encodings of the authorities in the trust store, or of the system's roots if none is
+/// configured, for an HTTPS client. It blocks.
+///
+/// # Errors
+/// The trust store can't be read.
+pub fn trusted_certificates(settings: &Settings) -> Result<Vec<Vec<u8>>, Error> {
+    let all = if settings.has_trust_store() { trusted(settings)? } else { system_roots()? };
+    Ok(all.iter().map(|certificate| certificate.der.to_vec()).collect())
+}
+
+fn system_roots() -> Result<Vec<Certificate>, Error> {
+    let found = rustls_native_certs::load_native_certs().certs;
+    let roots: Vec<_> = found.iter().filter_map(|der| Certificate::parse(der)).collect();
+    if roots.is_empty() {
+        let reason = "not set, and this system has no root certificates; name a trust store";
+        return Err(Error::new(TRUSTSTORE_LOCATION, reason));
+    }
+    Ok(roots)
+}
+
+fn exposed(password: Option<&Secret<String>>) -> Option<&str> {
+    password.map(|password| password.expose().as_str())
+}
+
+fn identities(settings: &Settings) -> Result<Vec<Identity>, Error> {
+    let store_password = exposed(settings.keystore_password.as_ref());
+    let key_password = exposed(settings.key_password.as_ref()).or(store_password);
+    let identities = match &settings.key_source {
+        None => Vec::new(),
+        Some(KeySource::Inline { key, chain }) => {
+            let of = |key| move |error: StoreError| error.of("the value", key, KEY_PASSWORD);
+            let key = pem::private_key(key.expose(), key_password).map_err(of(KEYSTORE_KEY))?;
+            let chain = pem::certificates(chain.expose()).map_err(of(KEYSTORE_CHAIN))?;
+            vec![identity(key, &chain).map_err(of(KEYSTORE_KEY))?]
+        }
+        Some(KeySource::File(path)) => file_identities(path, store_password, key_password)
+            .map_err(|error| {
+                error.of(&path.display().to_string(), KEYSTORE_LOCATION, KEYSTORE_PASSWORD)
+            })?,
+    };
+    for own in identities.iter().filter_map(|identity| identity.chain.first()) {
+        own.check_version().map_err(|reason| Error::new(settings.certificate_key(), reason))?;
+    }
+    Ok(identities)
+}
+
+fn file_identities(
+    path: &Path,
+    store_password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<Vec<Identity>, StoreError> {
+    let bytes = read(path)?;
+    let mut identities = Vec::new();
+    match Format::of(&bytes)? {
+        Format::Pem => {
+            let text = String::from_utf8_lossy(&bytes);
+            let key = pem::private_key(&text, key_password)?;
+            identities.push(identity(key, &pem::certificates(&text)?)?);
+        }
+        Format::Pkcs12 => {
+            let store = pkcs12::read(&bytes, store_password.or(key_password).unwrap_or_default())?;
+            for key in store.keys {
+                identities.push(identity(key, &store.certificates)?);
+            }
+        }
+        Format::Jks => {
+            for entry in jks::read(&bytes, store_password)? {
+                let jks::Entry::Key { protected_key, chain } = entry else { continue };
+                let key = jks::decrypt_key(protected_key, key_password.unwrap_or_default())?;
+                let chain = chain.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+                identities.push(identity(PrivateKeyDer::Pkcs8(key.into()), &chain)?);
+            }
+        }
+    }
+    if identities.is_empty() {
+        return Err(StoreError::content("holds no private key; is it the trust store?"));
+    }
+    Ok(identities)
+}
+
+/// Finds a key's certificate among `certificates`, and then the issuers, in any order.
+fn identity(
+    key: PrivateKeyDer<'static>,
+    certificates: &[Certificate],
+) -> Result<Identity, StoreError> {
+    let key = provider().key_provider.load_private_key(key).map_err(|_| {
+        StoreError::content(
+            "holds a private key that rustls can't use; create one of type RSA (2048 to 8192 \
+             bits), EC (P-256, P-384 or P-521) or Ed25519. Older versions of keytool create DSA \
+             keys unless given -keyalg",
+        )
+    })?;
+    let public_key = key.public_key().map(|public_key| public_key.as_ref().to_vec());
+    let own = certificates.iter().find(|it| Some(&it.public_key) == public_key.as_ref());
+    let own = own.ok_or_else(|| {
+        StoreError::content("holds a private key that matches none of the certificates")
+    })?;
+    // Several certificates may have the issuer's name, if it was renewed or cross-signed.
+    let mut chain = vec![own.clone()];
+    while let Some(issuer) = certificates.iter().find(|candidate| {
+        chain.iter().any(|it| it.issuer_der == candidate.subject_der) && !chain.contains(candidate)
+    }) {
+        chain.push(issuer.clone());
+    }
+    let encoded = chain.iter().map(|certificate| certificate.der.clone()).collect();
+    Ok(Identity { key: Arc::new(CertifiedKey::new(encoded, key)), chain })
+}
+
+fn trusted(settings: &Settings) -> Result<Vec<Certificate>, Error> {
+    let password = exposed(settings.truststore_password.as_ref());
+    match &settings.trust_source {
+        TrustSource::System => Ok(Vec::new()),
+        TrustSource::Inline(text) => pem::certificates(text.expose())
+            .map_err(|error| error.of("the value", TRUSTSTORE_CERTIFICATES, TRUSTSTORE_PASSWORD)),
+        TrustSource::File(path) => file_trusted(path, password).map_err(|error| {
+            error.of(&path.display().to_string(), TRUSTSTORE_LOCATION, TRUSTSTORE_PASSWORD)
+        }),
+    }
+}
+
+/// As in Java, a key entry contributes its own certificate, but not those of its issuers.
+fn file_trusted(path: &Path, password: Option<&str>) -> Result<Vec<Certificate>, StoreError> {
+    let bytes = read(path)?;
+    let trusted = match Format::of(&bytes)? {
+        Format::Pem => pem::certificates(&String::from_utf8_lossy(&bytes))?,
+        Format::Pkcs12 => pkcs12::read(&bytes, password.unwrap_or_default())?.trusted,
+        Format::Jks => jks::read(&bytes, password)?
+            .into_iter()
+            .filter_map(|entry| match entry {
+                jks::Entry::Trusted(certificate) => Some(certificate),
+                jks::Entry::Key { chain, .. } => chain.first().copied(),
+            })
+            .map(parse)
+            .collect::<Result<_, _>>()?,
+    };
+    if trusted.is_empty() {
+        return Err(StoreError::content("holds no trusted certificate"));
+    }
+    Ok(trusted)
+}
+
+fn parse(der: &[u8]) -> Result<Certificate, StoreError> {
+    Certificate::parse(der).ok_or_else(|| StoreError::content("holds a malformed certificate"))
+}
+
+#[allow(clippy::disallowed_methods)] // The simulator has no TLS.
+fn read(path: &Path) -> Result<Vec<u8>, StoreError> {
+    let read = || {
+        // Opening a FIFO would wait for a writer.
+        if !fs::metadata(path)?.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        let mut bytes = Vec::new();
+        let mut limited = fs::File::open(path)?.take(FILE_BYTES_MAX + 1);
+        limited.read_to_end(&mut bytes)?;
+        match limited.limit() {
+            0 => Err(io::Error::other(format!("larger than {FILE_BYTES_MAX} bytes"))),
+            _ => Ok(bytes),
+        }
+    };
+    read().map_err(|error| StoreError::Content(format!("can't be read: {error}")))
+}
+
+/// A digest of the files that some settings name. Unlike a modification time, it also changes when
+/// a symbolic link is swapped, as Kubernetes does for a mounted secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fingerprint([Option<Vec<u8>>; 2]);
+
+impl Fingerprint {
+    /// Reads the files. It blocks. An unreadable file has a fingerprint too.
+    #[must_use]
+    pub fn of(settings: &Settings) -> Self {
+        let of = |path: &Path| {
+            read(path).ok().map(|bytes| digest::digest(&digest::SHA256, &bytes).as_ref().to_vec())
+        };
+        Self([
+            match &settings.key_source {
+                Some(KeySource::File(path)) => of(path),
+                _ => None,
+            },
+            match &settings.trust_source {
+                TrustSource::File(path) => of(path),
+                _ => None,
+            },
+        ])
+    }
+}
