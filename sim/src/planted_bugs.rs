@@ -123,6 +123,7 @@ planted_bugs! {
     applied_index_written_separately,
     active_without_quorum_check,
     publish_uncommitted_metadata,
+    session_outlives_expiry,
     controller_serves_stored_acls,
     snapshot_keeps_revoked_acls,
     vote_immediately_after_restart,

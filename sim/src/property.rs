@@ -70,6 +70,8 @@ properties! {
     /// A node that has applied a revocation, or has started since, enforces it. Before it has the
     /// current ACLs, it gives only super users a result.
     ACLS_ENFORCED: "acls-enforced" = "acls-enforced",
+    /// A connection whose SASL session has expired is served only after it re-authenticates.
+    SESSIONS_EXPIRE: "sessions-expire" = "sessions-expire",
 
     // Consumer groups
     /// A partition has at most one owner in a group.

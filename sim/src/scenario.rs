@@ -35,6 +35,7 @@ mod rebalances;
 mod recovery;
 mod recreation;
 mod replaced_disk;
+mod sasl;
 mod scale;
 mod silence;
 mod single_node_faults;
@@ -239,6 +240,9 @@ scenarios! {
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
     }
+    SASL_SESSIONS on (sasl::short_sessions) {
+        sasl::session_is_renewed_with_requests_in_flight_or_expires,
+    }
     ACLS on (acls::separate_controllers) {
         acls::revoked_acl_stays_revoked,
     }
@@ -326,6 +330,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     FIVE_CONTROLLERS,
     INITIAL_CONTROLLERS,
     SNAPSHOTS,
+    SASL_SESSIONS,
     ACLS,
     ACLS_ON_COMBINED_NODES,
     QUORUM_FAULTS,

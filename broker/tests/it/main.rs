@@ -59,6 +59,8 @@ mod released_data;
 mod replaced_directories;
 mod replication_factors;
 mod retention;
+mod sasl_logins;
+mod sasl_tokens;
 mod segment_files;
 mod stalled_disk;
 mod stalled_partition;

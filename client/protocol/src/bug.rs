@@ -78,6 +78,8 @@ bugs! {
     ActiveWithoutQuorumCheck,
     /// A controller acts on uncommitted metadata.
     PublishUncommittedMetadata,
+    /// A SASL session still serves requests after its expiry, without re-authentication (KIP-368).
+    SessionOutlivesExpiry,
     /// A restarted controller authorizes with the ACLs in its store, before it has caught up.
     ControllerServesStoredAcls,
     /// A broker adds the ACLs of a snapshot to those that it had.
@@ -200,8 +202,6 @@ bugs! {
     BalancerIgnoresOutage,
     /// A broker reports `throttle_time_ms`, but keeps serving the connection (KIP-219).
     ThrottledConnectionKeepsReading,
-    /// A SASL session still serves requests after its expiry, without re-authentication (KIP-368).
-    SessionOutlivesExpiry,
 }
 
 #[cfg(not(museum))]

@@ -20,7 +20,8 @@ use protocol::{
         fetch::*, find_coordinator::*, heartbeat::*, incremental_alter_configs::*,
         init_producer_id::*, join_group::*, leave_group::*, list_groups::*, list_offsets::*,
         list_transactions::ListTransactionsRequest, metadata::*, offset_commit::*,
-        offset_delete::*, offset_fetch::*, offset_for_leader_epoch::*, produce::*, sync_group::*,
+        offset_delete::*, offset_fetch::*, offset_for_leader_epoch::*, produce::*,
+        sasl_authenticate::*, sasl_handshake::*, sync_group::*,
         txn_offset_commit::TxnOffsetCommitRequest, write_txn_markers::WriteTxnMarkersRequest,
     },
     records::{Batch, Batches, validate},
@@ -68,6 +69,8 @@ fuzz_target!(|bytes: &[u8]| {
         35 => both::<DescribeProducersRequest>(bytes),
         36 => both::<DescribeTransactionsRequest>(bytes),
         37 => both::<ListTransactionsRequest>(bytes),
+        50 => both::<SaslHandshakeRequest>(bytes),
+        51 => both::<SaslAuthenticateRequest>(bytes),
         100 => header(bytes),
         _ => record_batches(&bytes),
     }
