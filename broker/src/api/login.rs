@@ -105,6 +105,9 @@ impl Login {
         broker: &Arc<Broker>,
         token: Secret<Bytes>,
     ) -> Option<Response> {
+        // A re-authentication has the frame limit of any request. An empty token is malformed.
+        let is_oversized = token.expose().len() > self.listener.settings.receive_bytes_max;
+        let token = if is_oversized { Secret::default() } else { token };
         let exchange = self.session().begin_step();
         let response = match exchange {
             Err(response) => *response,

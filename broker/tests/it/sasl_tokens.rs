@@ -72,14 +72,23 @@ struct Provider {
 }
 
 impl Provider {
-    async fn start(document: String) -> (Arc<Self>, String) {
+    /// Returns the provider and the URL of its JWKS.
+    async fn start(document: String, acceptor: Option<tls::Acceptor>) -> (Arc<Self>, String) {
         let provider = Arc::new(Self { document: Mutex::new(document), ..Self::default() });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/jwks", listener.local_addr().unwrap());
+        let scheme = if acceptor.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}/jwks", listener.local_addr().unwrap());
         let serving = Arc::clone(&provider);
         tokio::spawn(async move {
             loop {
-                serving.respond(listener.accept().await.unwrap().0).await;
+                let (stream, _) = listener.accept().await.unwrap();
+                let Some(acceptor) = &acceptor else {
+                    serving.respond(stream).await;
+                    continue;
+                };
+                if let Ok(accepted) = acceptor.accept(stream).await {
+                    serving.respond(accepted.stream).await;
+                }
             }
         });
         (provider, url)
@@ -128,7 +137,7 @@ async fn only_a_signed_token_for_this_cluster_logs_in() {
 /// CVE-2026-110985: no keys, no start.
 #[tokio::test]
 async fn a_node_without_signing_keys_does_not_start() {
-    let (provider, url) = Provider::start(String::new()).await;
+    let (provider, url) = Provider::start(String::new(), None).await;
     for (document, expected) in [
         (jwks(&[]), "has no key that can verify"),
         ("<html>".to_owned(), "not a JSON object"),
@@ -143,7 +152,7 @@ async fn a_node_without_signing_keys_does_not_start() {
 
 #[tokio::test]
 async fn an_unknown_key_causes_one_fetch_and_a_new_key_works_at_once() {
-    let (provider, url) = Provider::start(jwks(&[1])).await;
+    let (provider, url) = Provider::start(jwks(&[1]), None).await;
     let node = host(&url).start().await;
     provider.publish(jwks(&[1, 2]));
     assert_eq!(present(&node, &token(2, "kafka")).await.error_code, ErrorCode::None);
@@ -156,7 +165,7 @@ async fn an_unknown_key_causes_one_fetch_and_a_new_key_works_at_once() {
 
 #[tokio::test]
 async fn the_timer_keeps_keys_through_an_outage_and_drops_withdrawn_ones() {
-    let (provider, url) = Provider::start(jwks(&[1])).await;
+    let (provider, url) = Provider::start(jwks(&[1]), None).await;
     let mut host = host(&url);
     host.set("sasl.oauthbearer.jwks.endpoint.refresh.ms=20");
     let (node, token) = (host.start().await, token(1, "kafka"));
@@ -166,4 +175,28 @@ async fn the_timer_keeps_keys_through_an_outage_and_drops_withdrawn_ones() {
     provider.publish(jwks(&[]));
     let is_refused = async || (present(&node, &token).await.error_code == REFUSED).then_some(());
     wait_for("the withdrawn key is refused", is_refused).await;
+}
+
+#[tokio::test]
+async fn an_https_provider_is_verified_with_the_listeners_trust_store() {
+    let authority = tls::generate::Authority::new("provider").unwrap();
+    let issued = authority.issue("CN=idp", &["127.0.0.1"]).unwrap();
+    let settings = tls::Settings::from_lookup(|key| match key {
+        "ssl.keystore.type" => Some("PEM".to_owned()),
+        "ssl.keystore.key" => Some(issued.key_pem.expose().clone()),
+        "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
+        _ => None,
+    });
+    let acceptor = tls::Acceptor::new(&settings.unwrap()).unwrap();
+    let (_provider, url) = Provider::start(jwks(&[1]), Some(acceptor)).await;
+    let trusting = |authority: &tls::generate::Authority| {
+        let (mut host, pem) = (host(&url), authority.certificate_pem());
+        host.set("listener.name.broker.ssl.truststore.type=PEM");
+        host.set(&format!("listener.name.broker.ssl.truststore.certificates={pem}"));
+        host
+    };
+    let error = trusting(&tls::generate::Authority::new("other").unwrap()).start_error().await;
+    assert!(error.contains("can't load the JWKS") && error.contains("certificate"), "{error}");
+    let node = trusting(&authority).start().await;
+    assert_eq!(present(&node, &token(1, "kafka")).await.error_code, ErrorCode::None);
 }

@@ -1,7 +1,7 @@
 //! Reads a JWKS from a file or a URL. It blocks, so it runs on the blocking pool, and never in a
 //! simulation.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use sasl::jwt::KeySet;
 use ureq::{
@@ -38,12 +38,12 @@ pub(super) fn key_set(settings: &OAuthSettings) -> Result<KeySet, String> {
 }
 
 fn get(url: &str, is_https: bool, roots: &[Certificate<'static>]) -> Result<Vec<u8>, ureq::Error> {
-    let tls = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+    let tls_config = TlsConfig::builder()
+        .unversioned_rustls_crypto_provider(tls::provider())
         .root_certs(RootCerts::new_with_certs(roots))
         .build();
     let config = Agent::config_builder()
-        .tls_config(tls)
+        .tls_config(tls_config)
         .https_only(is_https)
         // Like Java, and unlike ureq's default, no proxy from the environment.
         .proxy(None)
@@ -57,10 +57,11 @@ fn get(url: &str, is_https: bool, roots: &[Certificate<'static>]) -> Result<Vec<
 /// The configured trust store, and the system's authorities: a listener's trust store usually has
 /// only a private authority, and the provider a public certificate.
 fn trusted_certificates(settings: &OAuthSettings) -> Result<Vec<Certificate<'static>>, String> {
-    match settings.trust_store.get("ssl.truststore.certificates") {
-        Some(pem) => Certificate::from_pem(pem.expose().as_bytes())
-            .map(|certificate| vec![certificate])
-            .map_err(|error| error.to_string()),
-        None => Err("an https URL needs ssl.truststore.certificates".to_owned()),
+    let lookup = |key: &str| settings.trust_store.get(key).map(|value| value.expose().clone());
+    let configured = tls::Settings::from_lookup(lookup).map_err(|error| error.to_string())?;
+    let mut all = tls::trusted_certificates(&configured).map_err(|error| error.to_string())?;
+    if configured.has_trust_store() {
+        all.extend(tls::trusted_certificates(&tls::Settings::default()).unwrap_or_default());
     }
+    Ok(all.iter().map(|der| Certificate::from_der(der).to_owned()).collect())
 }
