@@ -90,6 +90,7 @@ mod stored_logins;
 mod sync_group;
 mod table;
 mod throttling;
+mod tls_alteration;
 mod token_access;
 mod token_expiry;
 mod topic_access;

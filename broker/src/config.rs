@@ -10,6 +10,7 @@ mod authorizer;
 mod cluster_id;
 mod console;
 pub(crate) mod cordon;
+mod debug;
 mod defaults;
 mod delegation_tokens;
 mod describe;
@@ -30,6 +31,7 @@ mod rules;
 mod sasl;
 mod sources;
 mod system;
+mod tls;
 pub(crate) mod topic_config;
 mod transactions;
 
@@ -45,6 +47,7 @@ use metadata::config::Overrides;
 use protocol::BrokerId;
 
 pub use self::sasl::SaslSettings;
+pub use self::tls::TlsSettings;
 pub use authorizer::AuthorizerSettings;
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
@@ -62,6 +65,7 @@ pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
 pub(crate) use self::sasl::{JwksSource, OAuthSettings, SaslListener};
+pub(crate) use self::tls::TlsListener;
 pub(crate) use groups::group_layers;
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
@@ -80,7 +84,7 @@ const REQUEST_MEMORY_BYTES_DEFAULT: usize = 512 << 20;
 
 /// A node's validated configuration. A duration that Kafka treats as infinite is a hundred years
 /// here, or `None` if it disables a periodic task.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct BrokerConfig {
     /// This node's id.
     pub node_id: BrokerId,
@@ -105,6 +109,8 @@ pub struct BrokerConfig {
     pub inter_broker_listener_name: String,
     /// The names of the controller listeners. A broker-only node connects to the first.
     pub controller_listener_names: Vec<String>,
+    /// The TLS settings of the listeners and the admin port.
+    pub tls: TlsSettings,
     /// The logins that the listeners accept, and the node's own.
     pub sasl: SaslSettings,
     /// The authorizer's settings. `None` if everything is allowed.
@@ -306,6 +312,7 @@ impl BrokerConfig {
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
+        let tls = TlsSettings::from_settings(settings, &endpoints)?;
         let sasl = SaslSettings::from_settings(settings, &endpoints, &sources.environment)?;
         let has_other_voters = roles.controller && !is_quorum_of_one;
         let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
@@ -329,6 +336,7 @@ impl BrokerConfig {
             advertised_controller_listeners,
             inter_broker_listener_name: endpoints.inter_broker_listener,
             controller_listener_names: endpoints.controller_listeners,
+            tls,
             sasl,
             authorizer,
             quorum,

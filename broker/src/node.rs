@@ -34,7 +34,7 @@ use crate::{
     network::Acceptor,
     replica_manager::log_dirs::LogManager,
     runtime::{Env, Shutdown, blocking},
-    security::Authenticator,
+    security::{Audit, Authenticator, NodeTls},
 };
 use assembly::{assemble, start_controller, supervisor};
 use critical_tasks::CriticalTasks;
@@ -73,11 +73,15 @@ impl Node {
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
-        // The admin port comes first, so that the probes respond during every step of startup.
+        let audit = Arc::<Audit>::default();
+        let tls = NodeTls::load(&config, &audit).await?;
+        // The admin port comes next, so that the probes respond during every step of startup.
         let phase = NodePhase::new(config.node_id);
         let admin = bind_admin(&config, &env).await?;
-        let admin = admin.map(|listener| AdminPort::serve(listener, phase.clone()));
-        let start = || Self::start_once(config.clone(), env.clone(), &phase, admin.as_ref());
+        let admin =
+            admin.map(|listener| AdminPort::serve(listener, tls.admin().cloned(), phase.clone()));
+        let start =
+            || Self::start_once(config.clone(), env.clone(), &tls, &audit, &phase, admin.as_ref());
         let mut started = Box::pin(start()).await;
         // The store now has a new voter key, and a running Raft node cannot change its key.
         if matches!(started, Err(Error::Controller(controller::Error::Rejoining))) {
@@ -104,6 +108,8 @@ impl Node {
     async fn start_once(
         config: BrokerConfig,
         env: Env,
+        tls: &Arc<NodeTls>,
+        audit: &Arc<Audit>,
         phase: &NodePhase,
         admin: Option<&AdminPort>,
     ) -> Result<Self, Error> {
@@ -114,7 +120,7 @@ impl Node {
             let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
             established.await.expect("opening directories doesn't panic")?
         };
-        let bound = Listeners::bind(&config, &env).await?;
+        let bound = Listeners::bind(&config, &env, tls).await?;
         let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
         let log_dirs = {
             let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
@@ -138,6 +144,8 @@ impl Node {
             log_dirs,
             controller.clone(),
             authenticator,
+            Arc::clone(tls),
+            Arc::clone(audit),
         );
         let broker = Arc::new(broker);
 
@@ -157,6 +165,7 @@ impl Node {
         node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
         let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
         node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
+        node.background_tasks.extend(tls.start(&supervisor));
         for acceptor in bound.controllers {
             let running = serve(acceptor, &node.broker);
             node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));
@@ -252,6 +261,8 @@ impl Node {
         {
             warn!("{warning}");
         }
+        // No client may meet a store that the dynamic configuration has replaced.
+        broker.tls.reload().await;
         for acceptor in acceptors {
             let running = serve(acceptor, broker);
             self.acceptors.broker_listeners.push(tokio::spawn(running));

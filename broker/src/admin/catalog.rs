@@ -102,6 +102,23 @@ metrics! {
         JWKS_FAILED_FETCHES: Counter = "ottla_jwks_failed_fetches" { listener };
     }
 
+    "Every node: TLS" {
+        /// The end of a certificate's validity, in seconds since the Unix epoch. `role` is `own` for
+        /// the listener's certificate, and `issuer` for the CAs above it in its stores.
+        TLS_CERTIFICATE_EXPIRY: Gauge =
+            "ottla_tls_certificate_expiry_timestamp_seconds" { listener, role, subject };
+        /// Handshakes accepted.
+        TLS_HANDSHAKES: Counter = "ottla_tls_handshakes" { listener };
+        /// Handshakes that failed or timed out, including plaintext requests and subjects that no
+        /// mapping rule matches. The audit log gives the reason.
+        TLS_FAILED_HANDSHAKES: Counter = "ottla_tls_failed_handshakes" { listener };
+        /// Reloads of the key store and trust store.
+        TLS_RELOADS: Counter = "ottla_tls_reloads" { listener };
+        /// 1 while changed stores are refused and the previous ones stay in use. The log gives the
+        /// reason.
+        TLS_RELOAD_FAILING: Gauge = "ottla_tls_reload_failing" { listener };
+    }
+
     "Every node: authorization and audit" {
         /// Operations that the authorizer denied, whether or not they were logged. Items that are
         /// left out of a listing do not count.

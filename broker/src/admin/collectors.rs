@@ -3,6 +3,7 @@
 //! Gauges such as leadership and lag are computed on demand. The metrics are declared in `catalog`.
 
 mod balancer;
+mod certificates;
 mod controllers;
 mod groups;
 mod logins;
@@ -52,6 +53,7 @@ pub(super) async fn scrape(
     }
     requests::write(&broker.metrics, &mut page);
     quotas::write(&broker.metrics, &mut page);
+    certificates::write(&broker.tls, &mut page);
     logins::write(&broker.authenticator, &mut page);
     security::write(broker, &mut page);
     page.finish()

@@ -18,6 +18,9 @@ pub(super) struct Request {
     pub(super) head: Parts,
     #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console reads it.
     pub(super) peer: SocketAddr,
+    /// The principal of the client's certificate, if it presented one.
+    pub(super) principal: Option<crate::security::Principal>,
+    pub(super) is_tls: bool,
 }
 
 impl Request {

@@ -1,4 +1,4 @@
-//! The admin port's HTTP/1.1 server: hyper on the injected network.
+//! The admin port's HTTP/1.1 server: hyper on the injected network, with or without TLS.
 //!
 //! Connections, request size and time are all bounded. Each connection gets one response and is then
 //! closed, so that idle browsers hold no connection that a probe needs. While the port is crowded,
@@ -28,7 +28,7 @@ use super::{
     health::{NodePhase, Probes},
     http::Request,
 };
-use crate::{api::Broker, runtime::Shutdown};
+use crate::{api::Broker, runtime::Shutdown, security::ListenerTls};
 
 /// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
 const CONNECTIONS_MAX: usize = 64;
@@ -45,6 +45,9 @@ const CROWDED_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the request while the port is crowded, and the interval at which each connection
 /// checks its timeouts. A client sends its request right after it has connected.
 const CROWDED_REQUEST_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// [`CROWDED_REQUEST_TIMEOUT`] with TLS, whose handshake takes up to two more round trips.
+const CROWDED_TLS_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The size limit of the request line and headers, with space for the cookies that a browser
 /// holds for other ports of the host. A request body is never read.
@@ -66,11 +69,19 @@ pub(crate) struct AdminPort {
 }
 
 impl AdminPort {
-    pub(crate) fn serve(listener: Box<dyn Listener>, phase: NodePhase) -> Self {
+    pub(crate) fn serve(
+        listener: Box<dyn Listener>,
+        tls: Option<Arc<ListenerTls>>,
+        phase: NodePhase,
+    ) -> Self {
         let address = listener.local_addr();
-        info!("metrics are on http://{address}/metrics");
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        info!("metrics are on {scheme}://{address}/metrics");
+        if let Some(tls) = &tls {
+            tls.begin_serving();
+        }
         let (probes, closing) = (Arc::new(Probes::new(phase)), Shutdown::default());
-        let accepting = tokio::spawn(accept(listener, Arc::clone(&probes), closing.clone()));
+        let accepting = tokio::spawn(accept(listener, tls, Arc::clone(&probes), closing.clone()));
         Self { address, probes, closing, accepting }
     }
 
@@ -98,7 +109,12 @@ impl std::fmt::Debug for AdminPort {
     }
 }
 
-async fn accept(mut listener: Box<dyn Listener>, probes: Arc<Probes>, closing: Shutdown) {
+async fn accept(
+    mut listener: Box<dyn Listener>,
+    tls: Option<Arc<ListenerTls>>,
+    probes: Arc<Probes>,
+    closing: Shutdown,
+) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let next = async {
@@ -120,17 +136,18 @@ async fn accept(mut listener: Box<dyn Listener>, probes: Arc<Probes>, closing: S
         };
         let (probes, permits, closing) =
             (Arc::clone(&probes), Arc::clone(&permits), closing.clone());
+        let tls = tls.clone();
         tokio::spawn(async move {
             let has_request = AtomicBool::new(false);
             tokio::select! {
                 biased;
                 () = closing.requested() => {}
-                served = Box::pin(serve(stream, peer, &probes, &has_request)) => {
+                served = Box::pin(serve(stream, peer, tls.as_deref(), &probes, &has_request)) => {
                     if let Err(error) = served {
                         debug!(%peer, %error, "admin request failed");
                     }
                 }
-                () = wait_for_timeout(&permits, &has_request) => {
+                () = wait_for_timeout(&permits, &has_request, tls.is_some()) => {
                     debug!(%peer, "admin request timed out");
                 }
             }
@@ -140,7 +157,7 @@ async fn accept(mut listener: Box<dyn Listener>, probes: Arc<Probes>, closing: S
 }
 
 /// Returns when a connection that was accepted just now has had its time.
-async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool) {
+async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool, is_tls: bool) {
     let accepted_at = Instant::now();
     loop {
         sleep(CROWDED_REQUEST_TIMEOUT).await;
@@ -148,6 +165,7 @@ async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool) {
         let time_max = match (is_crowded, has_request.load(Ordering::Relaxed)) {
             (false, _) => CONNECTION_TIMEOUT,
             (true, true) => CROWDED_CONNECTION_TIMEOUT,
+            (true, false) if is_tls => CROWDED_TLS_REQUEST_TIMEOUT,
             (true, false) => CROWDED_REQUEST_TIMEOUT,
         };
         if accepted_at.elapsed() >= time_max {
@@ -159,13 +177,21 @@ async fn wait_for_timeout(permits: &Semaphore, has_request: &AtomicBool) {
 async fn serve(
     stream: Stream,
     peer: SocketAddr,
+    tls: Option<&ListenerTls>,
     probes: &Probes,
     has_request: &AtomicBool,
 ) -> hyper::Result<()> {
+    let accepted = match tls {
+        Some(tls) => tls.accept(stream, peer.ip()).await,
+        None => Some((stream, None)),
+    };
+    let Some((stream, principal)) = accepted else { return Ok(()) };
+    let (principal, is_tls) = (&principal, tls.is_some());
     let service = service_fn(|request: hyper::Request<Incoming>| async move {
         has_request.store(true, Ordering::Relaxed);
         let (head, _body) = request.into_parts();
-        Ok::<_, Infallible>(probes.respond(Request { head, peer }).await)
+        let request = Request { head, peer, principal: principal.clone(), is_tls };
+        Ok::<_, Infallible>(probes.respond(request).await)
     });
     http1::Builder::new()
         .keep_alive(false)

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ::metadata::{ClusterImage, ConfigResource};
+use ::metadata::{ClusterImage, ConfigResource, config::Overrides};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -48,6 +48,13 @@ impl Alteration for AlterConfigsRequest {
                 .configs
                 .iter()
                 .all(|config| current.get(&config.name) == config.value.as_ref())
+    }
+
+    fn apply(resource: &Self::Resource, config: &mut Overrides) -> Vec<String> {
+        let given = resource.configs.iter();
+        let given = given.filter_map(|it| Some((it.name.clone(), it.value.clone()?))).collect();
+        let replaced = std::mem::replace(config, given);
+        replaced.into_keys().chain(config.keys().cloned()).collect()
     }
 
     fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {

@@ -35,6 +35,7 @@ pub(crate) struct Broker {
     pub(crate) authorizer: Arc<Authorizer>,
     /// The authorizer of the controller listeners.
     pub(crate) controller_authorizer: Arc<Authorizer>,
+    pub(crate) tls: Arc<crate::security::NodeTls>,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,
     /// Present if delegation tokens are enabled.

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use ::metadata::{ClusterImage, ConfigResource, ResourceType};
+use ::metadata::{ClusterImage, ConfigResource, ResourceType, config::Overrides};
 use controller::Controller;
 use protocol::{ErrorCode, Request, api::incremental_alter_configs::AlterConfigsResourceResponse};
 
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward, config_access},
+    api::{
+        Broker, RequestContext, active_controller::decide_or_forward, config_access, tls_alteration,
+    },
     security::Operation,
 };
 
@@ -26,6 +28,10 @@ pub(super) trait Alteration: Request {
     /// Whether an image shows the requested configuration of a resource.
     fn is_applied(image: &ClusterImage, id: &ConfigResource, resource: &Self::Resource) -> bool;
 
+    /// Applies a resource's SET and DELETE operations to its configuration. Returns the keys that
+    /// they name.
+    fn apply(resource: &Self::Resource, config: &mut Overrides) -> Vec<String>;
+
     fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse];
 
     fn response(results: Vec<AlterConfigsResourceResponse>) -> Self::Response;
@@ -37,6 +43,22 @@ pub(super) trait Alteration: Request {
 }
 
 pub(super) async fn alter<R: Alteration>(
+    broker: &Broker,
+    context: &RequestContext,
+    mut request: R,
+) -> R::Response {
+    let validate_only = request.validate_only();
+    let changes_stores = tls_alteration::check(broker, context, &mut request).await;
+    let response = alter_on_controller(broker, context, request).await;
+    match changes_stores {
+        Ok(true) if !validate_only => broker.tls.reload().await,
+        Ok(_) => {}
+        Err(refusal) => return R::response([R::results(&response), &[refusal]].concat()),
+    }
+    response
+}
+
+async fn alter_on_controller<R: Alteration>(
     broker: &Broker,
     context: &RequestContext,
     mut request: R,

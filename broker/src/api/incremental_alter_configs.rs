@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ::metadata::{ClusterImage, ConfigResource};
+use ::metadata::{ClusterImage, ConfigResource, config::Overrides};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -62,6 +62,17 @@ impl Alteration for IncrementalAlterConfigsRequest {
             .configs
             .iter()
             .all(|config| reflects_operation(image.configs().get(id, &config.name), config))
+    }
+
+    fn apply(resource: &Self::Resource, config: &mut Overrides) -> Vec<String> {
+        for change in &resource.configs {
+            match (change.config_operation, &change.value) {
+                (SET, Some(value)) => drop(config.insert(change.name.clone(), value.clone())),
+                (DELETE, _) => drop(config.remove(&change.name)),
+                _ => {}
+            }
+        }
+        resource.configs.iter().map(|change| change.name.clone()).collect()
     }
 
     fn results(response: &Self::Response) -> &[AlterConfigsResourceResponse] {

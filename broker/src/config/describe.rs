@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use metadata::config::{
     ConfigDef, ConfigEntry, ConfigSource, ConfigType, Layers, SynonymEntry, Update,
-    listener_limit_key,
+    listener_limit_key, listener_tls_key,
 };
 
 use super::keys;
@@ -73,11 +73,13 @@ fn entry(
     }
 }
 
-/// A key that isn't in the tables. Unless it is a listener's connection limit, it is sensitive, as
-/// in Kafka, since it may be a password.
+/// A key that isn't in the tables. Unless it is a listener's connection limit or TLS key, it is
+/// sensitive, as in Kafka, since it may be a password.
 fn unknown_entry(name: &str, layers: &Layers<'_>) -> ConfigEntry {
-    if let Some(def) = listener_limit_key(name).and_then(keys::key) {
-        let synonyms = layers.broker_synonyms(name, &[(name, None)], false);
+    if let Some(def) =
+        listener_limit_key(name).or_else(|| listener_tls_key(name)).and_then(keys::key)
+    {
+        let synonyms = layers.broker_synonyms(name, &[(name, None)], def.is_sensitive());
         let value = synonyms.first().and_then(|effective| effective.value.clone());
         return ConfigEntry { name: name.to_owned(), ..entry(def, value, synonyms) };
     }

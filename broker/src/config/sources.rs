@@ -23,7 +23,7 @@ use super::{
 };
 
 /// The inputs from which a configuration is loaded.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Sources {
     /// The path and text of `server.properties`. Without a file, a node gets single-node defaults.
     pub file: Option<(PathBuf, String)>,
@@ -422,7 +422,8 @@ impl Settings {
 
 /// Whether a key of TLS or SASL takes effect, and so also with the prefix of a listener.
 fn is_listener_security_key(def: &ConfigDef) -> bool {
-    def.effect == Effect::Honoured && (def.name.starts_with("ssl.") || is_sasl_key(def.name))
+    let is_tls_key = def.name.starts_with("ssl.") || def.name == "principal.builder.class";
+    def.effect == Effect::Honoured && (is_tls_key || is_sasl_key(def.name))
 }
 
 fn definition(name: &str) -> &'static ConfigDef {

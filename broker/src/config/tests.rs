@@ -240,8 +240,13 @@ fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
         ),
         (
             "listener.name.plaintext.ssl.client.auth=required",
-            "listener.name.plaintext.ssl.client.auth has no effect: per-listener settings are not \
-             supported yet (--set)",
+            "listener.name.plaintext.ssl.client.auth has no effect: no listener of that name \
+             uses TLS",
+        ),
+        (
+            "listener.name.plaintext.num.network.threads=2",
+            "listener.name.plaintext.num.network.threads has no effect: per-listener settings are \
+             not supported yet (--set)",
         ),
     ];
     for (set, warning) in table {

@@ -17,7 +17,11 @@ use super::{
     ConnectionContext, Handler, ListenerKind, SocketServer, connection::Connection,
     connection_quotas::ConnectionQuotas, creation_rate::CreationRate,
 };
-use crate::{config::dynamic::ConnectionLimits, runtime::Shutdown, security::Principal};
+use crate::{
+    config::dynamic::ConnectionLimits,
+    runtime::Shutdown,
+    security::{ListenerTls, Principal},
+};
 
 /// The backoff after a failed accept, such as EMFILE, so that the loop does not spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -34,6 +38,7 @@ pub(crate) struct Acceptor {
     pub(crate) listener: Box<dyn Listener>,
     pub(crate) name: String,
     pub(crate) kind: ListenerKind,
+    pub(crate) tls: Option<Arc<ListenerTls>>,
 }
 
 impl Acceptor {
@@ -42,9 +47,14 @@ impl Acceptor {
     pub(crate) async fn run<H: Handler>(
         mut self,
         server: SocketServer,
-        new_handler: impl Fn(ConnectionContext) -> H,
+        new_handler: impl Fn(ConnectionContext) -> H + Send + Sync + 'static,
         shutdown: Shutdown,
     ) {
+        let shared = Arc::new((server, new_handler));
+        let (server, new_handler) = &*shared;
+        if let Some(tls) = &self.tls {
+            tls.begin_serving();
+        }
         let quotas = Arc::<ConnectionQuotas>::default();
         let own_rate = CreationRate::default();
         let metrics = server.metrics.listeners.register(&self.name);
@@ -53,7 +63,7 @@ impl Acceptor {
         info!(listener = self.name, address = %self.listener.local_addr(), "accepting connections");
         loop {
             let values = server.dynamic.values();
-            let limits = self.limits(&server, &values.connections);
+            let limits = self.limits(server, &values.connections);
             metrics.set_limit(limits.connections_max);
             // At a limit, new connections are not refused: they wait in the backlog.
             let is_full = quotas.open() >= limits.connections_max;
@@ -95,7 +105,7 @@ impl Acceptor {
                 metrics.refused.increment();
                 continue;
             };
-            let (limit, limited_by) = self.address_limit(&server, &values.connections, peer.ip());
+            let (limit, limited_by) = self.address_limit(server, &values.connections, peer.ip());
             let Some(permit) = quotas.try_acquire(peer.ip(), limit) else {
                 metrics.refused.increment();
                 warn!(%peer, limit, limited_by, "connection refused: too many from this address");
@@ -105,17 +115,35 @@ impl Acceptor {
             if limits.broker_rate_max.is_some() {
                 server.creation_rate.record(limits.broker_rate_max, Instant::now());
             }
-            let context = ConnectionContext {
+            let mut context = ConnectionContext {
                 sequence: server.next_connection_sequence(),
                 peer,
                 kind: self.kind,
                 listener: self.name.clone(),
                 principal: Principal::anonymous(),
             };
-            let connection = Connection::new(&server, context, &new_handler, stream);
             let (shutdown, open) = (shutdown.clone(), metrics.accept());
+            let Some(tls) = self.tls.clone() else {
+                let connection = Connection::new(server, context, new_handler, stream);
+                connections.add(tokio::spawn(async move {
+                    connection.run(shutdown, open).await;
+                    drop(permit);
+                }));
+                continue;
+            };
+            // The handshake runs in the connection's task, and counts towards its limits.
+            let shared = Arc::clone(&shared);
             connections.add(tokio::spawn(async move {
-                connection.run(shutdown, open).await;
+                let accepted = tokio::select! {
+                    biased;
+                    () = shutdown.requested() => None,
+                    accepted = Box::pin(tls.accept(stream, peer.ip())) => accepted,
+                };
+                if let Some((stream, principal)) = accepted {
+                    context.principal = principal.unwrap_or_else(Principal::anonymous);
+                    let (server, new_handler) = &*shared;
+                    Connection::new(server, context, new_handler, stream).run(shutdown, open).await;
+                }
                 drop(permit);
             }));
         }

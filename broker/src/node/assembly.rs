@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authenticator, quota::QuotaManager},
+    security::{Audit, Authenticator, NodeTls, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -33,6 +33,8 @@ pub(super) fn assemble(
     log_dirs: LogManager,
     controller: Option<Arc<Controller>>,
     authenticator: Authenticator,
+    tls: Arc<NodeTls>,
+    audit: Arc<Audit>,
 ) -> Broker {
     let shutdown = ShutdownPhases::default();
     let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
@@ -58,11 +60,11 @@ pub(super) fn assemble(
         Arc::new(marker_sender),
     ));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
-    let audit = Arc::<Audit>::default();
     let (authorizer, controller_authorizer) =
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
     Broker {
+        tls,
         authenticator,
         authorizer,
         controller_authorizer,

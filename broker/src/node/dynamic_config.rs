@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use metadata::ClusterImage;
+use metadata::{ClusterImage, ConfigResource};
 use tokio::task::JoinHandle;
 
 use crate::{api::Broker, config::dynamic::DynamicValues};
@@ -13,6 +13,7 @@ pub(super) fn apply(broker: &Broker, image: &ClusterImage) {
     let values = DynamicValues::resolve(&broker.config, image.configs());
     broker.replicas.log_dirs.set_recovery_threads(values.recovery_threads_per_data_dir);
     broker.dynamic_config.set(values);
+    broker.tls.set_dynamic(image.configs().of(&ConfigResource::broker(broker.id())));
     broker.quotas.set_quotas(image.client_quotas());
     broker.metrics.telemetry.set_subscriptions(image.configs());
 }

@@ -12,6 +12,7 @@ use crate::{
     error::Error,
     network::{Acceptor, ListenerKind},
     runtime::Env,
+    security::NodeTls,
 };
 
 /// The node's listeners. They are bound early, so that a port conflict is reported before the logs
@@ -22,10 +23,15 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    pub(super) async fn bind(config: &BrokerConfig, env: &Env) -> Result<Self, Error> {
+    pub(super) async fn bind(
+        config: &BrokerConfig,
+        env: &Env,
+        node_tls: &NodeTls,
+    ) -> Result<Self, Error> {
         let mut listeners = Self { controllers: Vec::new(), brokers: Vec::new() };
         for listener in &config.listeners {
             let name = listener.name.clone();
+            let tls = node_tls.listener(&name).filter(|_| listener.protocol.uses_tls()).cloned();
             if config.is_controller_listener(&listener.name) {
                 let net = Arc::clone(&env.net);
                 let (host, port) = (listener.host.clone(), listener.port);
@@ -33,12 +39,12 @@ impl Listeners {
                 let bound = bound.await.expect("listening doesn't panic");
                 let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Controller;
-                listeners.controllers.push(Acceptor { listener: bound, name, kind });
+                listeners.controllers.push(Acceptor { listener: bound, name, kind, tls });
             } else {
                 let bound = env.net.listen(&listener.host, listener.port).await;
                 let bound = with_listen_context(bound, listener)?;
                 let kind = ListenerKind::Broker;
-                listeners.brokers.push(Acceptor { listener: bound, name, kind });
+                listeners.brokers.push(Acceptor { listener: bound, name, kind, tls });
             }
         }
         Ok(listeners)

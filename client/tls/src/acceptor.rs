@@ -44,7 +44,7 @@ pub struct Acceptor {
 /// A connection whose handshake is complete.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Accepted<IO> {
+pub struct Accepted<IO: AsyncRead + AsyncWrite + Unpin> {
     /// The connection.
     pub stream: Stream<IO>,
     /// The client's verified certificate, if it presented one.

@@ -82,6 +82,12 @@ impl Certificate {
         self.not_after
     }
 
+    /// [`Self::not_after`] as a date.
+    #[must_use]
+    pub fn expiry_text(&self) -> String {
+        date(self.not_after)
+    }
+
     /// Whether the certificate has any name that host name verification can match.
     #[must_use]
     pub fn has_host_names(&self) -> bool {
@@ -126,10 +132,6 @@ impl Certificate {
     }
 
     pub(crate) fn check_dates_at(&self, now: UnixTime) -> Result<(), String> {
-        let date = |seconds: i64| {
-            ASN1Time::from_timestamp(seconds)
-                .map_or_else(|_| seconds.to_string(), |at| at.to_string())
-        };
         match i64::try_from(now.as_secs()).unwrap_or(i64::MAX) {
             now if now > self.not_after => {
                 Err(format!("{self} expired on {}; renew it", date(self.not_after)))
@@ -209,4 +211,8 @@ fn alternative_name(name: &GeneralName<'_>) -> String {
         GeneralName::RFC822Name(address) => format!("email:{address}"),
         other => other.to_string(),
     }
+}
+
+fn date(seconds: i64) -> String {
+    ASN1Time::from_timestamp(seconds).map_or_else(|_| seconds.to_string(), |at| at.to_string())
 }

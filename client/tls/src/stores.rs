@@ -114,9 +114,13 @@ impl Stores {
         self.identities.iter().filter_map(|identity| identity.chain.first())
     }
 
-    /// The certificates of the private keys, and those of their issuers in the key store.
-    pub fn chain_certificates(&self) -> impl Iterator<Item = &Certificate> {
-        self.identities.iter().flat_map(|identity| &identity.chain)
+    /// The CAs above the own certificates, from both stores.
+    pub fn issuer_certificates(&self) -> impl Iterator<Item = &Certificate> {
+        let chains = || self.identities.iter().flat_map(|identity| &identity.chain);
+        chains().chain(&self.trusted).filter(move |candidate| {
+            chains().any(|it| it.issuer_der == candidate.subject_der)
+                && !self.own_certificates().any(|own| own == *candidate)
+        })
     }
 
     /// The certificates of the trust store. The system's roots are not listed.

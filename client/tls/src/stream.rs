@@ -4,7 +4,7 @@ use std::{
     fmt,
     io::{self, IoSlice},
     pin::{Pin, pin},
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
 };
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
@@ -22,9 +22,9 @@ const READ_AHEAD_BYTES: usize = 64 << 10;
 ///
 /// A peer that closes without `close_notify` ends the stream like any other. Most Kafka clients do
 /// so, and the protocol's length prefixes reveal a truncation.
-pub struct Stream<IO>(Box<TlsStream<ReadAhead<IO>>>);
+pub struct Stream<IO: AsyncRead + AsyncWrite + Unpin>(Box<TlsStream<ReadAhead<IO>>>);
 
-impl<IO> Stream<IO> {
+impl<IO: AsyncRead + AsyncWrite + Unpin> Stream<IO> {
     pub(crate) fn new(stream: impl Into<TlsStream<ReadAhead<IO>>>) -> Self {
         Self(Box::new(stream.into()))
     }
@@ -36,7 +36,14 @@ impl<IO> Stream<IO> {
     }
 }
 
-impl<IO> fmt::Debug for Stream<IO> {
+/// Sends `close_notify` if the socket takes it at once. OpenSSL reports an error without it.
+impl<IO: AsyncRead + AsyncWrite + Unpin> Drop for Stream<IO> {
+    fn drop(&mut self) {
+        let _sent = Pin::new(&mut *self.0).poll_shutdown(&mut Context::from_waker(Waker::noop()));
+    }
+}
+
+impl<IO: AsyncRead + AsyncWrite + Unpin> fmt::Debug for Stream<IO> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (_, session) = self.0.get_ref();
         f.debug_struct("Stream").field("suite", &session.negotiated_cipher_suite()).finish()

@@ -15,62 +15,77 @@ metadata::config_keys! {
     "super.users": String = "", low;
     /// Whether everyone may use a resource that has no ACL at all.
     "allow.everyone.if.no.acl.found": Boolean = "false", low;
-    /// A Java class that builds a connection's principal.
+    /// A Java class that builds a connection's principal. With TLS, SASL or ACLs, any but the default
+    /// stops the node from starting.
     "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
-        per_broker, plugin;
+        per_broker;
     /// Java classes that create security providers.
     "security.providers": String = null, low, plugin;
     /// The lifetime of a SASL session, in milliseconds, within which the client must
     /// re-authenticate. With 0, only the expiry of a token ends a session.
     "connections.max.reauth.ms": Long = "0";
-    /// Whether clients must present a certificate.
-    "ssl.client.auth": String = "none",
-        one_of(&["required", "requested", "none"]), per_broker, ignored(NO_SECURITY);
+    /// Whether clients must present a certificate. A SASL_SSL listener and the admin port use only
+    /// the key with their own prefix.
+    "ssl.client.auth": String = "none", one_of(&["required", "requested", "none"]), per_broker;
     /// The rules that map a certificate's distinguished name to a principal.
-    "ssl.principal.mapping.rules": String = "DEFAULT", low, ignored(NO_SECURITY);
-    /// Whether a certificate update may change the distinguished name.
-    "ssl.allow.dn.changes": Boolean = "false", low, ignored(NO_SECURITY);
-    /// Whether a certificate update may change the subject alternative names.
-    "ssl.allow.san.changes": Boolean = "false", low, ignored(NO_SECURITY);
-    /// The TLS version used to create the `SSLContext`.
-    "ssl.protocol": String = "TLSv1.3", per_broker, ignored(NO_SECURITY);
-    /// The Java security provider for TLS.
-    "ssl.provider": String = null, per_broker, ignored(NO_SECURITY);
-    /// The enabled TLS versions.
-    "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3", per_broker, ignored(NO_SECURITY);
-    /// The format of the key store.
-    "ssl.keystore.type": String = "JKS", per_broker, ignored(NO_SECURITY);
-    /// The file of the key store.
-    "ssl.keystore.location": String = null, per_broker, ignored(NO_SECURITY);
+    "ssl.principal.mapping.rules": String = "DEFAULT", low;
+    /// Whether a reloaded certificate may have another distinguished name.
+    "ssl.allow.dn.changes": Boolean = "false", low;
+    /// Whether a reloaded certificate may lack subject alternative names of the previous one.
+    "ssl.allow.san.changes": Boolean = "false", low;
+    /// With `TLSv1.2`, the connections that this node opens do not use TLS 1.3.
+    "ssl.protocol": String = "TLSv1.3", per_broker;
+    /// The Java security provider for TLS. Any but `SunJSSE` stops the node from starting.
+    "ssl.provider": String = null, per_broker;
+    /// The enabled TLS versions. Those before 1.2 stay disabled.
+    "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3", per_broker;
+    /// `JKS`, `PKCS12` or `PEM`. The file's content decides among them.
+    "ssl.keystore.type": String = "JKS", per_broker;
+    /// The file of the key store. It is reloaded when it changes.
+    "ssl.keystore.location": String = null, per_broker;
     /// The password of the key store.
-    "ssl.keystore.password": Password = null, per_broker, ignored(NO_SECURITY);
-    /// The password of the private key.
-    "ssl.key.password": Password = null, per_broker, ignored(NO_SECURITY);
+    "ssl.keystore.password": Password = null, per_broker;
+    /// The password of the private key, if it differs from that of the key store.
+    "ssl.key.password": Password = null, per_broker;
     /// The private key itself, as PEM.
-    "ssl.keystore.key": Password = null, per_broker, ignored(NO_SECURITY);
+    "ssl.keystore.key": Password = null, per_broker;
     /// The certificate chain, as PEM.
-    "ssl.keystore.certificate.chain": Password = null, per_broker, ignored(NO_SECURITY);
-    /// The format of the trust store.
-    "ssl.truststore.type": String = "JKS", per_broker, ignored(NO_SECURITY);
-    /// The file of the trust store.
-    "ssl.truststore.location": String = null, per_broker, ignored(NO_SECURITY);
+    "ssl.keystore.certificate.chain": Password = null, per_broker;
+    /// `JKS`, `PKCS12` or `PEM`. The file's content decides among them.
+    "ssl.truststore.type": String = "JKS", per_broker;
+    /// The file of the trust store. It is reloaded when it changes. Without a trust store, the
+    /// system's root certificates are trusted.
+    "ssl.truststore.location": String = null, per_broker;
     /// The password of the trust store.
-    "ssl.truststore.password": Password = null, per_broker, ignored(NO_SECURITY);
+    "ssl.truststore.password": Password = null, per_broker;
     /// The trusted certificates themselves, as PEM.
-    "ssl.truststore.certificates": Password = null, per_broker, ignored(NO_SECURITY);
-    /// The algorithm of Java's key manager.
-    "ssl.keymanager.algorithm": String = "SunX509", per_broker, ignored(NO_SECURITY);
-    /// The algorithm of Java's trust manager.
-    "ssl.trustmanager.algorithm": String = "PKIX", per_broker, ignored(NO_SECURITY);
-    /// The algorithm that verifies the peer's host name.
-    "ssl.endpoint.identification.algorithm": String = "https",
-        low, per_broker, ignored(NO_SECURITY);
+    "ssl.truststore.certificates": Password = null, per_broker;
+    /// The algorithm of Java's key manager. The JDK's own all have the same effect.
+    "ssl.keymanager.algorithm": String = "SunX509", per_broker;
+    /// The algorithm of Java's trust manager. The JDK's own all have the same effect.
+    "ssl.trustmanager.algorithm": String = "PKIX", per_broker;
+    /// With `https`, this node checks that the certificate of another node names its host. An empty
+    /// value turns the check off.
+    "ssl.endpoint.identification.algorithm": String = "https", low, per_broker;
     /// Java's `SecureRandom` implementation.
-    "ssl.secure.random.implementation": String = null, low, per_broker, ignored(NO_SECURITY);
-    /// The enabled cipher suites. If empty, the default ones.
-    "ssl.cipher.suites": List = "", per_broker, ignored(NO_SECURITY);
-    /// A Java class that creates TLS engines.
-    "ssl.engine.factory.class": Class = null, low, per_broker, plugin;
+    "ssl.secure.random.implementation": String = null,
+        low, per_broker, ignored("random numbers come from the operating system");
+    /// The enabled cipher suites, by their Java names. If empty, all that are supported.
+    "ssl.cipher.suites": List = "", per_broker;
+    /// A Java class that creates TLS engines. Any but Kafka's own stops the node from starting.
+    "ssl.engine.factory.class": Class = null, low, per_broker;
+    /// The time from a connection's start within which its TLS handshake must complete, in
+    /// milliseconds.
+    "ottla.ssl.handshake.timeout.ms": Long = "10000", at_least(1), low;
+    /// The interval between checks of the key store and trust store files for changes, in
+    /// milliseconds; 0 means never.
+    "ottla.ssl.reload.interval.ms": Long = "5000", at_least(0), low;
+    /// The directories below which a dynamic `ssl.keystore.location` or `ssl.truststore.location`
+    /// may name a file. A file beside one of the listener's configured stores is always allowed.
+    "ottla.ssl.dynamic.store.dirs": List = "", low;
+    /// With `SSL`, the admin port serves HTTPS. Its `ssl.` keys take the prefix
+    /// `listener.name.admin.`.
+    "ottla.admin.security.protocol": String = "PLAINTEXT", one_of(&["PLAINTEXT", "SSL"]);
     /// The mechanisms of the SASL listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. The
     /// default, Kerberos, stops a node with such a listener from starting.
     "sasl.enabled.mechanisms": List = "GSSAPI";

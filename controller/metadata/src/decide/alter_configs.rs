@@ -374,6 +374,9 @@ fn check_broker_key(
     if is_sasl_key(key) {
         return invalid(format!("Cannot update these configs dynamically: Set({key})"));
     }
+    if let Some(reason) = crate::config::dynamic_tls_refusal(key, resource.name.is_empty()) {
+        return invalid(reason);
+    }
     // Kafka stores unknown keys, which plugins may read.
     let Some(def) = (settings.broker_key)(listener_limit_key(key).unwrap_or(key)) else {
         return Ok(());
