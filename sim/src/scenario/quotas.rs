@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use client::{Acks, Admin, Cluster, NewTopic, Producer, ProducerOptions, ProducerRecord};
+use futures_util::future::{try_join, try_join_all};
 use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ErrorCode, TopicPartition,
@@ -49,22 +50,15 @@ pub(super) async fn throttled_producer_and_consumer_finish_across_failover(
     set_quota(&world, QuotaKey::ConsumerByteRate, rate).await?;
     set_quota(&world, QuotaKey::RequestPercentage, 50.0).await?;
     let fails_producer = thread_rng().gen_bool(0.5);
-    let fail_over = async |is_due: bool| {
-        if is_due {
-            sleep(Duration::from_millis(thread_rng().gen_range(500..5000))).await;
-            world.leader(&partition).await?.kill();
-        }
-        anyhow::Ok(())
-    };
 
     let started_at = Instant::now();
     let producing = produce(&cluster, &partition, Acks::All);
-    futures_util::try_join!(producing, fail_over(fails_producer))?;
+    try_join(producing, fail_over(&world, &partition, fails_producer)).await?;
     check_time("producing", started_at.elapsed(), transfer_time(), fails_producer)?;
 
     let started_at = Instant::now();
     let consuming = consume::read_without_history(&cluster, &partition);
-    let (log, ()) = futures_util::try_join!(consuming, fail_over(!fails_producer))?;
+    let (log, ()) = try_join(consuming, fail_over(&world, &partition, !fails_producer)).await?;
     ensure!(log.iter().map(|record| record.offset.0).eq(0..i64::from(RECORDS)), "wrong offsets");
     check_time("consuming", started_at.elapsed(), transfer_time(), !fails_producer)
 }
@@ -94,13 +88,14 @@ pub(super) async fn throttled_admin_creates_all_topics_across_failover(world: Wo
     };
     let topics: Vec<_> = (0..).zip([4, 1, 1, 1, 1, 1, 1]).map(topic).collect();
     let failing_over = async {
-        sleep(Duration::from_millis(thread_rng().gen_range(6500..10_000))).await;
+        let pause = Duration::from_millis(thread_rng().gen_range(6500..10_000));
+        sleep(pause).await;
         world.active_controller()?.kill();
         anyhow::Ok(())
     };
     let started_at = Instant::now();
     let creating = async { anyhow::Ok(admin.create_topics(&topics, false).await?) };
-    let (results, ()) = futures_util::try_join!(creating, failing_over)?;
+    let (results, ()) = try_join(creating, failing_over).await?;
     for (name, result) in results {
         // The response to an earlier attempt may have been lost with the controller.
         let code = result.as_ref().err().and_then(client::Error::code);
@@ -119,6 +114,15 @@ async fn start(world: &World) -> Result<(Cluster, TopicPartition)> {
     let topic = NewTopic::new("limited").partitions(1).replication_factor(3);
     let partition = create(&cluster, topic).await?.remove(0);
     Ok((cluster, partition))
+}
+
+async fn fail_over(world: &World, partition: &TopicPartition, is_due: bool) -> Result<()> {
+    if is_due {
+        let pause = Duration::from_millis(thread_rng().gen_range(500..5000));
+        sleep(pause).await;
+        world.leader(partition).await?.kill();
+    }
+    Ok(())
 }
 
 async fn set_quota(world: &World, key: QuotaKey, limit: f64) -> Result<()> {
@@ -143,7 +147,7 @@ async fn produce(cluster: &Cluster, partition: &TopicPartition, acks: Acks) -> R
     let value = vec![0_u8; usize::try_from(RECORD_BYTES)?];
     let record = || ProducerRecord::new(partition.topic.clone(), value.clone());
     let sends = (0..RECORDS).map(|_| producer.send(record().with_partition(partition.partition)));
-    futures_util::future::try_join_all(sends).await?;
+    try_join_all(sends).await?;
     Ok(())
 }
 

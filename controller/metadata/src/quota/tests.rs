@@ -75,7 +75,8 @@ proptest! {
             quotas.set(entity.clone(), QuotaKey::ConsumerByteRate, Some(99.0));
             if is_set {
                 quotas.set(entity.clone(), PRODUCE, Some(f64::from(rank)));
-                expected.get_or_insert(AppliedQuota { limit: f64::from(rank), entity, budget });
+                let applied = AppliedQuota { limit: f64::from(rank), entity, budget };
+                expected.get_or_insert(applied);
             }
         }
         prop_assert_eq!(quotas.for_client(&QuotaClient::new("u", "c"), PRODUCE), expected);
