@@ -10,9 +10,11 @@ mod exposition;
 pub(crate) mod hanging_transactions;
 mod health;
 mod http;
+mod login;
 mod own_cluster;
 mod routes;
 mod server;
+mod viewer;
 
 #[cfg(test)]
 mod docs;

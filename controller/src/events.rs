@@ -341,6 +341,18 @@ mod tests {
     }
 
     #[test]
+    fn reassignment_names_its_topic_in_the_reason() {
+        let event = |kind: &str, reason: &str| ClusterEvent {
+            kind: kind.to_owned(),
+            reason: Some(reason.to_owned()),
+            ..ClusterEvent::default()
+        };
+        let started = event("reassignment-started", "eu-orders-1-12 from 1,2 to 2,3");
+        assert_eq!(started.named_topic(), Some("eu-orders-1".into()));
+        assert_eq!(event("broker-fenced", "it was silent").named_topic(), None);
+    }
+
+    #[test]
     fn oldest_events_are_evicted() {
         let log = EventLog::default();
         for index in 0..EVENTS_KEPT_MAX as u64 + 1 {

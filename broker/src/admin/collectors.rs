@@ -20,7 +20,7 @@ use protocol::BrokerId;
 
 use super::{
     catalog,
-    exposition::{Exposition, Format},
+    exposition::{Exposition, Format, LabelFilter},
 };
 use crate::{api::Broker, runtime::build_info};
 pub(super) use groups::EndOffsetClient;
@@ -32,10 +32,11 @@ pub(super) async fn scrape(
     broker: &Broker,
     end_offsets: &EndOffsetClient,
     format: Format,
+    filter: Option<Box<dyn LabelFilter>>,
 ) -> String {
     let groups = GroupMetrics::collect(broker, end_offsets).await;
     let process = ProcessMetrics::collect().await;
-    let mut page = Exposition::new(format);
+    let mut page = Exposition::new(format).filtered(filter);
     let BrokerId(id) = broker.id();
     let build = [build_info::VERSION, &id.to_string(), build_info::commit()];
     page.family(&catalog::BUILD_INFO).sample(&build, 1_u64);

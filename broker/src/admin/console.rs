@@ -3,6 +3,9 @@
 //! The pages in `console/web` are embedded in the binary, and render the JSON of `/api/`. Each
 //! request reads one local metadata image, and queries other nodes for the rest. A node that does not
 //! respond adds a warning to the response, and does not fail it.
+//!
+//! Those queries run as the node's principal, so each route filters their results by the rights of
+//! its [`Viewer`]. It shows a value only if the API that has it would give it to that user.
 
 mod assets;
 mod error;
@@ -41,8 +44,16 @@ use tokio::{sync::Semaphore, time::timeout};
 use self::{
     error::ApiError, history::History, peers::Peers, query::Query, quorum::Voters, source::Source,
 };
-use super::http::{self, Request, Response};
-use crate::{api::Broker, runtime::build_info};
+use super::{
+    http::{self, Request, Response},
+    login::Logins,
+    viewer::Viewer,
+};
+use crate::{
+    api::Broker,
+    runtime::build_info,
+    security::{Operation, Resource},
+};
 
 /// The limit on concurrent API requests. Further ones are refused rather than queued, because a
 /// waiting request holds one of the server's connections, which the probes need too.
@@ -98,19 +109,13 @@ impl Console {
         path == "/" || path.starts_with("/console/") || path.starts_with("/api/")
     }
 
-    pub(super) async fn respond(&self, request: &Request) -> Response {
-        let path = request.head.uri.path();
+    pub(super) async fn respond(&self, request: &Request, logins: &Logins) -> Response {
         let mut response = if !self.broker.config.console.is_enabled {
             http::text(StatusCode::NOT_FOUND, "the console is off: ottla.console.enable=false")
         } else if !matches!(request.head.method, Method::GET | Method::HEAD) {
             http::method_not_allowed("GET, HEAD")
-        } else if let Some(route) = path.strip_prefix("/api/") {
-            json_response(self.api(route, request).await)
         } else {
-            match guard::check_page(&request.head, &self.broker.config.console) {
-                Ok(()) => assets::respond(path),
-                Err(refusal) => http::text(StatusCode::FORBIDDEN, &refusal.to_string()),
-            }
+            self.read(request, logins).await
         };
         for (name, value) in [
             (CONTENT_SECURITY_POLICY, POLICY),
@@ -124,13 +129,32 @@ impl Console {
         response
     }
 
-    async fn api(&self, route: &str, request: &Request) -> Result<Value, ApiError> {
-        guard::check_api(&request.head, &self.broker.config.console)?;
+    /// The guard precedes the login, so that a foreign site cannot try passwords or prompt for one.
+    async fn read(&self, request: &Request, logins: &Logins) -> Response {
+        let (path, settings) = (request.head.uri.path(), &self.broker.config.console);
+        let route = path.strip_prefix("/api/");
+        let guarded = match route {
+            Some(_) => guard::check_api(&request.head, settings),
+            None => guard::check_page(&request.head, settings),
+        };
+        match guarded {
+            Ok(()) => {}
+            Err(refusal) if route.is_some() => return json_response(Err(refusal.into())),
+            Err(refusal) => return http::text(StatusCode::FORBIDDEN, &refusal.to_string()),
+        }
+        match (logins.user(request).await, route) {
+            (Ok(viewer), Some(route)) => json_response(self.api(route, request, viewer).await),
+            (Ok(_), None) => assets::respond(path),
+            (Err(error), _) => error.response(),
+        }
+    }
+
+    async fn api(&self, route: &str, request: &Request, viewer: Viewer) -> Result<Value, ApiError> {
         let Ok(_permit) = self.requests.try_acquire() else {
             let message = format!("the console is already serving {REQUESTS_MAX} requests");
             return Err(ApiError::unavailable(message));
         };
-        let source = Source::new(&self.broker, &self.peers);
+        let source = Source::new(&self.broker, &self.peers, viewer);
         let routed = timeout(REQUEST_TIMEOUT, Box::pin(self.route(route, request, &source))).await;
         let late = |_| ApiError::unavailable(format!("no result within {REQUEST_TIMEOUT:?}"));
         let mut body = routed.map_err(late)??;
@@ -146,8 +170,11 @@ impl Console {
         source: &Source<'_>,
     ) -> Result<Value, ApiError> {
         let query = &Query::parse(request.head.uri.query().unwrap_or_default());
+        if matches!(route, "history" | "cluster" | "events") {
+            source.require(Operation::Describe, Resource::Cluster)?;
+        }
         match route {
-            "node" => Ok(self.node()),
+            "node" => Ok(self.node(&source.viewer)),
             "history" => Ok(self.history.to_json()),
             "cluster" => Ok(overview::describe(source, &self.last_voters).await),
             "degraded" => topics::list_degraded(source, query),
@@ -168,8 +195,10 @@ impl Console {
         }
     }
 
-    fn node(&self) -> Value {
+    fn node(&self, viewer: &Viewer) -> Value {
         json!({
+            "user": self.broker.authorizer.is_enabled().then(|| viewer.principal.as_str()),
+            "sees_cluster": viewer.sees_cluster(),
             "id": self.broker.id().0,
             "cluster_id": self.broker.cluster.cluster_id,
             "is_broker": self.broker.config.roles.broker,

@@ -4,7 +4,7 @@
 //! The available crates each write only one of the formats, and the shared part is small.
 
 use std::{
-    fmt::{Display, Write as _},
+    fmt::{Debug, Display, Write as _},
     time::Duration,
 };
 
@@ -71,10 +71,17 @@ impl Metric {
     }
 }
 
+/// Decides which names a scrape may contain.
+pub(super) trait LabelFilter: Debug + Send + Sync {
+    /// Whether samples with this label value are written.
+    fn shows(&self, label: &str, value: &str) -> bool;
+}
+
 /// Builds the body of a scrape response.
 #[derive(Debug)]
 pub(super) struct Exposition {
     format: Format,
+    filter: Option<Box<dyn LabelFilter>>,
     text: String,
 }
 
@@ -82,13 +89,18 @@ pub(super) struct Exposition {
 #[derive(Debug)]
 pub(super) struct Family<'a> {
     text: &'a mut String,
+    filter: Option<&'a dyn LabelFilter>,
     name: String,
     labels: &'static [&'static str],
 }
 
 impl Exposition {
     pub(super) fn new(format: Format) -> Self {
-        Self { format, text: String::new() }
+        Self { format, filter: None, text: String::new() }
+    }
+
+    pub(super) fn filtered(self, filter: Option<Box<dyn LabelFilter>>) -> Self {
+        Self { filter, ..self }
     }
 
     /// Starts a metric with its `HELP` and `TYPE` lines.
@@ -97,7 +109,7 @@ impl Exposition {
         let family = if self.format == Format::OpenMetrics { metric.name } else { &name };
         let (help, kind) = (metric.help, metric.kind.name());
         write!(self.text, "# HELP {family} {help}\n# TYPE {family} {kind}\n").expect(INFALLIBLE);
-        Family { text: &mut self.text, name, labels: metric.labels }
+        Family { text: &mut self.text, filter: self.filter.as_deref(), name, labels: metric.labels }
     }
 
     pub(super) fn finish(mut self) -> String {
@@ -150,8 +162,12 @@ impl Family<'_> {
         bound: Option<&str>,
         value: &dyn Display,
     ) {
-        self.text.extend([self.name.as_str(), suffix]);
         let labels = self.labels.iter().copied().zip(label_values.iter().copied());
+        if self.filter.is_some_and(|it| !labels.clone().all(|(label, text)| it.shows(label, text)))
+        {
+            return;
+        }
+        self.text.extend([self.name.as_str(), suffix]);
         let mut before = '{';
         for (label, text) in labels.chain(bound.map(|bound| ("le", bound))) {
             write!(self.text, "{before}{label}=\"").expect(INFALLIBLE);

@@ -75,7 +75,7 @@ impl Probes {
                 http::method_not_allowed("GET, HEAD")
             }
             "/healthz" | "/health" => result(&request, true, "alive", &json!({ "alive": true })),
-            "/readyz" => self.ready(&request),
+            "/readyz" => self.ready(&request).await,
             "/can-stop" => self.can_stop(&request).await,
             _ => {
                 let responding = |attached: Arc<Attached>| async move {
@@ -89,12 +89,15 @@ impl Probes {
         }
     }
 
-    fn ready(&self, request: &Request) -> Response {
-        let reasons = match (self.phase.get(), self.attached.load_full()) {
+    async fn ready(&self, request: &Request) -> Response {
+        let mut reasons = match (self.phase.get(), self.attached.load_full()) {
             (Phase::Serving, Some(attached)) => attached.readiness.reasons(&attached.broker),
             _ => vec![self.phase.get().to_string()],
         };
         let is_ready = reasons.is_empty();
+        if !is_ready && !self.shows_partitions(request).await {
+            reasons.iter_mut().for_each(withhold_partitions);
+        }
         let text = match is_ready {
             true => "ready".to_owned(),
             false => format!("not-ready\n{}", reasons.join("\n")),
@@ -111,8 +114,17 @@ impl Probes {
             Phase::Starting(_) | Phase::Stopping => None,
         };
         let unknown = || Report::unknown(self.phase.node_id(), self.phase.get().to_string());
-        let report = report.unwrap_or_else(unknown);
+        let mut report = report.unwrap_or_else(unknown);
+        if report.blocking_partition_count > 0 && !self.shows_partitions(request).await {
+            report.reasons.iter_mut().for_each(withhold_partitions);
+            report.blocking_partitions.clear();
+        }
         result(request, report.can_stop, &report.to_string(), &report)
+    }
+
+    async fn shows_partitions(&self, request: &Request) -> bool {
+        let checking = |it: Arc<Attached>| async move { it.routes.shows_partitions(request).await };
+        self.while_attached(checking).await.unwrap_or(false)
     }
 
     /// Runs `work`, unless the node's components are missing or close meanwhile. A slow request
@@ -128,6 +140,15 @@ impl Probes {
             () = closing.requested() => None,
             done = work(attached) => Some(done),
         }
+    }
+}
+
+/// A reason about partitions starts with their number, and lists them after a colon.
+fn withhold_partitions(reason: &mut String) {
+    if let Some(colon) = reason.find(": ")
+        && reason.starts_with(|c: char| c.is_ascii_digit())
+    {
+        reason.truncate(colon);
     }
 }
 

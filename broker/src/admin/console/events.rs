@@ -48,6 +48,7 @@ pub(super) async fn list(
             (response.events, response.left_out)
         }
     };
+    events.retain(|event| event.named_topic().is_none_or(|it| source.viewer.sees_topic(&it)));
     events.retain(|event| {
         let is_of_partition = event.topic.is_some() || event.kind.starts_with("reassignment-");
         let is_shown = show == "all" || (show == "partitions") == is_of_partition;

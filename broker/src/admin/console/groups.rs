@@ -23,7 +23,10 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::coordinators::group::{OFFSETS_TOPIC, partition_for};
+use crate::{
+    coordinators::group::{OFFSETS_TOPIC, partition_for},
+    security::{Operation, Resource},
+};
 
 /// The limit on the groups whose members and offsets one request fetches.
 const DESCRIBED_MAX: usize = 5_000;
@@ -79,7 +82,10 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
         source.is_ok(coordinator, "ListGroups", response.error_code);
         for group in response.groups {
             let is_shown = show == "all" || (show == "empty") == (&*group.group_state == "Empty");
-            if is_shown && listing.matches(group.group_id.as_str()) {
+            let id = group.group_id.as_str();
+            // As in ListGroups, Describe on the cluster lists every group, without its details.
+            let may_list = source.viewer.sees_cluster() || source.viewer.sees_group(id);
+            if may_list && is_shown && listing.matches(id) {
                 let row = GroupRow {
                     id: group.group_id.to_string(),
                     state: group.group_state.to_string(),
@@ -121,7 +127,7 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
 
 async fn add_details(source: &Source<'_>, rows: &mut [GroupRow], topic: Option<&str>) {
     let mut groups = ByCoordinator::new();
-    for row in &*rows {
+    for row in rows.iter().filter(|row| source.viewer.sees_group(&row.id)) {
         groups.entry(BrokerId(row.coordinator)).or_default().push(row.id.as_str().into());
     }
     let (described, mut committed) =
@@ -149,6 +155,7 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         false => Listing::parse(query, &["partition", "client", "lag"])?,
     };
     let id = GroupId::from(query.required("id")?);
+    source.require(Operation::Describe, Resource::Group(id.as_str()))?;
     let missing = || ApiError::not_found(format!("group {id} does not exist"));
     let shard = partition_for(&source.image, &id).ok_or_else(missing)?;
     let coordinator = source.leader(&shard).ok_or_else(|| {
@@ -258,7 +265,8 @@ fn total_lag<'a>(
     Long::total(counted.map(|at| lag(at, committed, ends)))
 }
 
-/// The groups whose coordinators responded, with `None` for one that does not exist.
+/// The groups whose coordinators responded, with `None` for one that does not exist. The
+/// assignments have only the topics that the viewer may describe.
 async fn describe_groups(
     source: &Source<'_>,
     groups: &ByCoordinator,
@@ -272,7 +280,7 @@ async fn describe_groups(
         consumer.push((*coordinator, request));
     }
     let (classic, consumer) = tokio::join!(source.call_each(classic), source.call_each(consumer));
-    let mut described = BTreeMap::new();
+    let mut described: BTreeMap<_, Option<GroupDescription>> = BTreeMap::new();
     for (coordinator, response) in classic {
         for group in response.groups {
             if group.error_code == ErrorCode::GroupIdNotFound {
@@ -288,10 +296,14 @@ async fn describe_groups(
             described.insert(group.group_id.clone(), Some(group.into()));
         }
     }
+    for member in described.values_mut().flatten().flat_map(|group| group.members.values_mut()) {
+        member.assignment.retain(|at| source.viewer.sees_topic(&at.topic));
+    }
     described
 }
 
-/// The committed offsets of the groups whose coordinators responded, in topics that exist.
+/// The committed offsets of the groups whose coordinators responded, in topics that exist and that
+/// the viewer may describe.
 async fn committed_offsets(
     source: &Source<'_>,
     groups: &ByCoordinator,
@@ -318,7 +330,9 @@ async fn committed_offsets(
                 let topics = source.image.topics();
                 let known =
                     topics.by_id(topic.topic_id).or_else(|| topics.get(topic.name.as_str()));
-                let Some(known) = known else { continue };
+                let Some(known) = known.filter(|it| source.viewer.sees_topic(&it.name)) else {
+                    continue;
+                };
                 for found in topic.partitions.iter().filter(|it| it.committed_offset.0 >= 0) {
                     let (topic, partition) = (known.name.clone(), found.partition_index);
                     offsets.insert(TopicPartition { topic, partition }, found.committed_offset.0);

@@ -1,8 +1,9 @@
 //! The rules that decide which requests the console serves.
 //!
-//! The admin port has no authentication, so these rules protect it from other sites in an operator's
-//! browser. The Host rule stops DNS rebinding, in which a foreign name resolves to this node. The
-//! Origin and Sec-Fetch-Site rules stop requests that a foreign page sends to the node's own address.
+//! They protect it from other sites in an operator's browser, which may need no login, or sends a
+//! saved one unasked. The Host rule stops DNS rebinding, in which a foreign name resolves to this
+//! node. The Origin and Sec-Fetch-Site rules stop requests that a foreign page sends to the node's
+//! own address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

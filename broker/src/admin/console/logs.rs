@@ -72,8 +72,12 @@ impl<'a> Logs<'a> {
         offsets
     }
 
-    /// The size of each leader's log, in bytes.
+    /// The size of each leader's log, in bytes. Like DescribeLogDirs, it needs Describe on the
+    /// cluster.
     pub(super) async fn sizes(&self) -> ByPartition {
+        if !self.source.viewer.sees_cluster() {
+            return ByPartition::new();
+        }
         let mut requests = Vec::new();
         for (leader, topics) in &self.by_leader {
             let topics = topics.clone().into_iter();

@@ -32,7 +32,7 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::runtime::blocking;
+use crate::{runtime::blocking, security::Operation};
 
 /// The time after which a request reads no further batch.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
@@ -43,7 +43,7 @@ const FETCH_BYTES_MAX: i32 = 4 << 20;
 const FETCH_PARTITION_BYTES_MAX: i32 = 1 << 20;
 
 pub(super) async fn read(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
-    let topic = source.topic(query.required("topic")?)?;
+    let topic = source.topic(query.required("topic")?, Operation::Read)?;
     let selection = Selection::parse(query, topic.partition_count())?;
     let mut scan = Scan::new(open_readers(source, topic, &selection).await, selection.filter);
     let deadline = Instant::now() + SCAN_TIME_MAX;

@@ -1,5 +1,5 @@
-//! The data of one API request: a metadata image, the nodes that it names, and the warnings about
-//! those that did not respond.
+//! The data of one API request: its viewer, a metadata image, the nodes that it names, and the
+//! warnings about those that did not respond.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +12,11 @@ use metadata::{ClusterImage, Topic};
 use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
 
 use super::{error::ApiError, peers::Peers};
-use crate::api::Broker;
+use crate::{
+    admin::viewer::Viewer,
+    api::Broker,
+    security::{Operation, Resource},
+};
 
 const WARNINGS_MAX: usize = 10;
 
@@ -20,20 +24,36 @@ pub(super) struct Source<'a> {
     pub(super) broker: &'a Broker,
     pub(super) peers: &'a Peers,
     pub(super) image: Arc<ClusterImage>,
+    pub(super) viewer: Viewer,
     warnings: Mutex<BTreeSet<String>>,
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn new(broker: &'a Broker, peers: &'a Peers) -> Self {
+    pub(super) fn new(broker: &'a Broker, peers: &'a Peers, viewer: Viewer) -> Self {
         let image = match &broker.controller {
             // A controller-only node, or one whose broker is still starting, has no other image.
             Some(controller) if broker.cluster.metadata.index() < 0 => controller.image(),
             _ => broker.cluster.metadata.owned_image(),
         };
-        Self { broker, peers, image, warnings: Mutex::default() }
+        Self { broker, peers, image, viewer, warnings: Mutex::default() }
     }
 
-    pub(super) fn topic(&self, name: &str) -> Result<&Topic, ApiError> {
+    /// Fails with 403 unless the operation is allowed.
+    pub(super) fn require(&self, operation: Operation, on: Resource<'_>) -> Result<(), ApiError> {
+        match self.viewer.allows(operation, on) {
+            true => Ok(()),
+            false => Err(ApiError::forbidden(self.viewer.lacks(operation, on))),
+        }
+    }
+
+    /// The topics that the viewer may describe.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &Topic> {
+        self.image.topics().iter().filter(|topic| self.viewer.sees_topic(&topic.name))
+    }
+
+    /// A topic on which the operation is allowed. The refusal is the same whether or not it exists.
+    pub(super) fn topic(&self, name: &str, operation: Operation) -> Result<&Topic, ApiError> {
+        self.require(operation, Resource::Topic(&name.into()))?;
         let missing = || ApiError::not_found(format!("topic {name} does not exist"));
         self.image.topics().get(name).ok_or_else(missing)
     }
@@ -84,6 +104,10 @@ impl<'a> Source<'a> {
         for ((id, _), result) in requests.iter().zip(results) {
             match result {
                 Ok(response) => responses.push((*id, response)),
+                // The cause may name an address that only the nodes know.
+                Err(_) if !self.viewer.sees_cluster() => {
+                    self.warn(format!("broker {id} is unreachable"));
+                }
                 Err(cause) => self.warn(format!("broker {id} is unreachable: {cause}")),
             }
         }

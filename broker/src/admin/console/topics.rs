@@ -25,6 +25,7 @@ use super::{
 use crate::{
     config::topic_config,
     coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
+    security::{Operation, Resource},
 };
 
 #[derive(Serialize)]
@@ -35,7 +36,9 @@ struct TopicRow<'a> {
     is_internal: bool,
     partitions: PartitionCounts,
     replication_factor: usize,
-    min_isr: usize,
+    /// Whether the viewer has DescribeConfigs. If not, the next four fields are unset.
+    has_configs: bool,
+    min_isr: Option<usize>,
     deletes: bool,
     compacts: bool,
     retention_ms: Option<i64>,
@@ -56,7 +59,8 @@ impl<'a> TopicRow<'a> {
             is_internal: [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic.name.as_str()),
             partitions,
             replication_factor,
-            min_isr: effective_min_insync_replicas(min_isr, replication_factor),
+            has_configs: false,
+            min_isr: None,
             deletes: false,
             compacts: false,
             retention_ms: None,
@@ -65,8 +69,17 @@ impl<'a> TopicRow<'a> {
         }
     }
 
-    fn set_retention(&mut self, source: &Source<'_>) {
+    fn set_configs(&mut self, source: &Source<'_>) {
+        let topic = Resource::Topic(&self.topic.name);
+        self.has_configs = source.viewer.may_see(Operation::DescribeConfigs, topic);
+        if !self.has_configs {
+            return;
+        }
         let config = topic_config::resolve(&source.broker.config, &source.image, self.name);
+        self.min_isr = Some(effective_min_insync_replicas(
+            config.min_insync_replicas,
+            self.replication_factor,
+        ));
         self.deletes = config.cleanup_policy.delete;
         self.compacts = config.cleanup_policy.compact;
         self.retention_ms = config.retention_ms;
@@ -163,7 +176,7 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
     let listing = Listing::parse(query, &["name", "state", "partitions", "records", "size"])?;
     let show = query.choice("show", &["user", "all", "degraded"])?;
     let (mut rows, mut min_isr) = (Vec::new(), MinIsr::new(source));
-    for topic in source.image.topics().iter() {
+    for topic in source.topics() {
         if listing.matches(topic.name.as_str()) {
             rows.push(TopicRow::new(topic, min_isr.of(topic)));
         }
@@ -189,7 +202,7 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
         add_usage(source, &mut page.rows).await;
     }
     for row in &mut page.rows {
-        row.set_retention(source);
+        row.set_configs(source);
     }
     Ok(json!(page))
 }
@@ -206,12 +219,12 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let columns = ["partition", "state", "leader", "end", "records", "size"];
     let listing = Listing::parse(query, &columns)?;
     let shows_all = query.choice("show", &["all", "degraded"])? == "all";
-    let topic = source.topic(query.required("name")?)?;
+    let topic = source.topic(query.required("name")?, Operation::Describe)?;
     let partitions = partitions_of(topic).collect();
     let usage = Usage::fetch(source, partitions).await;
     let min_isr = MinIsr::new(source).of(topic);
     let mut summary = TopicRow::new(topic, min_isr);
-    summary.set_retention(source);
+    summary.set_configs(source);
     summary.set_usage(&usage);
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
@@ -230,7 +243,7 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
 pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let listing = Listing::parse(query, &["state", "partition", "leader"])?;
     let (mut rows, usage, mut min_isrs) = (Vec::new(), Usage::default(), MinIsr::new(source));
-    for topic in source.image.topics().iter().filter(|it| listing.matches(it.name.as_str())) {
+    for topic in source.topics().filter(|it| listing.matches(it.name.as_str())) {
         let min_isr = min_isrs.of(topic);
         for (index, partition) in topic.partitions() {
             let state = State::of(partition, min_isr);
@@ -244,7 +257,7 @@ pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value,
 
 pub(super) fn configs(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let listing = Listing::parse(query, &["source", "name"])?;
-    let name = source.topic(query.required("name")?)?.name.as_str();
+    let name = source.topic(query.required("name")?, Operation::DescribeConfigs)?.name.as_str();
     let mut entries =
         topic_config::with_layers(&source.broker.config, &source.image, name, describe_topic);
     entries.retain(|entry| listing.matches(&entry.name));

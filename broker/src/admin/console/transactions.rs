@@ -18,7 +18,10 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::coordinators::internal_topics::{TRANSACTIONS_TOPIC, transaction_version};
+use crate::{
+    coordinators::internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
+    security::{Operation, Resource},
+};
 
 /// The limit on the open transactions that one request describes in order to sort them by age.
 const DESCRIBED_MAX: usize = 5_000;
@@ -50,7 +53,10 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
         source.is_ok(coordinator, "ListTransactions", response.error_code);
         for listed in response.transaction_states {
             let is_open = is_open(&listed.transaction_state);
-            if (shows_all || is_open) && listing.matches(listed.transactional_id.as_str()) {
+            let id = listed.transactional_id.as_str();
+            let may_list =
+                source.viewer.may_see(Operation::Describe, Resource::TransactionalId(id));
+            if may_list && (shows_all || is_open) && listing.matches(id) {
                 let row = TransactionRow {
                     id: listed.transactional_id.to_string(),
                     state: listed.transaction_state,
@@ -112,7 +118,8 @@ async fn add_details(source: &Source<'_>, rows: Vec<&mut TransactionRow>) {
         row.producer_epoch = Some(state.producer_epoch.0);
         row.timeout_ms = Some(state.transaction_timeout_ms);
         row.open_ms = (row.is_open && started_at >= 0).then(|| (now.0 - started_at).max(0));
-        row.partitions = PartitionSet::new(state.topics.iter().flat_map(|data| {
+        let topics = state.topics.iter().filter(|data| source.viewer.sees_topic(&data.topic));
+        row.partitions = PartitionSet::new(topics.flat_map(|data| {
             let at = |&partition| TopicPartition { topic: data.topic.clone(), partition };
             data.partitions.iter().map(at)
         }));

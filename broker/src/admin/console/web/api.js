@@ -17,7 +17,7 @@ export class ApiError extends Error {
 
   /** Whether the same request may succeed later. */
   get isTransient() {
-    return this.status === 0 || this.status >= 500
+    return this.status === 0 || this.status === 429 || this.status >= 500
   }
 }
 

@@ -88,8 +88,10 @@ function tick() {
 }
 
 function refresh() {
-  node.load()
-  cluster.load()
+  // The node's response says whether the user may see the cluster. A denial would be audited.
+  const isFirst = !node.data
+  node.load({}, (own) => isFirst && own.sees_cluster && cluster.load())
+  if (node.data?.sees_cluster) cluster.load()
   if (!page.tick) page.load()
 }
 
@@ -123,8 +125,10 @@ function sidebarView() {
     h('button.skip', { type: 'button', onclick: () => main.focus() }, 'Skip to the content'),
     h('a.brand', { href: href('') }, h('img', { src: 'console/icon.svg', alt: '' }), 'Ottla'),
     h('nav', { 'aria-label': 'Sections' }, links),
-    h('a.health', { href: href(''), title: "The cluster's health" }, badge(...health(cluster))),
+    own?.sees_cluster !== false &&
+      h('a.health', { href: href(''), title: "The cluster's health" }, badge(...health(cluster))),
     own && h('p.own-node', { title: `Commit ${own.commit}` }, `Node ${own.id} · version ${own.version}`),
+    own?.user && h('p.own-node', {}, own.user),
     h('div.controls', {},
       h('button', { type: 'button', title: 'Pause or resume refreshing', onclick: togglePause },
         isPaused ? 'Resume' : 'Pause'),

@@ -18,6 +18,9 @@ export interface OwnNode extends Response {
   id: number
   cluster_id: string
   is_broker: boolean
+  /** Null without an authorizer. */
+  user: string | null
+  sees_cluster: boolean
   version: string
   commit: string
 }
@@ -101,7 +104,8 @@ export interface Topic {
   is_internal: boolean
   partitions: PartitionCounts
   replication_factor: number
-  min_isr: number
+  has_configs: boolean
+  min_isr: number | null
   deletes: boolean
   compacts: boolean
   retention_ms: number | null

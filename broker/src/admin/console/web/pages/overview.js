@@ -77,10 +77,11 @@ export function overviewPage(node, cluster) {
   return {
     title: 'Overview',
     load() {
+      if (node.data?.sees_cluster === false) return
       history.load()
       degraded.load({ ...tableParams(), limit: 10 })
     },
-    view: () => [
+    view: () => node.data?.sees_cluster === false ? withoutCluster(node.data) : [
       heading('Overview', null, [
         badge(...health(cluster)),
         node.data && h('span.id', {}, 'Cluster ', h('code', {}, node.data.cluster_id)),
@@ -99,6 +100,12 @@ export function overviewPage(node, cluster) {
       ]),
     ],
   }
+}
+
+/** @param {OwnNode} node */
+function withoutCluster({ user }) {
+  const hint = 'Topics, Groups and Transactions list those that this user may describe.'
+  return [heading('Overview'), h('div.card', {}, empty(`${user} lacks Describe on the cluster`, hint))]
 }
 
 /** @param {Cluster} cluster */

@@ -5,7 +5,7 @@
 /** @import { Page, Tone } from '../widgets.js' */
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
-import { bytes, count, duration, integer } from '../format.js'
+import { NONE, bytes, count, duration, integer } from '../format.js'
 import { href } from '../route.js'
 import { pagedTable, tableParams } from '../table.js'
 import {
@@ -146,7 +146,7 @@ function partitionList(name) {
     view: () => loaded(detail, (data) => [
       figures([
         ['Partitions', integer(data.topic.partitions.total), topicState(data.topic.partitions)],
-        ['Replicas', data.topic.replication_factor, `min ISR ${data.topic.min_isr}`],
+        ['Replicas', data.topic.replication_factor, `min ISR ${integer(data.topic.min_isr)}`],
         ['Records', integer(data.topic.records)],
         ['Size', bytes(data.topic.size), 'of one replica'],
         ['Retention', retention(data.topic)],
@@ -180,7 +180,8 @@ function topicState({ offline, under_min_isr, under_replicated }) {
 }
 
 /** @param {Topic} topic */
-function retention({ deletes, compacts, retention_ms }) {
+function retention({ has_configs, deletes, compacts, retention_ms }) {
+  if (!has_configs) return NONE
   const time = deletes && retention_ms !== null && duration(retention_ms)
   return [compacts && 'compacted', time].filter(Boolean).join(', ') || 'no time limit'
 }

@@ -1,0 +1,274 @@
+//! Identifies the client of the admin port, by HTTP Basic (RFC 7617) or by its TLS certificate.
+//!
+//! A password is checked against the PLAIN and SCRAM users of the node's listeners. A browser sends it
+//! with every request, so a SCRAM password is derived once, and then recognized for as long as the
+//! user's credential stays the same. There is no session that could outlive a revocation.
+
+mod limiter;
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use hyper::{
+    StatusCode,
+    header::{AUTHORIZATION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE},
+};
+use protocol::Secret;
+use sasl::scram::{self, Algorithm, Credential};
+use tokio::time::Instant;
+
+use self::limiter::Limiter;
+use super::{
+    http::{self, Request, Response},
+    viewer::Viewer,
+};
+use crate::{
+    api::Broker,
+    network::ListenerKind,
+    runtime::blocking,
+    security::{FailedLogin, Principal},
+};
+
+/// The limit on the users whose passwords are recognized without a derivation.
+const VERIFIED_MAX: usize = 1024;
+
+/// The reason that a request has no user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum LoginError {
+    #[error("log in as a PLAIN or SCRAM user of this node, or with a client certificate")]
+    Missing,
+    /// One text for an unknown user and for a wrong password.
+    #[error("invalid user name or password")]
+    Invalid,
+    #[error(
+        "a password is accepted only over HTTPS or from a loopback address; enable TLS on the \
+         admin port, or use an SSH tunnel or a port forward"
+    )]
+    Unencrypted,
+    #[error("too many logins; try again in a second")]
+    TooMany,
+}
+
+impl LoginError {
+    pub(super) fn response(self) -> Response {
+        let challenge = (WWW_AUTHENTICATE, "Basic realm=\"Ottla\", charset=\"UTF-8\"");
+        let (status, header) = match self {
+            Self::Missing | Self::Invalid => (StatusCode::UNAUTHORIZED, Some(challenge)),
+            // Without a challenge, a browser does not prompt for a password that it would expose.
+            Self::Unencrypted => (StatusCode::FORBIDDEN, None),
+            Self::TooMany => (StatusCode::TOO_MANY_REQUESTS, Some((RETRY_AFTER, "1"))),
+        };
+        let mut response = http::text(status, &self.to_string());
+        if let Some((name, value)) = header {
+            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        }
+        response
+    }
+}
+
+pub(super) struct Logins {
+    broker: Arc<Broker>,
+    limiter: Mutex<Limiter>,
+    /// Each user's last valid password, as an HMAC with the stored key that it matched.
+    verified: Mutex<BTreeMap<String, Secret<Bytes>>>,
+}
+
+impl Logins {
+    pub(super) fn new(broker: Arc<Broker>) -> Self {
+        Self { broker, limiter: Mutex::default(), verified: Mutex::default() }
+    }
+
+    /// The request's user, or else `User:ANONYMOUS`. Without an authorizer, credentials are ignored.
+    pub(super) async fn viewer(&self, request: &Request) -> Result<Viewer, LoginError> {
+        let principal = match self.broker.authorizer.is_enabled() {
+            true => self.identify(request).await?,
+            false => None,
+        };
+        Ok(self.viewer_as(principal.unwrap_or_else(Principal::anonymous), request))
+    }
+
+    /// Like [`Self::viewer`], but with an authorizer the request must have a user.
+    #[cfg(feature = "cli")]
+    pub(super) async fn user(&self, request: &Request) -> Result<Viewer, LoginError> {
+        if !self.broker.authorizer.is_enabled() {
+            return Ok(self.viewer_as(Principal::anonymous(), request));
+        }
+        match self.identify(request).await? {
+            Some(principal) => Ok(self.viewer_as(principal, request)),
+            None if is_private(request) => Err(LoginError::Missing),
+            None => Err(LoginError::Unencrypted),
+        }
+    }
+
+    fn viewer_as(&self, principal: Principal, request: &Request) -> Viewer {
+        Viewer::new(Arc::clone(&self.broker), principal, request.peer.ip())
+    }
+
+    /// A password wins over a certificate, which may be that of a proxy.
+    async fn identify(&self, request: &Request) -> Result<Option<Principal>, LoginError> {
+        let Some(header) = request.head.headers.get(AUTHORIZATION) else {
+            return Ok(request.principal.clone());
+        };
+        let (host, basic) = (request.peer.ip(), parse_basic(header.as_bytes()));
+        let checked = match &basic {
+            _ if !is_private(request) => Err(LoginError::Unencrypted),
+            Some((name, password)) => self.check(host, name, password).await,
+            None => Err(LoginError::Invalid),
+        };
+        if let Err(reason) = &checked {
+            let user = basic.as_ref().map(|(name, _)| name.as_str());
+            let login = FailedLogin { listener: "admin", host, mechanism: "Basic", user, reason };
+            self.broker.audit.login_failed(&login);
+        }
+        checked.map(Some)
+    }
+
+    async fn check(
+        &self,
+        host: IpAddr,
+        name: &str,
+        password: &Secret<String>,
+    ) -> Result<Principal, LoginError> {
+        // The limit precedes every comparison: otherwise a refusal would mean "wrong password", and
+        // guesses would be unlimited.
+        if !locked(&self.limiter).begin_attempt(host, Instant::now()) {
+            return Err(LoginError::TooMany);
+        }
+        let stored = self.scram_credentials(name);
+        let mut listeners = self.broker.config.sasl.listeners.values();
+        let is_plain = listeners.any(|it| it.plain_users.verify(name, password.expose()).is_ok());
+        let is_valid = is_plain
+            || self.is_verified(name, password, &stored)
+            || self.derive(name, password, stored).await?;
+        if !is_valid {
+            return Err(LoginError::Invalid);
+        }
+        locked(&self.limiter).succeeded(host);
+        Ok(Principal::user(name))
+    }
+
+    /// The user's credential, if any, for each SCRAM mechanism that a listener enables.
+    fn scram_credentials(&self, name: &str) -> Vec<(Algorithm, Option<Credential>)> {
+        let logins = self.broker.stored_logins(match self.broker.config.roles.broker {
+            true => ListenerKind::Broker,
+            false => ListenerKind::Controller,
+        });
+        let enabled = Algorithm::ALL.into_iter().filter(|algorithm| {
+            let mut listeners = self.broker.config.sasl.listeners.values();
+            listeners.any(|listener| listener.mechanisms.contains_key(&algorithm.mechanism()))
+        });
+        enabled.map(|algorithm| (algorithm, logins.scram_credential(algorithm, name))).collect()
+    }
+
+    fn is_verified(
+        &self,
+        name: &str,
+        password: &Secret<String>,
+        stored: &[(Algorithm, Option<Credential>)],
+    ) -> bool {
+        let Some(known) = locked(&self.verified).get(name).cloned() else { return false };
+        let mut credentials = stored.iter().filter_map(|(_, credential)| credential.as_ref());
+        credentials.any(|credential| fingerprint(credential, password) == known)
+    }
+
+    /// Checks a password against SCRAM credentials, on the blocking pool.
+    async fn derive(
+        &self,
+        name: &str,
+        password: &Secret<String>,
+        stored: Vec<(Algorithm, Option<Credential>)>,
+    ) -> Result<bool, LoginError> {
+        if stored.is_empty() {
+            return Ok(false);
+        }
+        if !locked(&self.limiter).begin_derivation(Instant::now()) {
+            return Err(LoginError::TooMany);
+        }
+        let password = password.clone();
+        let derived = blocking::spawn(move || {
+            let found = stored.into_iter().find_map(|it| matching(it, &password));
+            found.map(|credential| fingerprint(&credential, &password))
+        });
+        let Ok(Some(fingerprint)) = derived.await else { return Ok(false) };
+        let mut verified = locked(&self.verified);
+        if verified.len() >= VERIFIED_MAX {
+            verified.pop_first();
+        }
+        verified.insert(name.to_owned(), fingerprint);
+        Ok(true)
+    }
+}
+
+/// The credential, if it is that of the password. A missing one costs a derivation too, so that the
+/// time does not reveal whether the user exists.
+fn matching(
+    (algorithm, credential): (Algorithm, Option<Credential>),
+    password: &Secret<String>,
+) -> Option<Credential> {
+    let (salt, iterations) = match &credential {
+        Some(credential) => (credential.salt.clone(), credential.iterations),
+        None => (Bytes::from_static(b"no such user"), scram::ITERATIONS_DEFAULT),
+    };
+    let derived =
+        Credential::from_password(algorithm, password.expose().as_bytes(), salt, iterations);
+    credential.filter(|credential| credential.stored_key == derived.stored_key)
+}
+
+fn fingerprint(credential: &Credential, password: &Secret<String>) -> Secret<Bytes> {
+    Algorithm::Sha256.hmac(credential.stored_key.expose(), password.expose().as_bytes())
+}
+
+/// Whether a password in the request is hidden from the network.
+fn is_private(request: &Request) -> bool {
+    request.is_tls || request.peer.ip().to_canonical().is_loopback()
+}
+
+/// The name and the password in an Authorization header.
+fn parse_basic(header: &[u8]) -> Option<(String, Secret<String>)> {
+    let (scheme, encoded) = str::from_utf8(header).ok()?.split_once(' ')?;
+    let decoded = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    let (name, password) = decoded.split_once(':')?;
+    let is_valid = scheme.eq_ignore_ascii_case("basic") && !name.is_empty() && !password.is_empty();
+    is_valid.then(|| (name.to_owned(), Secret::new(password.to_owned())))
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn basic_credentials_are_split_at_the_first_colon() {
+        let header = format!("bAsIc {}", STANDARD.encode("zoë:a:b"));
+        let (name, password) = parse_basic(header.as_bytes()).unwrap();
+        assert_eq!((name.as_str(), password.expose().as_str()), ("zoë", "a:b"));
+    }
+
+    #[test]
+    fn other_schemes_and_malformed_credentials_are_refused() {
+        assert!(parse_basic(b"Bearer YTpi").is_none() && parse_basic(b"Basic !").is_none());
+        for decoded in [&b"name"[..], b":password", b"name:", b"\xff:password"] {
+            let header = format!("Basic {}", STANDARD.encode(decoded));
+            assert!(parse_basic(header.as_bytes()).is_none(), "{header}");
+        }
+    }
+
+    #[test]
+    fn passwords_need_tls_or_loopback() {
+        let is_private = |peer: &str, is_tls| {
+            let head = hyper::Request::new(()).into_parts().0;
+            is_private(&Request { head, peer: peer.parse().unwrap(), principal: None, is_tls })
+        };
+        assert!(is_private("127.0.0.1:1", false) && is_private("[::ffff:127.0.0.1]:1", false));
+        assert!(is_private("192.0.2.7:1", true) && !is_private("192.0.2.7:1", false));
+        assert!(!LoginError::Unencrypted.response().headers().contains_key(WWW_AUTHENTICATE));
+    }
+}

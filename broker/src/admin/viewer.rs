@@ -1,0 +1,80 @@
+//! The principal of a request to the admin port, and the things that it may see.
+
+use std::{fmt, net::IpAddr, sync::Arc};
+
+use protocol::TopicName;
+
+use super::exposition::LabelFilter;
+use crate::{
+    api::Broker,
+    security::{Authorizer, Operation, Principal, Resource},
+};
+
+/// Without an authorizer, a viewer sees everything.
+pub(super) struct Viewer {
+    broker: Arc<Broker>,
+    /// `User:ANONYMOUS` for a request without credentials.
+    pub(super) principal: Principal,
+    host: IpAddr,
+}
+
+impl Viewer {
+    pub(super) fn new(broker: Arc<Broker>, principal: Principal, host: IpAddr) -> Self {
+        Self { broker, principal, host }
+    }
+
+    /// Whether the operation is allowed. A denial goes to the audit log.
+    pub(super) fn allows(&self, operation: Operation, on: Resource<'_>) -> bool {
+        self.authorizer().allows(&self.principal, self.host, operation, on)
+    }
+
+    /// Like [`Self::allows`], but without the audit log, for filtering.
+    pub(super) fn may_see(&self, operation: Operation, on: Resource<'_>) -> bool {
+        self.authorizer().may_see(&self.principal, self.host, operation, on)
+    }
+
+    pub(super) fn sees_cluster(&self) -> bool {
+        self.may_see(Operation::Describe, Resource::Cluster)
+    }
+
+    pub(super) fn sees_topic(&self, topic: &TopicName) -> bool {
+        self.may_see(Operation::Describe, Resource::Topic(topic))
+    }
+
+    pub(super) fn sees_group(&self, group: &str) -> bool {
+        self.may_see(Operation::Describe, Resource::Group(group))
+    }
+
+    /// The message for a denied operation.
+    pub(super) fn lacks(&self, operation: Operation, on: Resource<'_>) -> String {
+        let resource = match on {
+            Resource::Cluster => "the cluster".to_owned(),
+            _ => format!("{:?} {}", on.resource_type(), on.name()),
+        };
+        format!("{} lacks {operation:?} on {resource}", self.principal)
+    }
+
+    /// A controller-only node has only its controller's ACLs.
+    fn authorizer(&self) -> &Authorizer {
+        match self.broker.config.roles.broker {
+            true => &self.broker.authorizer,
+            false => &self.broker.controller_authorizer,
+        }
+    }
+}
+
+impl LabelFilter for Viewer {
+    fn shows(&self, label: &str, value: &str) -> bool {
+        match label {
+            "topic" => self.sees_topic(&value.into()),
+            "consumergroup" => self.sees_group(value),
+            _ => true,
+        }
+    }
+}
+
+impl fmt::Debug for Viewer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} at {}", self.principal, self.host)
+    }
+}
