@@ -34,6 +34,10 @@ impl Kafka {
         Ok(Self { class_path: maven::class_path(context, &pom, &jars)? })
     }
 
+    pub(crate) fn class_path(&self) -> &str {
+        &self.class_path
+    }
+
     /// `java` with its options, to be followed by a main class or a source file. The JVM logs
     /// warnings to stderr.
     pub(crate) fn java(&self) -> Command {

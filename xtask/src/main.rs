@@ -23,6 +23,7 @@ mod lint;
 mod maven;
 mod node;
 mod npm;
+mod permissions;
 mod programs;
 mod project;
 mod prometheus;

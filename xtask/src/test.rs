@@ -71,6 +71,7 @@ const STEPS: &[Step] = &[
     Step { name: "prometheus: rules, dashboard", level: Full, run: crate::prometheus::check },
     Step { name: "broker-loggers", level: Full, run: clients::broker_loggers },
     Step { name: "admin tools, telemetry", level: Full, run: clients::admin_tools },
+    Step { name: "permissions of Kafka", level: Full, run: crate::permissions::compare_with_kafka },
     Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "disaster recovery", level: Full, run: clients::recovery },

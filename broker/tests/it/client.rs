@@ -57,6 +57,14 @@ impl Client {
         Self { stream, next_id: 100 }
     }
 
+    /// Connects from another loopback address.
+    pub(crate) async fn connect_from_host(host: [u8; 4], port: u16) -> Self {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind((host, 0).into()).unwrap();
+        let stream = socket.connect(([127, 0, 0, 1], port).into()).await.unwrap();
+        Self { stream, next_id: 100 }
+    }
+
     /// Sends raw bytes, without framing.
     pub(crate) async fn send_bytes(&mut self, bytes: &[u8]) {
         // Some tests expect the broker to have closed the connection already.

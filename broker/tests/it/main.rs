@@ -49,6 +49,7 @@ mod metadata;
 mod open_files;
 mod operators;
 mod other_versions;
+mod permissions;
 mod pipelining;
 mod produce;
 mod producers;

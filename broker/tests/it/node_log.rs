@@ -3,7 +3,10 @@
 use std::{
     fmt,
     io::{self, Write},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -17,14 +20,21 @@ const LINE_TIME_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeLog {
     text: Arc<Mutex<String>>,
+    is_tracing: Arc<AtomicBool>,
 }
 
 impl NodeLog {
+    /// Captures every level of every logger, from the node's next start.
+    pub(crate) fn trace_everything(&self) {
+        self.is_tracing.store(true, Ordering::Relaxed);
+    }
+
     /// Returns a thread-start hook that sends the thread's log output here.
     pub(crate) fn thread_start_hook(&self) -> impl Fn() + Send + Sync + 'static {
         let log = self.clone();
+        let is_tracing = self.is_tracing.load(Ordering::Relaxed);
         let subscriber = tracing_subscriber::fmt()
-            .with_env_filter("info,openraft=error")
+            .with_env_filter(if is_tracing { "trace" } else { "info,openraft=error" })
             .with_ansi(false)
             .with_writer(move || log.clone())
             .finish();
