@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     if group == Some("cluster") {
         build(&mut sim::build(&toolchain))?;
         run.arg("--sim").arg(sim::program(&project));
-    } else if group != Some("network")
+    } else if !matches!(group, Some("network" | "security"))
         && let Some(rdkafka) = rdkafka(&project)?
     {
         run.arg("--rdkafka").arg(rdkafka);
@@ -57,7 +57,14 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
 
 /// The first positional argument, which may select a group of benchmarks.
 fn first_word(arguments: &[String]) -> Option<&str> {
-    arguments.iter().map(String::as_str).find(|argument| !argument.starts_with("--"))
+    let mut arguments = arguments.iter().map(String::as_str);
+    loop {
+        match arguments.next()? {
+            "--baseline" => _ = arguments.next(),
+            flag if flag.starts_with("--") => {}
+            word => return Some(word),
+        }
+    }
 }
 
 /// Builds the librdkafka client program. Returns `None` if a build tool is missing.

@@ -60,6 +60,9 @@ cargo xtask COMMAND
                            benchmarks whose names contain one of them; `bench list` lists them
   bench cluster [--quick] [WORD..]
                            benchmark a three-node cluster: throughput, failover, idle load
+  bench security [--quick] [--baseline FILE] [WORD..]
+                           benchmark TLS, logins and ACLs beside plaintext, and plaintext beside
+                           another build
   sim --seed N             run one simulation and show its output
   sim --seeds A..B         run the seeds A to B, inclusive
       [--scenario NAME]    use this scenario instead of the one that the seed selects

@@ -33,6 +33,8 @@ const LOG_LINES: usize = 10;
 #[derive(Debug)]
 pub(crate) struct Bench {
     pub(crate) ottla: PathBuf,
+    /// Another build of Ottla to compare with, if one was given.
+    pub(crate) baseline: Option<PathBuf>,
     /// The librdkafka client program, if it was built.
     pub(crate) rdkafka: Option<PathBuf>,
     /// The simulator program, if it was built.
@@ -44,7 +46,8 @@ pub(crate) struct Bench {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The stub broker, which shows the machine's limit.
+    /// The stub broker, which shows the machine's limit. In a security cell, the node without the
+    /// feature.
     Ceiling,
     Ottla,
 }
@@ -72,6 +75,7 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
     let quick = line.flag("quick");
     let bench = Bench {
         ottla: line.required("ottla")?.into(),
+        baseline: line.optional("baseline").map(PathBuf::from),
         rdkafka: line.optional("rdkafka").map(PathBuf::from),
         sim: line.optional("sim").map(PathBuf::from),
         directory: parent.join(format!("{DATA_DIR_PREFIX}{}", std::process::id())),
@@ -84,14 +88,17 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
     if selected.is_empty() {
         bail!("no cell matches; run `bench list` for the names");
     }
-    let is_network_run = filters.first().is_some_and(|first| first == cells::NETWORK);
-    if is_network_run {
+    let group = filters.first().map(String::as_str);
+    if group == Some(cells::NETWORK) {
         namespaces::isolate()?;
     }
+    // The network cells write too little for the first use of memory to matter, and the security
+    // cells touch the memory that they need.
+    let touches_memory = !matches!(group, Some(cells::NETWORK | cells::SECURITY));
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;
-    let report = bench.run(selected, is_network_run);
+    let report = bench.run(selected, touches_memory);
     std::fs::remove_dir_all(&bench.directory).context("removing the data")?;
     let report = report?;
     let text = serde_json::to_string_pretty(&report.to_json()).context("writing the results")?;
@@ -101,13 +108,12 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
 }
 
 impl Bench {
-    fn run(&self, cells: Vec<Cell>, is_network_run: bool) -> Result<Report> {
+    fn run(&self, cells: Vec<Cell>, touches_memory: bool) -> Result<Report> {
         raise_file_limit();
         let started_at = Instant::now();
         let machine = Machine::detect(&self.directory)?;
         let load_before = control::load_average()?;
-        // The network cells write too little for the first use of memory to matter.
-        let touched = if is_network_run { 0 } else { control::touch_free_memory(&self.directory)? };
+        let touched = if touches_memory { control::touch_free_memory(&self.directory)? } else { 0 };
         eprintln!("{machine}; load {load_before}; {:.0} GB touched", touched as f64 / 1e9);
         let mut reports = Vec::new();
         for cell in cells {
@@ -200,6 +206,11 @@ impl Bench {
     /// The data directory for a node that a cell starts itself.
     pub(crate) fn ottla_directory(&self) -> PathBuf {
         self.directory.join("ottla")
+    }
+
+    /// The data directory for one of two nodes that run side by side.
+    pub(crate) fn side_directory(&self, side: Side) -> PathBuf {
+        self.directory.join(format!("{side:?}").to_lowercase())
     }
 
     /// The parent of the data directories of a cluster's nodes.

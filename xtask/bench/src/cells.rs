@@ -7,6 +7,7 @@ mod memory;
 mod network;
 mod produce;
 mod read;
+mod security;
 mod startup;
 
 use crate::cell::Cell;
@@ -17,12 +18,16 @@ pub(crate) const CLUSTER: &str = "cluster";
 /// The first argument that selects the cells whose brokers have links of limited bandwidth.
 pub(crate) const NETWORK: &str = "network";
 
-/// Selects cells by name, in table order: cluster or network cells if the first filter says so,
-/// otherwise single-node cells.
+/// The first argument that selects the cells of TLS, logins and ACLs.
+pub(crate) const SECURITY: &str = "security";
+
+/// Selects cells by name, in table order: cluster, network or security cells if the first filter
+/// says so, otherwise single-node cells.
 pub(crate) fn select(filters: &[String]) -> Vec<Cell> {
     let (mut cells, filters) = match filters.split_first() {
         Some((first, filters)) if first == CLUSTER => (cluster::cells(), filters),
         Some((first, filters)) if first == NETWORK => (network::cells(), filters),
+        Some((first, filters)) if first == SECURITY => (security::cells(), filters),
         _ => (single_node_cells(), filters),
     };
     cells.retain(|cell| cell.matches(filters));
@@ -53,6 +58,9 @@ pub(crate) fn list() {
     for cell in network::cells() {
         println!("{NETWORK}: {}", cell.name);
     }
+    for cell in security::cells() {
+        println!("{SECURITY}: {}", cell.name);
+    }
 }
 
 #[cfg(test)]
@@ -63,7 +71,7 @@ mod tests {
             let filters: Vec<String> = filters.iter().map(|&word| word.to_owned()).collect();
             super::select(&filters)
         };
-        for matrix in [&[][..], &["cluster"], &["network"]] {
+        for matrix in [&[][..], &["cluster"], &["network"], &["security"]] {
             let all = select(matrix);
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();

@@ -1,31 +1,28 @@
 //! A blocking connection to a broker.
 
 use crate::frame::Frames;
+use crate::socket::Socket;
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use protocol::{CorrelationId, Message, Reader, Request, RequestHeader, ResponseHeader};
 use std::io::Write;
-use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
-
-/// The socket timeout. A broker that is silent for this long counts as failed.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use std::net::SocketAddr;
 
 const CLIENT_ID: &str = "bench";
 
 #[derive(Debug)]
 pub(crate) struct Connection {
-    pub(crate) sender: TcpStream,
-    pub(crate) receiver: Frames<TcpStream>,
+    pub(crate) sender: Socket,
+    pub(crate) receiver: Frames<Socket>,
     next_correlation_id: i32,
 }
 
 impl Connection {
     pub(crate) fn open(address: SocketAddr) -> Result<Self> {
-        let sender = TcpStream::connect(address).context("connecting")?;
-        sender.set_nodelay(true).context("setting no-delay")?;
-        sender.set_read_timeout(Some(TIMEOUT)).context("setting the read timeout")?;
-        sender.set_write_timeout(Some(TIMEOUT)).context("setting the write timeout")?;
+        Self::over(Socket::connect(address, None)?)
+    }
+
+    pub(crate) fn over(sender: Socket) -> Result<Self> {
         let receiver = Frames::new(sender.try_clone().context("cloning the socket")?);
         Ok(Self { sender, receiver, next_correlation_id: 0 })
     }

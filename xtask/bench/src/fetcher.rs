@@ -38,8 +38,12 @@ impl Fetcher {
         topic: TopicName,
         partitions: Range<i32>,
     ) -> Result<Self> {
+        Ok(Self::over(Connection::open(address)?, topic, partitions))
+    }
+
+    pub(crate) fn over(connection: Connection, topic: TopicName, partitions: Range<i32>) -> Self {
         let positions = partitions.map(|index| (index.into(), 0)).collect();
-        Ok(Self { connection: Connection::open(address)?, topic, positions })
+        Self { connection, topic, positions }
     }
 
     /// The sum of all positions. In a log without gaps, this is the number of records read.

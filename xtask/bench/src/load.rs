@@ -51,6 +51,17 @@ pub(crate) fn saturate(
     depth: usize,
     bytes: u64,
 ) -> Result<Volume> {
+    saturate_with(&|| Connection::open(address), requests, connections, depth, bytes)
+}
+
+/// Like [`saturate`], on the connections that `connect` opens.
+pub(crate) fn saturate_with(
+    connect: &(impl Fn() -> Result<Connection> + Sync),
+    requests: &[Prepared],
+    connections: usize,
+    depth: usize,
+    bytes: u64,
+) -> Result<Volume> {
     let started_at = Instant::now();
     let share = bytes.div_ceil(u64::try_from(connections)?);
     let volumes = thread::scope(|scope| {
@@ -59,7 +70,7 @@ pub(crate) fn saturate(
             let mut requests = requests.to_vec();
             let first = number * requests.len() / connections;
             requests.rotate_left(first);
-            scope.spawn(move || saturate_connection(address, requests, depth, share))
+            scope.spawn(move || saturate_connection(connect()?, requests, depth, share))
         };
         (0..connections).map(spawn).collect::<Vec<_>>().into_iter().map(join).collect::<Vec<_>>()
     });
@@ -73,12 +84,11 @@ pub(crate) fn saturate(
 }
 
 fn saturate_connection(
-    address: SocketAddr,
+    mut connection: Connection,
     mut requests: Vec<Prepared>,
     depth: usize,
     bytes: u64,
 ) -> Result<Volume> {
-    let mut connection = Connection::open(address)?;
     let mut volume = Volume::default();
     let (mut sent, mut acknowledged) = (0_usize, 0_usize);
     let count = requests.len();

@@ -22,7 +22,9 @@ mod payload;
 mod prepared;
 mod report;
 mod schedule;
+mod secured_node;
 mod server;
+mod socket;
 mod stub;
 mod topics;
 mod transactional_ids;
@@ -37,9 +39,10 @@ const HELP: &str = "\
 bench COMMAND
 
   run --ottla PROGRAM --dir DIR --results FILE [--rdkafka PROGRAM] [--sim PROGRAM] [--quick]
-      [cluster|network] [WORD..]
-      runs the single-node, cluster or network cells, and prints a table; with WORDs, runs only the
-      cells whose names contain one of them
+      [--baseline PROGRAM] [cluster|network|security] [WORD..]
+      runs the single-node, cluster, network or security cells, and prints a table; with WORDs, runs
+      only the cells whose names contain one of them; the security cells compare plaintext with the
+      baseline, which is another build of ottla
   list
       lists the cells
   touch --dir DIR [--megabytes N]

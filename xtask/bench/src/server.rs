@@ -218,9 +218,14 @@ pub(crate) fn guarded(arguments: &[String]) -> Result<std::convert::Infallible> 
     Err(Command::new(program).args(arguments).exec()).context("executing the program")
 }
 
-/// Finds two currently free ports.
-fn free_ports() -> Result<[u16; 2]> {
-    let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("finding a free port");
-    let (first, second) = (listen()?, listen()?);
-    Ok([first.local_addr()?.port(), second.local_addr()?.port()])
+/// Finds distinct ports that are currently free.
+pub(crate) fn free_ports<const N: usize>() -> Result<[u16; N]> {
+    let (mut ports, mut listeners) = ([0; N], Vec::new());
+    for port in &mut ports {
+        let listener =
+            TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("finding a free port")?;
+        *port = listener.local_addr()?.port();
+        listeners.push(listener);
+    }
+    Ok(ports)
 }

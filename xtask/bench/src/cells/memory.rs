@@ -6,10 +6,10 @@ use crate::connection::Connection;
 use crate::load::{DEPTH, saturate};
 use crate::measure::{Aim, Quantity};
 use crate::prepared::Shape;
+use crate::socket::Socket;
 use anyhow::{Context, Result};
 use protocol::api::api_versions::ApiVersionsRequest;
 use rustix::process::{Resource, getrlimit};
-use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ fn idle_connections(bench: &Bench) -> Result<CellResults> {
     let count = CONNECTIONS.min(allowed.saturating_sub(OTHER_FILES));
     let mut findings = bench.repeat(&IDLE_CONNECTIONS, 1, || {
         let server = bench.start(Side::Ottla, Setup::partitions(1))?;
-        let open = || -> Result<TcpStream> {
+        let open = || -> Result<Socket> {
             let mut connection = Connection::open(server.address)?;
             let request = ApiVersionsRequest {
                 client_software_name: "bench".to_owned(),
