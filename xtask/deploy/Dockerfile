@@ -5,7 +5,8 @@
 # Both stages use Debian 12, so that the binary finds the glibc that it was linked against.
 FROM docker.io/library/rust:1.95-bookworm AS build
 
-# RocksDB's bindings need libclang. Debian removes old package versions, so none is pinned.
+# RocksDB's bindings need libclang; AWS-LC needs only the image's C compiler.
+# Debian removes old package versions, so none is pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev \
@@ -23,7 +24,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
 RUN install -d -o 1000 -g 1000 /rootfs/var/lib/ottla /rootfs/var/lib/kafka/data \
     && install -D -m 644 LICENSE /rootfs/usr/share/doc/ottla/LICENSE
 
-# glibc and libstdc++, without a shell or a package manager.
+# glibc, libstdc++ and the public certificate authorities, without a shell or a package manager.
 FROM gcr.io/distroless/cc-debian12:nonroot
 
 ARG OTTLA_COMMIT=""

@@ -31,13 +31,15 @@ def run_checks(checks: Iterable[Check]) -> None:
                 check(Path(directory), cleanup)
                 print(f"ok {name} ({time.monotonic() - started_at:.1f} s)", flush=True)
             except Exception:
-                for log in sorted(Path(directory).glob("*.log")):
-                    print(
-                        f"--- {log.name}", *log.read_text().splitlines()[-LOG_TAIL_LINES:], sep="\n"
-                    )
+                print_log_tails(Path(directory))
                 print(f"{traceback.format_exc()}FAILED {name}", flush=True)
                 failed.append(name)
     sys.exit(f"failed: {', '.join(failed)}" if failed else 0)
+
+
+def print_log_tails(directory: Path) -> None:
+    for log in sorted(directory.glob("*.log")):
+        print(f"--- {log.name}", *log.read_text().splitlines()[-LOG_TAIL_LINES:], sep="\n")
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
@@ -69,12 +71,13 @@ def binary() -> str:
 class Client:
     """The client commands, with a record of the acknowledged values of the topic `orders`."""
 
-    def __init__(self, bootstrap: str) -> None:
+    def __init__(self, bootstrap: str, command_config: Path | None = None) -> None:
         self.bootstrap = bootstrap
+        self.options = ["--command-config", str(command_config)] if command_config else []
         self.acknowledged: list[str] = []
 
     def command(self, *arguments: str) -> list[str]:
-        return [binary(), *arguments, "--bootstrap", self.bootstrap]
+        return [binary(), *arguments, "--bootstrap", self.bootstrap, *self.options]
 
     def run(self, *arguments: str, stdin: str = "") -> str:
         return output_of(*self.command(*arguments), stdin=stdin)

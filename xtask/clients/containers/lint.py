@@ -17,6 +17,8 @@ from shipped import render
 # The oldest version that the chart allows, and a recent one.
 KUBERNETES_VERSIONS = ["1.25", "1.37"]
 
+SECURE = {"security": {"enabled": True, "tlsSecret": "ottla-tls", "superUsers": ["User:admin"]}}
+
 EVERY_OPTION = {
     "replicas": 7,
     "controllers": 5,
@@ -35,7 +37,7 @@ EVERY_OPTION = {
     "priorityClassName": "high",
     "podAnnotations": {"team": "data"},
     "podLabels": {"team": "data", "app.kubernetes.io/name": "other"},
-    "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
+    "podMonitor": {"enabled": True, "loginSecret": "metrics", "labels": {"release": "prometheus"}},
 }
 
 
@@ -57,7 +59,7 @@ def chart_passes_helm_lint_and_has_the_workspace_version(_root, _cleanup):
 
 
 def chart_matches_the_kubernetes_schemas(_root, _cleanup):
-    for values in [{}, EVERY_OPTION]:
+    for values in [{}, EVERY_OPTION, EVERY_OPTION | SECURE]:
         objects = render(values)
         # The PodMonitor is a custom resource, whose schema is not part of Kubernetes.
         assert (objects.pop("PodMonitor/ottla", None) is not None) == bool(values)
@@ -116,6 +118,9 @@ def invalid_values_are_refused(_root, _cleanup):
         ({"replica": 5}, "replica"),
         ({"config": {"node.id": 1}}, "config must not set node.id"),
         ({"config": {"num.partitions": "1\nnode.id=1"}}, "num.partitions"),
+        ({"security": {"enabled": True}}, "needs security.tlsSecret"),
+        ({"security": {"superUsers": ["admin"]}}, "superUsers"),
+        (SECURE | {"config": {"authorizer.class.name": ""}}, "must not set authorizer.class.name"),
     ]
     for values, message in table:
         refused = attempt(*shipped.helm_template(values))
@@ -174,6 +179,8 @@ def upgrade_refuses_other_voters_and_another_cluster_id(root, cleanup):
     for values in [{"replicas": 5, "controllers": 5}, {"clusterId": "other"}]:
         refused = attempt(*helm, *shipped.helm_template(values), *flags)
         assert refused.returncode != 0 and "fixed at the first start" in refused.stderr, refused
+    refused = attempt(*helm, *shipped.helm_template(SECURE), *flags)
+    assert refused.returncode != 0 and "security.enabled cannot change" in refused.stderr, refused
 
 
 run_checks(

@@ -8,11 +8,13 @@ import http.client
 import os
 import shutil
 import signal
+import ssl
 import subprocess
 import threading
+from pathlib import Path
 
 import shipped
-from checks import Client, attempt, run_checks, wait_until
+from checks import Client, attempt, output_of, run_checks, wait_until
 from sandbox import Container, Engine, enter_private_namespaces
 
 SERVICE_LINKS = {
@@ -23,8 +25,14 @@ SERVICE_LINKS = {
 }
 
 
-def http_status(host, port, path):
-    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=5)) as connection:
+def http_status(host, port, path, scheme="HTTP"):
+    connection = http.client.HTTPConnection(host, port, timeout=5)
+    if scheme == "HTTPS":
+        # The kubelet has no certificate, and verifies none.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        connection = http.client.HTTPSConnection(host, port, timeout=5, context=context)
+    with contextlib.closing(connection):
         try:
             connection.request("GET", path)
             return connection.getresponse().status
@@ -166,11 +174,80 @@ def compose_cluster_survives_restarts_and_an_empty_volume(root, cleanup):
     client.expect_acknowledged()
 
 
+def client_of_new_user(container, bootstrap, authority):
+    """Creates the topic `orders` and a user for it, with commands in the container."""
+    for command in [
+        "topic create orders --partitions=6",
+        "user set alice",
+        "acl add --allow alice --operation read,write --topic orders",
+    ]:
+        done = container.execute(
+            [*container.engine.image.entrypoint, *command.split()], "alice-password\n"
+        )
+        assert done.returncode == 0, done
+    settings = container.engine.root / "alice.properties"
+    settings.write_text(
+        "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n"
+        "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required "
+        'username="alice" password="alice-password";\n'
+        f"ssl.truststore.type=PEM\nssl.truststore.location={authority}\n"
+    )
+    for address in bootstrap.split(","):
+        single = Client(address, settings)
+        wait_until("alice has access", lambda it=single: it.succeeds("topic", "describe", "orders"))
+    client = Client(bootstrap, settings)
+    assert not client.succeeds("topic", "delete", "orders")
+    assert not Client(bootstrap).succeeds("topic", "list", "--timeout=0")
+    return client
+
+
+def secure_compose_cluster_serves_a_user_across_restarts(root, cleanup):
+    engine, secrets = Engine(root, cleanup), root / "secrets"
+    hosts = ["ottla-1", "ottla-2", "ottla-3", "localhost", "127.0.0.1"]
+    output_of(shipped.ISSUE_CERTIFICATE, secrets / "node.pem", "node", *hosts)
+    (secrets / "node.pem").chmod(0o644)
+    project = shipped.secure_compose(secrets)
+    services = project["services"]
+
+    def up(name):
+        volumes = services[name]["volumes"]
+        mounts = {it["target"]: engine.volume(it["source"], it["target"]) for it in volumes}
+        for kind in ["secrets", "configs"]:
+            for it in services[name][kind]:
+                mounts[it["target"]] = Path(project[kind][it["source"]]["file"])
+        return Container(engine, name, services[name]["environment"], mounts)
+
+    def wait_until_healthy(name):
+        containers[name].wait_until_healthy(services[name]["healthcheck"]["test"][1:])
+
+    containers, published = {name: up(name) for name in services}, []
+    for name, service in services.items():
+        wait_until_healthy(name)
+        kafka = service["ports"][0]
+        containers[name].publish_port(kafka["host_ip"], int(kafka["published"]), kafka["target"])
+        published.append(f"127.0.0.1:{kafka['published']}")
+        assert http_status(name, 9644, "/readyz") != 200
+    client = client_of_new_user(containers["ottla-1"], ",".join(published), secrets / "ca.crt")
+    with steady_writes(client):
+        for name in services:
+            can_stop = [*engine.image.entrypoint, "probe", "can-stop", "--wait"]
+            assert containers[name].execute(can_stop).returncode == 0
+            assert containers[name].stop() == 0
+            containers[name] = up(name)
+            wait_until_healthy(name)
+    client.expect_acknowledged()
+    client.bootstrap = "ottla-2:9092"
+    client.expect_acknowledged()
+    assert "OTTLA_" not in containers["ottla-1"].log.read_text(), "a variable caused a warning"
+
+
 class StatefulSet:
     """The pods of a rendered chart, handled as the kubelet would."""
 
     def __init__(self, engine, values):
         self.engine, self.pods = engine, {}
+        # The entries of each Secret.
+        self.secrets = {}
         self.apply(values)
 
     def apply(self, values):
@@ -194,6 +271,9 @@ class StatefulSet:
         for source in self.container["envFrom"]:
             environment |= self.objects[f"ConfigMap/{source['configMapRef']['name']}"]["data"]
         for variable in self.container["env"]:
+            if "value" in variable:
+                environment[variable["name"]] = shipped.expand(variable["value"], environment)
+                continue
             assert variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.name"
             environment[variable["name"]] = f"ottla-{ordinal}"
         # A new persistent volume belongs to root, and only fsGroup makes it writable.
@@ -205,6 +285,13 @@ class StatefulSet:
         for volume in self.pod["volumes"]:
             directory = volumes[volume["name"]] = self.engine.root / f"{volume['name']}-{ordinal}"
             directory.mkdir(exist_ok=True)
+            if secret := volume.get("secret"):
+                for item in secret["items"]:
+                    file = directory / item["path"]
+                    file.write_text(self.secrets[secret["secretName"]][item["key"]])
+                    os.chown(file, 0, security["fsGroup"])
+                    file.chmod(secret["defaultMode"])
+                continue
             files = self.objects[f"ConfigMap/{volume['configMap']['name']}"]["data"]
             for name, text in files.items():
                 (directory / name).write_text(text)
@@ -222,7 +309,8 @@ class StatefulSet:
         (port,) = (
             it["containerPort"] for it in self.container["ports"] if it["name"] == get["port"]
         )
-        return http_status(self.pods[ordinal].address, port, get["path"]) == 200
+        scheme = get.get("scheme", "HTTP")
+        return http_status(self.pods[ordinal].address, port, get["path"], scheme) == 200
 
     def wait_for(self, ordinal, probe):
         wait_until(f"pod {ordinal} passes its {probe}", lambda: self.passes(ordinal, probe))
@@ -297,6 +385,36 @@ def chart_runs_a_single_pod(root, cleanup):
     client.expect_acknowledged()
 
 
+def secure_chart_takes_over_volumes_and_survives_an_upgrade(root, cleanup):
+    pods = StatefulSet(Engine(root, cleanup), {"replicas": 4})
+    pods.start()
+    pods.client().run("topic", "create", "earlier")
+    for ordinal in reversed(pods.ordinals):
+        assert pods.pods.pop(ordinal).stop() == 0
+
+    store, authority = root / "tls/node.pem", root / "tls/ca.crt"
+    domain = f"{shipped.NAMESPACE}.svc.cluster.local"
+    hosts = [f"*.ottla-headless.{domain}", f"ottla.{domain}"]
+    output_of(shipped.ISSUE_CERTIFICATE, store, "node", *hosts)
+    pods.secrets["tls"] = {"tls-combined.pem": store.read_text(), "ca.crt": authority.read_text()}
+    values = {"replicas": 4, "security": {"enabled": True, "tlsSecret": "tls"}}
+    pods.apply(values)
+    pods.start()
+    assert pods.passes(0, "startupProbe") and pods.passes(0, "livenessProbe")
+    assert (
+        "earlier" in pods.pods[3].execute([*pods.engine.image.entrypoint, "topic", "list"]).stdout
+    )
+    client = client_of_new_user(pods.pods[0], pods.client().bootstrap, authority)
+    with steady_writes(client):
+        pods.apply(values | {"config": {"log.segment.bytes": 1 << 29}})
+        for ordinal in reversed(pods.ordinals):
+            pods.delete(ordinal)
+            if ordinal == 1:
+                shutil.rmtree(pods.claim(ordinal))
+            pods.start()
+    client.expect_acknowledged()
+
+
 enter_private_namespaces()
 run_checks(
     [
@@ -307,5 +425,7 @@ run_checks(
         chart_cluster_survives_an_upgrade_and_empty_volumes,
         chart_controllers_do_not_start_a_second_cluster,
         chart_runs_a_single_pod,
+        secure_compose_cluster_serves_a_user_across_restarts,
+        secure_chart_takes_over_volumes_and_survives_an_upgrade,
     ]
 )

@@ -141,19 +141,24 @@ class Container:
     def mount_root(self, mounts: dict[str, Path]) -> Path:
         engine, root = self.engine, self.engine.root / self.network
         root.mkdir()
-        for target in mounts:
-            engine.place(target).mkdir(exist_ok=True)
+        for target, source in mounts.items():
+            if source.is_dir():
+                engine.place(target).mkdir(exist_ok=True)
+            else:
+                engine.place(target).touch()
         engine.mount("--bind", "--read-only", engine.files, root)
         devices = {device: Path(device) for device in ["/dev/null", "/dev/urandom"]}
         for target, source in (mounts | devices | {"/etc/hosts": engine.hosts}).items():
             output_of("mount", "--bind", source, f"{root}{target}")
         return root
 
-    def execute(self, command: Iterable[str]) -> subprocess.CompletedProcess[str]:
+    def execute(self, command: Iterable[str], stdin: str = "") -> subprocess.CompletedProcess[str]:
         """Runs a command in the container, like `docker exec`."""
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         enter = [f"--target={self.pid}", "--net", "--pid", "--mount", "--root", "--wd", *self.user]
-        return attempt("env", "-i", *variables, shutil.which("nsenter"), *enter, *command)
+        return attempt(
+            "env", "-i", *variables, shutil.which("nsenter"), *enter, *command, stdin=stdin
+        )
 
     def wait_until_healthy(self, health_check: list[str]) -> None:
         def is_healthy() -> bool:

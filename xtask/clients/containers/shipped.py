@@ -13,6 +13,8 @@ from checks import output_of
 REPOSITORY = Path(__file__).resolve().parents[3]
 DOCKERFILE = REPOSITORY / "xtask/deploy/Dockerfile"
 COMPOSE_FILE = REPOSITORY / "xtask/deploy/compose.yaml"
+SECURE_COMPOSE_FILE = REPOSITORY / "xtask/deploy/compose.secure.yaml"
+ISSUE_CERTIFICATE = REPOSITORY / "xtask/deploy/issue-certificate.sh"
 CHART = REPOSITORY / "xtask/deploy/helm/ottla"
 NAMESPACE = "streaming"
 
@@ -54,6 +56,13 @@ def image() -> Image:
 def compose_services() -> dict[str, Object]:
     command = [os.environ["COMPOSE"], "--file", COMPOSE_FILE, "config", "--format=json"]
     return json.loads(output_of(*command))["services"]
+
+
+def secure_compose(secrets: Path) -> Object:
+    """The whole secure project, with its secrets in the directory `secrets`."""
+    files = ["--file", COMPOSE_FILE, "--file", SECURE_COMPOSE_FILE]
+    command = ["env", f"SECRETS_DIR={secrets}", os.environ["COMPOSE"], *files]
+    return json.loads(output_of(*command, "config", "--format=json"))
 
 
 def helm_template(values: Object, release: str = "ottla") -> list[str]:

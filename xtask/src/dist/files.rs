@@ -46,7 +46,12 @@ pub(super) fn install(
     ] {
         write(&prefix.join(target), layout.relocate(&read(&deploy.join(source))?))?;
     }
-    for file in ["prometheus/prometheus.yml", "prometheus/alerts.yml", "grafana/ottla.json"] {
+    for file in [
+        "issue-certificate.sh",
+        "prometheus/prometheus.yml",
+        "prometheus/alerts.yml",
+        "grafana/ottla.json",
+    ] {
         copy(&deploy.join(file), &prefix.join("share/ottla").join(file))?;
     }
 

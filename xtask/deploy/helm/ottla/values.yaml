@@ -24,6 +24,22 @@ config: {}
 #  num.partitions: 6
 #  log.retention.hours: 72
 
+# TLS on all ports, SCRAM-SHA-512 logins for clients, mutual TLS between the pods, and ACLs.
+# `enabled` cannot change while the cluster runs.
+security:
+  enabled: false
+  # An existing Secret with one certificate for all pods. It must be valid for servers and clients,
+  # and name *.NAME-headless.NAMESPACE.svc.cluster.local and NAME.NAMESPACE.svc.cluster.local.
+  tlsSecret: ""
+  # Its entries: the key followed by its certificate chain, and the trusted authorities, in PEM.
+  # The defaults are the names that cert-manager uses.
+  keyStoreKey: tls-combined.pem
+  trustStoreKey: ca.crt
+  # The subject of that certificate. It is a super user.
+  nodePrincipal: User:CN=node
+  # Further super users, such as User:admin.
+  superUsers: []
+
 # Further environment variables, in the form of a container's `env`.
 env: []
 #  - name: OTTLA_LOG_FORMAT
@@ -75,6 +91,9 @@ securityContext:
 podMonitor:
   enabled: false
   interval: 15s
+  # With security: a Secret with the `username` and `password` of a user who may describe all topics
+  # and groups. Without one, the metrics that name a topic or a group are missing.
+  loginSecret: ""
   labels: {}
 
 clusterDomain: cluster.local

@@ -45,6 +45,13 @@ the quorum would stop one of its voters, and the restart backoff would keep the 
   "controller.quorum.voters" "controller.quorum.bootstrap.servers" "ottla.quorum.bootstrap.brokers"
   "log.dir" "log.dirs" "metadata.log.dir" "ottla.admin.listener"
 -}}
+{{- if include "ottla.isSecure" . -}}
+{{- $_ := set $config "sasl.enabled.mechanisms" "SCRAM-SHA-512" -}}
+{{- $reserved = concat $reserved (list "listener.security.protocol.map" "security.inter.broker.protocol") -}}
+{{- range include "ottla.securityConfig" . | splitList "\n" -}}
+{{- $reserved = append $reserved (splitList "=" . | first) -}}
+{{- end -}}
+{{- end -}}
 {{- range $key, $value := .Values.config -}}
 {{- if has $key $reserved -}}
 {{- fail (printf "config must not set %s: the chart sets it" $key) -}}
@@ -54,6 +61,9 @@ the quorum would stop one of its voters, and the restart backoff would keep the 
 controller.listener.names=CONTROLLER
 log.dirs=/var/lib/ottla/data
 ottla.admin.listener=0.0.0.0:9644
+{{- if include "ottla.isSecure" . }}
+{{ include "ottla.securityConfig" . }}
+{{- end }}
 {{- range $key, $value := $config }}
 {{ $key }}={{ include "ottla.value" $value }}
 {{- end }}

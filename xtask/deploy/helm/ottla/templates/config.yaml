@@ -1,5 +1,7 @@
 {{- $name := include "ottla.fullname" . }}
 {{- $controllers := int .Values.controllers }}
+{{- $isSecure := include "ottla.isSecure" . }}
+{{- $listeners := ternary "CLIENTS://HOST:9092,INTERNAL://HOST:9094" "PLAINTEXT://HOST:9092" (not (empty $isSecure)) }}
 {{- $shared := include "ottla.sharedConfig" . }}
 # One file for each pod, which selects it by its name: the image has no shell to compute a node id.
 apiVersion: v1
@@ -15,12 +17,23 @@ data:
     node.id={{ $id }}
     {{- if lt $id $controllers }}
     process.roles=broker,controller
-    listeners=PLAINTEXT://:9092,CONTROLLER://:9093
+    listeners={{ replace "HOST" "" $listeners }},CONTROLLER://:9093
     ottla.quorum.bootstrap.brokers={{ untilStep $controllers (int $.Values.replicas) 1 | join "," }}
     {{- else }}
     process.roles=broker
-    listeners=PLAINTEXT://:9092
+    listeners={{ replace "HOST" "" $listeners }}
     {{- end }}
-    advertised.listeners=PLAINTEXT://{{ $name }}-{{ $id }}.{{ include "ottla.domain" $ }}:9092
+    advertised.listeners={{ replace "HOST" (printf "%s-%d.%s" $name $id (include "ottla.domain" $)) $listeners }}
     {{- $shared | nindent 4 }}
+  {{- end }}
+  {{- if $isSecure }}
+  # Commands in a pod connect with the node's certificate.
+  client.properties: |
+    security.protocol=SSL
+    {{- include "ottla.stores" . | nindent 4 }}
+  # The pre-stop hook connects to 127.0.0.1, which the certificate need not name.
+  probe.properties: |
+    security.protocol=SSL
+    ssl.endpoint.identification.algorithm=
+    {{- include "ottla.trustStore" . | nindent 4 }}
   {{- end }}

@@ -14,6 +14,18 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.podMonitor.interval }}
+      {{- if include "ottla.isSecure" . }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "ottla.serviceHost" . }}
+        ca:
+          secret: {name: {{ include "ottla.tlsSecret" . | quote }}, key: {{ .Values.security.trustStoreKey | quote }}}
+      {{- end }}
+      {{- with .Values.podMonitor.loginSecret }}
+      basicAuth:
+        username: {name: {{ . | quote }}, key: username}
+        password: {name: {{ . | quote }}, key: password}
+      {{- end }}
       relabelings:
         - {action: replace, targetLabel: job, replacement: ottla}
         - {action: replace, targetLabel: cluster, replacement: "{{ .Release.Namespace }}/{{ include "ottla.fullname" . }}"}

@@ -15,7 +15,10 @@ spec:
   ports:
     - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}
     - {name: controller, port: 9093, targetPort: controller, appProtocol: tcp}
-    - {name: admin, port: 9644, targetPort: admin, appProtocol: http}
+    {{- if include "ottla.isSecure" . }}
+    - {name: internal, port: 9094, targetPort: internal, appProtocol: tcp}
+    {{- end }}
+    - {name: admin, port: 9644, targetPort: admin, appProtocol: {{ if include "ottla.isSecure" . }}https{{ else }}http{{ end }}}
 ---
 # The bootstrap address of clients. It leads only to ready pods.
 apiVersion: v1

@@ -1,4 +1,5 @@
 {{- $name := include "ottla.fullname" . }}
+{{- $isSecure := include "ottla.isSecure" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -63,34 +64,41 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            {{- if $isSecure }}
+            - {name: OTTLA_BOOTSTRAP, value: "$(POD_NAME).{{ include "ottla.domain" . }}:9094"}
+            - {name: OTTLA_COMMAND_CONFIG, value: /etc/ottla/client.properties}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: controller, containerPort: 9093}
+            {{- if $isSecure }}
+            - {name: internal, containerPort: 9094}
+            {{- end }}
             - {name: admin, containerPort: 9644}
           # Only readiness depends on the other pods: a restart does not help a node that waits for
           # the quorum or recovers its logs.
           startupProbe:
-            httpGet: {path: /healthz, port: admin}
+            httpGet: {path: /healthz, port: admin{{ if $isSecure }}, scheme: HTTPS{{ end }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /healthz, port: admin}
+            httpGet: {path: /healthz, port: admin{{ if $isSecure }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {path: /readyz, port: admin{{ if $isSecure }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           lifecycle:
             preStop:
               exec:
-                command: [/usr/local/bin/ottla, probe, can-stop, --wait, --timeout, {{ .Values.safeStopTimeoutSeconds }}s]
+                command: [/usr/local/bin/ottla, probe, can-stop, {{ if $isSecure }}--command-config, /etc/ottla/probe.properties, {{ end }}--wait, --timeout, {{ .Values.safeStopTimeoutSeconds }}s]
           terminationMessagePolicy: FallbackToLogsOnError
           {{- with .Values.securityContext }}
           securityContext:
@@ -103,10 +111,23 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/ottla}
             - {name: config, mountPath: /etc/ottla, readOnly: true}
+            {{- if $isSecure }}
+            - {name: tls, mountPath: /etc/ottla-tls, readOnly: true}
+            {{- end }}
       volumes:
         - name: config
           configMap:
             name: {{ $name }}-config
+        {{- if $isSecure }}
+        - name: tls
+          secret:
+            secretName: {{ include "ottla.tlsSecret" . | quote }}
+            # 0440: the files belong to root and to fsGroup.
+            defaultMode: 288
+            items:
+              - {key: {{ .Values.security.keyStoreKey | quote }}, path: node.pem}
+              - {key: {{ .Values.security.trustStoreKey | quote }}, path: ca.crt}
+        {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
