@@ -12,6 +12,7 @@ mod metadata_quorum;
 mod mirror_maker;
 mod reassign_partitions;
 mod recovery;
+pub(crate) mod security;
 mod shipped_config;
 mod tour;
 pub(crate) mod transactions;

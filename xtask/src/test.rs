@@ -58,6 +58,8 @@ const STEPS: &[Step] = &[
     Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },
     Step { name: "rolling restart with probes", level: Full, run: crate::rolling_restart::check },
     Step { name: "balancing runbooks", level: Full, run: crate::balancing::runbooks },
+    Step { name: "security: real clients", level: Full, run: clients::security::real_clients },
+    Step { name: "security: runbooks", level: Full, run: clients::security::runbooks },
     Step { name: "import from Apache Kafka", level: Full, run: crate::import::check },
     Step { name: "application: message copier", level: Full, run: applications::message_copier },
     Step { name: "application: Kafka Streams", level: Full, run: applications::streams },
