@@ -2,6 +2,8 @@
 //!
 //! Each node is a separate `ottla start` process, so that it can be killed individually.
 
+mod client_settings;
+mod credentials;
 mod layout;
 mod node;
 
@@ -30,6 +32,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   ottla dev
+  ottla dev --secure
   ottla dev -n 5 --dir /tmp/cluster --base-port 19092
   ottla dev --set log.flush.interval.messages=1
 
@@ -61,6 +64,10 @@ pub(super) struct Dev {
     /// Restart a node that exits or is killed.
     #[arg(long)]
     restart: bool,
+    /// Use TLS on all ports, logins and ACLs, with generated certificates and a user. These are
+    /// kept in DIR/secure, with the settings for clients. Brokers also listen 3000 higher.
+    #[arg(long)]
+    secure: bool,
     /// Set a key on all nodes. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
@@ -68,8 +75,9 @@ pub(super) struct Dev {
 
 impl Dev {
     pub(super) async fn run(self, process: Process, log: Option<String>) -> Result<(), Error> {
-        let layout = Layout::new(self.nodes, self.dir, self.base_port, self.sets)?;
+        let mut layout = Layout::new(self.nodes, self.dir, self.base_port, self.sets)?;
         layout.check_node_count()?;
+        layout.set_secure(self.secure)?;
         format_missing(&layout, &process)?;
         let (events, event_receiver) = mpsc::channel(EVENTS_MAX);
         let mut nodes = Vec::new();
@@ -235,18 +243,24 @@ impl Cluster {
         let pids: Vec<_> = self.nodes.iter().filter_map(NodeProcess::pid).collect();
         let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
         let console = self.layout.console()?.map(|url| format!("The console is on {url}\n"));
-        let output = &mut self.process.output;
+        let Process { program, output_is_terminal, output, .. } = &mut self.process;
+        let examples = match self.layout.credentials() {
+            Some(credentials) => {
+                client_settings::write(credentials, &bootstrap)?;
+                client_settings::welcome(credentials, &bootstrap, program, *output_is_terminal)
+            }
+            None => example_commands(&bootstrap, program),
+        };
         writeln!(
             output,
             "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
              Their process ids are {}: kill -9 one to see a failover.\n\
-             Their metrics are on {}.\n{}{}",
+             Their metrics are on {}.\n{}{examples}",
             self.nodes.len(),
             self.layout.dir().display(),
             pids.join(", "),
             self.layout.metrics().join(", "),
             console.unwrap_or_default(),
-            example_commands(&bootstrap, &self.process.program),
         )?;
         Ok(output.flush()?)
     }

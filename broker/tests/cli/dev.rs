@@ -1,6 +1,7 @@
 //! `ottla dev`: a cluster of three processes, and its behaviour when one is killed.
 
 mod balancing;
+mod secure;
 
 use std::{
     io::{BufRead as _, BufReader, Read as _},

@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::super::{Error, start::console_url};
+use super::{
+    super::{Error, start::console_url},
+    credentials::{AUTHORITY_FILE, Credentials, KEY_STORE_FILE, NODE_SUBJECT, USER},
+};
 use crate::config::{BrokerConfig, Sources};
 
 /// The offset of a node's controller port from its broker port.
@@ -13,6 +16,9 @@ const CONTROLLER_PORT_OFFSET: u16 = 1000;
 
 /// The offset of a node's admin port from its broker port.
 const ADMIN_PORT_OFFSET: u16 = 2000;
+
+/// The offset of a secure cluster's inter-broker port from its broker port.
+const INTERNAL_PORT_OFFSET: u16 = 3000;
 
 /// A larger quorum tolerates more failures, which is of no use on one machine.
 const CONTROLLERS_MAX: u16 = 3;
@@ -28,6 +34,8 @@ pub(super) struct Layout {
     base_port: u16,
     /// The `--set` settings, which override the defaults.
     sets: Vec<String>,
+    /// Present with `--secure`.
+    credentials: Option<Credentials>,
 }
 
 impl Layout {
@@ -37,22 +45,58 @@ impl Layout {
         base_port: u16,
         sets: Vec<String>,
     ) -> Result<Self, Error> {
-        let last = base_port.checked_add(ADMIN_PORT_OFFSET + nodes - 1);
+        let layout = Self { nodes, dir, base_port, sets, credentials: None };
+        layout.check_ports(ADMIN_PORT_OFFSET)?;
+        Ok(layout)
+    }
+
+    fn check_ports(&self, highest_offset: u16) -> Result<(), Error> {
+        let Self { nodes, base_port, .. } = *self;
+        let last = base_port.checked_add(highest_offset + nodes - 1);
         if base_port == 0 || last.is_none() || nodes > CONTROLLER_PORT_OFFSET {
             let message = format!(
                 "--base-port {base_port}: the cluster's ports must lie between 1 and 65535"
             );
             return Err(Error::Usage(message));
         }
-        Ok(Self { nodes, dir, base_port, sets })
+        Ok(())
+    }
+
+    /// Loads or creates the credentials of a secure cluster. An existing cluster keeps its mode:
+    /// a secure one must not lose its protection to a forgotten flag, and any other has no user.
+    pub(super) fn set_secure(&mut self, is_secure: bool) -> Result<(), Error> {
+        let refuse = |state: &str, remedy: &str| {
+            let message = format!("the cluster in {} was created {state}", self.dir.display());
+            let tip = format!("start it {remedy}, or start a new cluster with --dir");
+            Err(Error::Usage(message).with_tip(tip))
+        };
+        match (is_secure, Credentials::exist(&self.dir)) {
+            (false, false) => Ok(()),
+            (false, true) => refuse("with TLS and ACLs", "with --secure"),
+            (true, false) if self.existing_count().is_some() => {
+                refuse("without --secure", "without that flag")
+            }
+            (true, _) => {
+                self.check_ports(INTERNAL_PORT_OFFSET)?;
+                self.credentials = Some(Credentials::open(&self.dir)?);
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn credentials(&self) -> Option<&Credentials> {
+        self.credentials.as_ref()
+    }
+
+    /// The highest id counts: a node with a lower id may have lost its directory.
+    fn existing_count(&self) -> Option<u16> {
+        (1..=CONTROLLER_PORT_OFFSET).rev().find(|id| self.dir.join(format!("node-{id}")).exists())
     }
 
     /// Checks that an existing cluster in the directory has the same controllers, because
     /// `ottla dev` does not change the quorum's voters.
     pub(super) fn check_node_count(&self) -> Result<(), Error> {
-        let exists = |id: &u16| self.dir.join(format!("node-{id}")).exists();
-        // The highest id counts: a node with a lower id may have lost its directory.
-        let existing_count = (1..=CONTROLLER_PORT_OFFSET).rev().find(exists).unwrap_or(self.nodes);
+        let existing_count = self.existing_count().unwrap_or(self.nodes);
         if controller_ids(existing_count) == self.controllers() {
             return Ok(());
         }
@@ -80,7 +124,8 @@ impl Layout {
 
     /// The nodes' metrics URLs.
     pub(super) fn metrics(&self) -> Vec<String> {
-        self.ids().map(|id| format!("http://{}/metrics", self.admin_address(id))).collect()
+        let scheme = if self.credentials.is_some() { "https" } else { "http" };
+        self.ids().map(|id| format!("{scheme}://{}/metrics", self.admin_address(id))).collect()
     }
 
     /// The URL of the first node's console, unless a `--set` turns it off.
@@ -112,14 +157,18 @@ impl Layout {
             .controllers()
             .map(|id| format!("{id}@127.0.0.1:{}", controller_port(id)))
             .collect();
+        let listeners = match self.credentials {
+            Some(_) => {
+                let internal_port = port + INTERNAL_PORT_OFFSET;
+                format!("CLIENTS://127.0.0.1:{port},INTERNAL://127.0.0.1:{internal_port}")
+            }
+            None => format!("PLAINTEXT://127.0.0.1:{port}"),
+        };
         let (roles, listeners) = if self.controllers().contains(&id) {
             let quorum_port = controller_port(id);
-            (
-                "broker,controller",
-                format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{quorum_port}"),
-            )
+            ("broker,controller", format!("{listeners},CONTROLLER://127.0.0.1:{quorum_port}"))
         } else {
-            ("broker", format!("PLAINTEXT://127.0.0.1:{port}"))
+            ("broker", listeners)
         };
         let mut settings = vec![
             format!("node.id={id}"),
@@ -136,15 +185,44 @@ impl Layout {
             format!("transaction.state.log.min.isr={min_isr}"),
             "ottla.balancer.enable=true".to_owned(),
         ];
+        settings.extend(self.credentials.iter().flat_map(security_settings));
         settings.extend(self.sets.iter().cloned());
         settings
     }
 
-    /// The configuration that a node's process will load.
+    /// The configuration that a node's process will load, and the user with which a secure cluster
+    /// is formatted.
     pub(super) fn config(&self, id: u16) -> Result<BrokerConfig, Error> {
-        let sources = Sources { sets: self.settings(id), ..Sources::default() };
+        let user = self.credentials.as_ref().map(|credentials| {
+            let password = credentials.password.expose();
+            format!("ottla.scram.initial.users=SCRAM-SHA-512=[name={USER},password={password}]")
+        });
+        let sets = user.into_iter().chain(self.settings(id)).collect();
+        let sources = Sources { sets, ..Sources::default() };
         Ok(BrokerConfig::load(&sources)?.config)
     }
+}
+
+/// Clients log in with SCRAM, and nodes use mutual TLS. These settings become command-line
+/// arguments, which other users of the machine can read, so they hold no secret.
+fn security_settings(credentials: &Credentials) -> Vec<String> {
+    let fixed = [
+        "listener.security.protocol.map=CLIENTS:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL",
+        "inter.broker.listener.name=INTERNAL",
+        "ottla.admin.security.protocol=SSL",
+        "ssl.keystore.type=PEM",
+        "ssl.truststore.type=PEM",
+        "listener.name.internal.ssl.client.auth=required",
+        "listener.name.controller.ssl.client.auth=required",
+        "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ];
+    let own = [
+        format!("ssl.keystore.location={}", credentials.path(KEY_STORE_FILE).display()),
+        format!("ssl.truststore.location={}", credentials.path(AUTHORITY_FILE).display()),
+        format!("super.users=User:{NODE_SUBJECT};User:{USER}"),
+    ];
+    fixed.map(str::to_owned).into_iter().chain(own).collect()
 }
 
 /// The controller ids: the first node, or the first three, so that the quorum's size is odd.
