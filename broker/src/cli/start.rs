@@ -7,7 +7,7 @@ use tracing::{info, warn};
 
 use crate::{
     Env, Node, build_info,
-    config::{Address, BrokerConfig, Loaded},
+    config::{Address, BrokerConfig, Loaded, SecurityProtocol},
     node::advertised_check,
 };
 
@@ -123,22 +123,26 @@ fn welcome(
     let address = Address::new(&listener.host, port);
     let data: Vec<_> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
     let console = admin.filter(|_| config.console.is_enabled).map(|admin| {
-        let url = console_url(&Address::new(&admin.ip().to_string(), admin.port()));
+        let url = console_url(config, &Address::new(&admin.ip().to_string(), admin.port()));
         format!("Its console is on {url}\n")
     });
+    let examples = match listener.protocol {
+        SecurityProtocol::Plaintext => example_commands(&address.to_string(), program),
+        protocol => format!("Clients need security.protocol={protocol}: see --command-config.\n"),
+    };
     Some(format!(
-        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}{}",
+        "\nOttla is ready on {address}, with its data in {}. Ctrl-C stops it.\n{}{examples}",
         data.join(", "),
         console.unwrap_or_default(),
-        example_commands(&address.to_string(), program),
     ))
 }
 
 /// The console's URL for a browser on this machine.
-pub(super) fn console_url(admin: &Address) -> String {
+pub(super) fn console_url(config: &BrokerConfig, admin: &Address) -> String {
+    let scheme = if config.tls.has_admin_tls() { "https" } else { "http" };
     match admin.host.as_str() {
-        "" | "0.0.0.0" | "::" => format!("http://127.0.0.1:{}/", admin.port),
-        _ => format!("http://{admin}/"),
+        "" | "0.0.0.0" | "::" => format!("{scheme}://127.0.0.1:{}/", admin.port),
+        _ => format!("{scheme}://{admin}/"),
     }
 }
 

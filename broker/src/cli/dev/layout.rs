@@ -131,7 +131,8 @@ impl Layout {
     /// The URL of the first node's console, unless a `--set` turns it off.
     pub(super) fn console(&self) -> Result<Option<String>, Error> {
         let config = self.config(1)?;
-        Ok(config.admin_listener.as_ref().filter(|_| config.console.is_enabled).map(console_url))
+        let admin = config.admin_listener.as_ref().filter(|_| config.console.is_enabled);
+        Ok(admin.map(|admin| console_url(&config, admin)))
     }
 
     fn admin_address(&self, id: u16) -> String {
