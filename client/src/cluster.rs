@@ -2,6 +2,7 @@
 
 mod detached;
 mod fence_watch;
+mod missing_login;
 mod pool;
 
 use std::{
@@ -159,7 +160,8 @@ impl Cluster {
     /// If `bootstrap` is empty.
     ///
     /// # Errors
-    /// The last endpoint's error, if none responds within `retry_for`.
+    /// The last endpoint's error, if none responds within `retry_for`. A
+    /// [security failure](Error::is_security_failure) is returned without a retry.
     pub async fn connect(
         env: Env,
         bootstrap: Vec<Endpoint>,
@@ -536,7 +538,10 @@ impl Cluster {
             *open = None;
             return Err(Error::from_code(ErrorCode::RequestTimedOut, "Metadata", None));
         };
-        let response = response?;
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => return Err(Box::pin(self.explain_disconnect(&connection, error)).await),
+        };
         Error::check(response.error_code, "Metadata", None)?;
         self.cache().update(&response, Instant::now());
         Ok(response)
@@ -568,7 +573,8 @@ impl Cluster {
                 Ok(connection) => return Ok(open.insert(connection).clone()),
                 Err(error) => {
                     tracing::debug!(%endpoint, %error, "connection attempt failed");
-                    failure = Some(error);
+                    // A broker that is down must not make a wrong password look retriable.
+                    failure = failure.filter(Error::is_security_failure).or(Some(error));
                 }
             }
         }

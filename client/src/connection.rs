@@ -5,6 +5,8 @@
 //! and fails all pending requests with the reason. Reconnecting is left to [`crate::Cluster`].
 
 mod driver;
+mod login;
+mod mismatch;
 mod throttle;
 
 use std::{
@@ -44,7 +46,8 @@ pub use crate::deprecated::connection::*;
 pub struct ConnectionOptions {
     /// The `client.id` sent in each request, which brokers use in logs and quotas.
     pub client_id: Option<String>,
-    /// The time limit for name resolution, connecting and version negotiation together.
+    /// The time limit for name resolution, connecting, TLS, version negotiation and the login
+    /// together.
     pub connect_timeout: Duration,
     /// The time limit for a response, counted from when the request is queued.
     pub request_timeout: Duration,
@@ -94,6 +97,8 @@ struct ConnectionState {
     /// Makes the driver close the connection.
     abandoned: tokio::sync::Notify,
     throttle: throttle::Throttle,
+    /// The SASL session, if the driver has to renew it.
+    session: OnceLock<login::Session>,
 }
 
 /// An encoded request that waits to be written.
@@ -112,7 +117,7 @@ struct PendingRequest {
     expects_response: bool,
     response_sender: oneshot::Sender<Result<Bytes, Error>>,
     /// Held until the response arrives, even if the caller has dropped its future.
-    _permit: OwnedSemaphorePermit,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl PendingRequest {
@@ -123,7 +128,7 @@ impl PendingRequest {
 }
 
 impl Connection {
-    /// Connects and negotiates API versions.
+    /// Connects, negotiates API versions, and logs in if `net` has a [login](Net::login).
     ///
     /// ```no_run
     /// use client::{
@@ -141,8 +146,8 @@ impl Connection {
     /// ```
     ///
     /// # Errors
-    /// If connecting fails, the broker does not respond within `connect_timeout`, or the peer is
-    /// not a Kafka broker.
+    /// If connecting fails, the broker does not respond within `connect_timeout`, the peer is not
+    /// a Kafka broker, or [TLS or the login fails](Error::is_security_failure).
     pub async fn open(
         net: &dyn Net,
         host: &str,
@@ -164,10 +169,14 @@ impl Connection {
         let failed = |error| Error::Connect { address: address.clone(), source: Arc::new(error) };
         let opening = async {
             let stream = net.connect(host, port).await.map_err(failed)?;
-            Self::start(stream, address.clone(), options).negotiate(first).await
+            let connection = Self::start(stream, address.clone(), options).negotiate(first).await?;
+            if let Some(login) = net.login(host, port) {
+                Box::pin(connection.log_in(login)).await?;
+            }
+            Ok(connection)
         };
         match timeout(options.connect_timeout, opening).await {
-            Ok(result) => result,
+            Ok(result) => result.map_err(mismatch::explain),
             Err(_) => {
                 let cause = format!("no response within {:?}", options.connect_timeout);
                 Err(failed(std::io::Error::new(std::io::ErrorKind::TimedOut, cause)))
@@ -175,7 +184,8 @@ impl Connection {
         }
     }
 
-    /// Negotiates API versions over an open stream. `address` is only used in errors and logs.
+    /// Negotiates API versions over an open stream, without a login. `address` is only used in
+    /// errors and logs.
     ///
     /// # Errors
     /// If the peer does not respond or is not a Kafka broker.
@@ -184,7 +194,8 @@ impl Connection {
         address: impl Into<Arc<str>>,
         options: &ConnectionOptions,
     ) -> Result<Self, Error> {
-        Self::start(stream, address.into(), options).negotiate(&api_versions_request()).await
+        let connection = Self::start(stream, address.into(), options);
+        connection.negotiate(&api_versions_request()).await.map_err(mismatch::explain)
     }
 
     async fn negotiate(mut self, request: &ApiVersionsRequest) -> Result<Self, Error> {
@@ -206,6 +217,7 @@ impl Connection {
             ended: OnceLock::new(),
             abandoned: tokio::sync::Notify::new(),
             throttle: throttle::Throttle::default(),
+            session: OnceLock::new(),
         });
         tokio::spawn(driver::run(stream, outgoing, state.clone(), options.response_bytes_max));
         let correlation_id = AtomicI32::new(0);
@@ -413,7 +425,7 @@ impl Connection {
             timeout,
             expects_response,
             response_sender,
-            _permit: permit,
+            _permit: Some(permit),
         };
         let outgoing = Outgoing { chunks: out.finish(), pending };
         self.shared.queue.send(outgoing).map_err(|_| state.error())?;

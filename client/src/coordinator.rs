@@ -132,6 +132,7 @@ impl Coordinator {
         };
         let has_moved = match error {
             Error::Connect { .. } | Error::Disconnected { .. } => true,
+            _ if error.is_security_failure() => true,
             _ => matches!(
                 error.code(),
                 // The pool reports LEADER_NOT_AVAILABLE for a broker that left the cluster.

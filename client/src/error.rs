@@ -55,6 +55,42 @@ pub enum Error {
         reason: Disconnect,
     },
 
+    /// The SASL login failed, so no request was sent. Not retriable.
+    #[error("{mechanism} login at {address} failed: {reason}")]
+    #[non_exhaustive]
+    Authentication {
+        /// `host:port`.
+        address: Arc<str>,
+        /// The name of the SASL mechanism.
+        mechanism: &'static str,
+        /// The broker's error code. `None` if the client or the identity provider ended the login.
+        code: Option<ErrorCode>,
+        /// The description, without control characters.
+        reason: String,
+    },
+
+    /// One side refused the other's certificate or TLS settings, so no request was sent. Not
+    /// retriable.
+    #[error("TLS with {address} failed: {source}")]
+    #[non_exhaustive]
+    Tls {
+        /// `host:port`.
+        address: Arc<str>,
+        /// The refusal.
+        source: Arc<io::Error>,
+    },
+
+    /// The listener has another security protocol than the client, so it served no request. Not
+    /// retriable.
+    #[error("wrong security protocol for {address}: {reason}")]
+    #[non_exhaustive]
+    ProtocolMismatch {
+        /// `host:port`.
+        address: Arc<str>,
+        /// The difference.
+        reason: String,
+    },
+
     /// The broker and the client have no version of this API in common. One of them must be
     /// upgraded.
     #[error("{address} serves no version of {api:?} within {}..={}", .ours.start(), .ours.end())]
@@ -210,6 +246,9 @@ pub enum Disconnect {
         /// The request's timeout.
         after: Duration,
     },
+    /// The SASL session could not be renewed. The next connection's login shows whether that lasts.
+    #[error("re-authentication failed: {0}")]
+    Reauthentication(Arc<Error>),
     /// A network error.
     #[error("{0}")]
     Io(Arc<io::Error>),
@@ -256,11 +295,17 @@ impl Error {
             // A protocol violation would happen again.
             Self::Disconnected { reason, .. } => matches!(
                 reason,
-                Disconnect::ByPeer | Disconnect::TimedOut { .. } | Disconnect::Io(_)
+                Disconnect::ByPeer
+                    | Disconnect::TimedOut { .. }
+                    | Disconnect::Reauthentication(_)
+                    | Disconnect::Io(_)
             ),
             Self::Answer { code, .. } => code.is_retriable(),
             Self::BufferFull { .. } => true,
-            Self::UnsupportedVersion { .. }
+            Self::Authentication { .. }
+            | Self::Tls { .. }
+            | Self::ProtocolMismatch { .. }
+            | Self::UnsupportedVersion { .. }
             | Self::Malformed { .. }
             | Self::DeliveryTimedOut { .. }
             | Self::RecordTooLarge { .. }
@@ -319,8 +364,34 @@ impl Error {
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Answer { code, .. } => Some(*code),
+            Self::Authentication { code, .. } => *code,
             _ => None,
         }
+    }
+
+    /// Whether a connection failed because of its security settings: the protocol, a certificate or
+    /// the credentials.
+    #[must_use]
+    pub fn is_security_failure(&self) -> bool {
+        matches!(
+            self,
+            Self::Authentication { .. } | Self::Tls { .. } | Self::ProtocolMismatch { .. }
+        )
+    }
+
+    /// Whether the broker denied the operation to this client's principal.
+    #[must_use]
+    pub fn is_authorization_failure(&self) -> bool {
+        matches!(
+            self.code(),
+            Some(
+                ErrorCode::ClusterAuthorizationFailed
+                    | ErrorCode::DelegationTokenAuthorizationFailed
+                    | ErrorCode::GroupAuthorizationFailed
+                    | ErrorCode::TopicAuthorizationFailed
+                    | ErrorCode::TransactionalIdAuthorizationFailed
+            )
+        )
     }
 
     /// Whether the coordinator is still completing the producer's previous change or transaction.
@@ -368,6 +439,14 @@ impl Error {
     ) -> Self {
         Self::Answer { subject: subject.to_string().into(), code, message: message.map(Arc::from) }
     }
+}
+
+/// The most characters that an error quotes from a peer that has not proved its identity.
+const QUOTED_CHARS_MAX: usize = 512;
+
+/// Makes the text of such a peer safe for logs and terminals.
+pub(crate) fn quoted(text: &str) -> String {
+    text.chars().take(QUOTED_CHARS_MAX).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 
 /// Displays `: text`, or nothing for `None`.

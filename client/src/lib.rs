@@ -21,6 +21,7 @@ pub mod net;
 pub mod offsets;
 pub mod partitioner;
 pub mod producer;
+pub mod security;
 pub mod serialization;
 pub mod warnings;
 
@@ -43,6 +44,7 @@ pub use producer::{
     TransactionOptions, TransactionalProducer,
 };
 pub use protocol;
+pub use security::{ClientCredentials, Sasl, Scram, Security, SecurityError, Tls};
 pub use serialization::{Deserialize, Json, Nullable, Raw, Serialize, Text};
 
 #[allow(deprecated)]

@@ -3,6 +3,7 @@
 //! Only the `tcp` module uses sockets. The simulator supplies its own streams, with resets, stalls
 //! and delays.
 
+mod secure;
 mod tcp;
 
 use std::{fmt, io, net::SocketAddr};
@@ -10,6 +11,8 @@ use std::{fmt, io, net::SocketAddr};
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use secure::Login;
+pub(crate) use secure::{CredentialError, NoTls, SecureNet};
 pub use tcp::Tcp;
 
 /// A network on which to listen and connect.
@@ -20,6 +23,13 @@ pub trait Net: Send + Sync + fmt::Debug + 'static {
 
     /// Opens a connection. There is no timeout: the caller must add one.
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
+
+    /// The SASL login of a [`Connection`](crate::Connection) to this address, which is asked for
+    /// after [`Net::connect`]. [`Env::with_security`](crate::Env::with_security) supplies one, and a
+    /// network that wraps another must pass it on.
+    fn login(&self, _host: &str, _port: u16) -> Option<Login> {
+        None
+    }
 }
 
 /// Accepts connections until it is dropped.

@@ -9,8 +9,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The crates that perform no I/O.
-const PURE: [&str; 8] =
-    ["protocol", "sasl", "metadata", "replica", "coordinator", "storage", "simdisk", "jepsen"];
+const PURE: [&str; 9] = [
+    "properties",
+    "protocol",
+    "sasl",
+    "metadata",
+    "replica",
+    "coordinator",
+    "storage",
+    "simdisk",
+    "jepsen",
+];
 
 /// The crates that provide I/O. `madsim-tokio` re-exports tokio.
 const IMPURE: [&str; 7] =

@@ -16,7 +16,6 @@ mod offset_checkpoint;
 mod offset_index;
 mod partition_metadata;
 mod producer_snapshot;
-pub mod properties;
 mod read_buffer;
 mod replay;
 mod scan;
@@ -40,5 +39,6 @@ pub use log_dir::{
 };
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;
+pub use properties;
 pub use replay::{Replay, read_marker};
 pub use txn_index::{AbortedLookup, AbortedTxn};

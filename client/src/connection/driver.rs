@@ -1,5 +1,7 @@
 //! The task that owns a connection's stream.
 
+mod renewal;
+
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -31,7 +33,7 @@ pub(super) async fn run(
     let reason = select! {
         biased;
         reason = read(&mut reader, &in_flight, response_bytes_max) => Some(reason),
-        reason = write(&mut writer, &mut outgoing, &in_flight) => reason,
+        reason = write(&mut writer, &mut outgoing, &in_flight, &state) => reason,
         reason = wait_for_timeout(&in_flight) => Some(reason),
         () = state.abandoned.notified() => {
             Some(std::io::Error::other("the broker was fenced before it responded").into())
@@ -80,12 +82,19 @@ async fn write<S>(
     stream: &mut S,
     outgoing: &mut mpsc::UnboundedReceiver<Outgoing>,
     in_flight: &InFlight<'_>,
+    state: &ConnectionState,
 ) -> Option<Disconnect>
 where
-    S: AsyncWrite + Unpin,
+    S: AsyncWrite + Send + Unpin,
 {
-    while let Some(Outgoing { chunks, pending }) = outgoing.recv().await {
+    while let Some(Outgoing { chunks, mut pending }) = outgoing.recv().await {
         in_flight.throttle.wait().await;
+        if let Some(session) = state.session.get().filter(|session| session.is_due()) {
+            match Box::pin(renewal::renew(stream, in_flight, state, session, pending)).await {
+                Ok(delayed) => pending = delayed,
+                Err(reason) => return Some(reason),
+            }
+        }
         let (api, after, deadline) = (pending.api, pending.timeout, pending.deadline);
         // Register the request first: the response may arrive before the write completes.
         if pending.expects_response {
@@ -130,7 +139,8 @@ async fn wait_for_timeout(in_flight: &InFlight<'_>) -> Disconnect {
 struct InFlight<'a> {
     throttle: &'a Throttle,
     pending: Mutex<VecDeque<PendingRequest>>,
-    /// The request being written, if it expects no response.
+    /// The request being written, if it expects no response; or the one that waits for a renewal of
+    /// the session.
     oneway: Mutex<Option<PendingRequest>>,
     /// Notified when a new request has the earliest deadline.
     deadline_changed: Notify,

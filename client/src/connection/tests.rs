@@ -416,3 +416,5 @@ fn connection_is_closed_after_runtime_shutdown() {
     let error = runtime().block_on(connection.send(&numbered(1))).unwrap_err();
     assert!(matches!(error, Error::Closed), "{error}");
 }
+
+mod logins;

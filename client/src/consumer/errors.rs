@@ -13,6 +13,7 @@ pub(super) enum Subject {
     Partition(TopicPartition),
     Topic(TopicName),
     Broker(BrokerId),
+    Cluster,
 }
 
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ impl PendingErrors {
     pub(super) fn take(&mut self, is_due: impl Fn(&TopicPartition) -> bool) -> Option<Error> {
         let is_next = |subject: &&Subject| match subject {
             Subject::Partition(partition) => is_due(partition),
-            Subject::Topic(_) | Subject::Broker(_) => true,
+            Subject::Topic(_) | Subject::Broker(_) | Subject::Cluster => true,
         };
         let next = self.0.keys().find(is_next)?.clone();
         self.0.remove(&next)

@@ -228,6 +228,7 @@ impl Consumer {
                     }
                 }
             }
+            Err(error) if error.is_security_failure() => self.errors.put(Subject::Cluster, error),
             Err(error) => tracing::debug!(%error, "metadata refresh failed"),
         }
     }

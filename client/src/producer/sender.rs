@@ -277,12 +277,15 @@ impl Sender {
             Event::CoordinatorResponded(result) => self.on_coordinator_response(result),
             Event::MetadataRefreshed(result) => {
                 self.metadata_throttle.finish(not_before(&self.metadata_throttle));
-                if let Err(error) = result {
-                    tracing::debug!(%error, "metadata refresh failed");
-                }
                 let mut accumulator = self.shared.accumulator();
                 for partition in std::mem::take(&mut self.leaderless) {
                     accumulator.put_back(&partition);
+                }
+                match result {
+                    // No broker accepts this client, so the records would only wait for their timeout.
+                    Err(error) if error.is_security_failure() => accumulator.fail_all(&error),
+                    Err(error) => tracing::debug!(%error, "metadata refresh failed"),
+                    Ok(()) => {}
                 }
             }
         }

@@ -42,6 +42,10 @@ impl Command {
     /// # Errors
     /// The reason why the command failed.
     pub async fn run(self, context: Context) -> Result<(), Error> {
+        self.dispatch(context).await.map_err(crate::access::explain)
+    }
+
+    async fn dispatch(self, context: Context) -> Result<(), Error> {
         match self {
             Self::Topic(topic) => cancel_on_stop(context, |context| topic.run(context)).await,
             Self::Group(group) => cancel_on_stop(context, |context| group.run(context)).await,

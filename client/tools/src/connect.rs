@@ -1,13 +1,16 @@
 //! The flags that name a cluster and its topics, and the connection to that cluster.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use clap::Args;
 use client::{Cluster, ClusterOptions, Endpoint, Env};
 use protocol::TopicName;
 use tokio::time::sleep;
 
-use crate::{Error, diagnosis::is_dns_failure, progress::Progress, timeout::Timeout};
+use crate::{
+    Error, command_config::CommandConfig, diagnosis::is_dns_failure, progress::Progress,
+    timeout::Timeout,
+};
 
 /// A spinner is shown once connecting has taken this long.
 const SPINNER_DELAY: Duration = Duration::from_secs(1);
@@ -15,9 +18,11 @@ const SPINNER_DELAY: Duration = Duration::from_secs(1);
 /// The minimum connect timeout for each of several bootstrap addresses.
 const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
+const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
-    /// Bootstrap brokers, separated by commas.
+    /// Bootstrap brokers, separated by commas [default: 127.0.0.1:9092].
     #[arg(
         long,
         short = 'b',
@@ -25,10 +30,11 @@ pub(crate) struct Connect {
         alias = "brokers",
         value_name = "HOST:PORT",
         env = "OTTLA_BOOTSTRAP",
-        hide_env_values = true,
-        default_value = "127.0.0.1:9092"
+        hide_env_values = true
     )]
-    bootstrap: String,
+    bootstrap: Option<String>,
+    #[command(flatten)]
+    config: CommandConfig,
     #[command(flatten)]
     pub(crate) timeout: Timeout,
 }
@@ -42,15 +48,20 @@ impl Connect {
             allow_auto_topic_creation,
             ..Default::default()
         };
+        let settings = self.config.settings()?;
+        if settings.client_id.is_some() {
+            options.connection.client_id.clone_from(&settings.client_id);
+        }
         // Addresses are tried in order, and an unresponsive one must leave time for the others.
         if let Ok(count @ 2..) = u32::try_from(bootstrap.len()) {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
         }
-        let connecting = Cluster::connect(Env::system(), bootstrap, options);
+        let connecting = Cluster::connect(settings.env.clone(), bootstrap, options);
         let waiting = async {
             sleep(SPINNER_DELAY).await;
-            let _spinner = Progress::spinner(format!("waiting for a broker at {}", self.bootstrap));
+            let _spinner =
+                Progress::spinner(format!("waiting for a broker at {}", self.bootstrap()));
             std::future::pending().await
         };
         tokio::select! {
@@ -65,7 +76,7 @@ impl Connect {
         &self,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        self.timeout.bound(&self.endpoints()?, work).await
+        self.timeout.bound(self.env()?, &self.endpoints()?, work).await
     }
 
     /// Runs the endless part of a consumer: see [`Timeout::while_reachable`].
@@ -79,25 +90,44 @@ impl Connect {
 
     /// The addresses as given, for the commands that a message suggests.
     pub(crate) fn bootstrap(&self) -> &str {
-        &self.bootstrap
+        let in_file = || self.config.settings().ok()?.bootstrap.as_deref();
+        self.bootstrap.as_deref().or_else(in_file).unwrap_or(DEFAULT_BOOTSTRAP)
+    }
+
+    /// The file of `--command-config`, likewise.
+    pub(crate) fn command_config(&self) -> Option<&Path> {
+        self.config.path()
+    }
+
+    /// The environment of every connection, with the TLS and SASL settings.
+    pub(crate) fn env(&self) -> Result<&Env, Error> {
+        Ok(&self.config.settings()?.env)
     }
 
     fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
-        Endpoint::parse_list(&self.bootstrap)
+        Endpoint::parse_list(self.bootstrap())
             .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))
     }
 
     /// Adds a tip to a connection error.
     fn explain(&self, error: client::Error) -> Error {
-        let address = &self.bootstrap;
+        let address = self.bootstrap();
         let tip = match &error {
             error if is_dns_failure(error) => {
                 "the DNS lookup failed: check the host name in --bootstrap".to_owned()
+            }
+            client::Error::Connect { source, .. } if source.to_string().starts_with("no OAuth") => {
+                "check sasl.oauthbearer.token.endpoint.url in --command-config".to_owned()
             }
             client::Error::Connect { .. } => {
                 "is a node running there? `ottla start` starts one on 127.0.0.1:9092; \
                  --bootstrap HOST:PORT selects another address"
                     .to_owned()
+            }
+            client::Error::Disconnected { .. } | client::Error::Malformed { .. }
+                if self.command_config().is_some() =>
+            {
+                format!("is {address} a client listener with the protocol of --command-config?")
             }
             client::Error::Disconnected { .. } | client::Error::Malformed { .. } => format!(
                 "the server at {address} does not speak the Kafka protocol in plain text: is it \

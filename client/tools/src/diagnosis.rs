@@ -26,16 +26,17 @@ pub(crate) struct Diagnosis {
 }
 
 /// Probes the cluster for at most `limit`.
-pub(crate) async fn diagnose(bootstrap: &[Endpoint], limit: Duration) -> Diagnosis {
+pub(crate) async fn diagnose(env: &Env, bootstrap: &[Endpoint], limit: Duration) -> Diagnosis {
     let deadline = Instant::now() + limit;
-    let probes = join_all(bootstrap.iter().map(|endpoint| connect_to(endpoint, limit / 2))).await;
+    let probes =
+        join_all(bootstrap.iter().map(|endpoint| connect_to(env, endpoint, limit / 2))).await;
     let Some(cluster) = probes.iter().flatten().next() else {
         let causes: Vec<_> = probes.into_iter().filter_map(Result::err).collect();
         return Diagnosis { cause: causes.join("; "), is_outage: true };
     };
     let left = deadline.saturating_duration_since(Instant::now());
     let brokers = join_all(cluster.brokers().into_iter().map(|broker| async move {
-        let cause = connect_to(&broker.endpoint, left).await.err()?;
+        let cause = connect_to(env, &broker.endpoint, left).await.err()?;
         Some(format!("broker {}: {cause}", broker.id))
     }));
     let (is_outage, brokers) = join(lacks_controller(cluster, left), brokers).await;
@@ -63,7 +64,11 @@ async fn lacks_controller(cluster: &Cluster, limit: Duration) -> bool {
 ///
 /// # Errors
 /// The cause, for a message.
-pub(crate) async fn connect_to(endpoint: &Endpoint, limit: Duration) -> Result<Cluster, String> {
+pub(crate) async fn connect_to(
+    env: &Env,
+    endpoint: &Endpoint,
+    limit: Duration,
+) -> Result<Cluster, String> {
     // This separate lookup only distinguishes a hanging resolver from a hanging broker.
     let name = (endpoint.host.clone(), endpoint.port);
     let lookup = blocking::spawn(move || name.to_socket_addrs().is_ok());
@@ -72,7 +77,7 @@ pub(crate) async fn connect_to(endpoint: &Endpoint, limit: Duration) -> Result<C
         allow_auto_topic_creation: false,
         ..ClusterOptions::default()
     };
-    match timeout(limit, Cluster::connect(Env::system(), vec![endpoint.clone()], options)).await {
+    match timeout(limit, Cluster::connect(env.clone(), vec![endpoint.clone()], options)).await {
         Ok(Ok(cluster)) => Ok(cluster),
         Ok(Err(error)) if is_dns_failure(&error) => Err(format!("DNS error: {error}")),
         Ok(Err(error)) => Err(error.to_string()),

@@ -1,9 +1,11 @@
 #![doc = include_str!("../README.md")]
 
+mod access;
 mod acl;
 mod advice;
 mod cluster;
 mod command;
+mod command_config;
 mod config;
 mod connect;
 mod consume;

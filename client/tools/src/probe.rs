@@ -5,12 +5,13 @@ mod http;
 use std::{io, time::Duration};
 
 use clap::{Args, ValueEnum};
-use client::Endpoint;
+use client::{Endpoint, net::Net};
 use metadata::can_stop::Verdict;
 use tokio::time::{sleep, timeout};
 
 use crate::{
     Context, Error,
+    command_config::CommandConfig,
     output::ignore_broken_pipe,
     time,
     wait::{self, WAIT_LIMIT, WaitNotes},
@@ -41,6 +42,8 @@ pub struct Probe {
     /// The node's `ottla.admin.listener`.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9644", value_parser = address)]
     admin: Endpoint,
+    #[command(flatten)]
+    config: CommandConfig,
     /// Repeat the probe until it passes.
     ///
     /// can-stop also ends with code 0, and a warning, if waiting cannot make the stop safe. It fails at once if the
@@ -107,8 +110,8 @@ impl Kind {
 impl Probe {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let limit = self.timeout.unwrap_or(if self.wait { WAIT_LIMIT } else { REQUEST_LIMIT });
-        let mut last = None;
-        let is_late = timeout(limit, self.poll(&mut context, &mut last)).await.is_err();
+        let (net, mut last) = (&*self.config.settings()?.env.net, None);
+        let is_late = timeout(limit, self.poll(net, &mut context, &mut last)).await.is_err();
         let failed = |cause: String| match is_late {
             true => Error::Cluster(format!("timed out after {limit:?}: {cause}")),
             false => Error::Cluster(cause),
@@ -117,7 +120,13 @@ impl Probe {
         let response = match last {
             Some(Ok(response)) => response,
             Some(Err(error)) => {
-                let tip = "is the node running, with ottla.admin.listener set to that address?";
+                let tip = match error.kind() {
+                    io::ErrorKind::InvalidData => {
+                        "an admin port with TLS needs --command-config FILE with security.protocol=SSL, and \
+                         one without needs no such file: --command-config '' overrides the environment"
+                    }
+                    _ => "is the node running, with ottla.admin.listener set to that address?",
+                };
                 return Err(failed(format!("GET {path} on {admin} failed: {error}")).with_tip(tip));
             }
             None => return Err(failed(format!("no response from {admin}"))),
@@ -141,10 +150,16 @@ impl Probe {
     }
 
     /// Sends requests until one decides the command, and leaves the latest result in `last`.
-    async fn poll(&self, context: &mut Context, last: &mut Option<io::Result<http::Response>>) {
+    async fn poll(
+        &self,
+        net: &dyn Net,
+        context: &mut Context,
+        last: &mut Option<io::Result<http::Response>>,
+    ) {
         let mut notes = WaitNotes::default();
         loop {
-            let requested = timeout(REQUEST_LIMIT, http::get(&self.admin, self.kind.path())).await;
+            let requested =
+                timeout(REQUEST_LIMIT, http::get(net, &self.admin, self.kind.path())).await;
             let result =
                 last.insert(requested.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())));
             let is_final = match result {

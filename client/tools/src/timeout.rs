@@ -3,7 +3,7 @@
 use std::{future::ready, time::Duration};
 
 use clap::Args;
-use client::{Cluster, Endpoint};
+use client::{Cluster, Endpoint, Env};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -59,16 +59,17 @@ impl Timeout {
     /// Runs `work` until the limit. The cause is diagnosed before the deadline, so it adds no time.
     pub(crate) async fn bound<T>(
         self,
+        env: &Env,
         bootstrap: &[Endpoint],
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let start = Instant::now();
         let expiry = async {
             let mut limit = self.limit();
-            let mut diagnosis = diagnose_before(bootstrap, start, limit).await;
+            let mut diagnosis = diagnose_before(env, bootstrap, start, limit).await;
             if !diagnosis.is_outage && self.explicit().is_none() {
                 limit = SLOW_CLUSTER_LIMIT;
-                diagnosis = diagnose_before(bootstrap, start, limit).await;
+                diagnosis = diagnose_before(env, bootstrap, start, limit).await;
             }
             sleep_until(start + limit).await;
             let message = format!("timed out after {} s: {}", limit.as_secs(), diagnosis.cause);
@@ -100,7 +101,7 @@ impl Timeout {
                     }
                     Ok(())
                 };
-                if let Err(error) = self.bound(bootstrap, responded).await {
+                if let Err(error) = self.bound(cluster.env(), bootstrap, responded).await {
                     return error;
                 }
             }
@@ -114,10 +115,15 @@ impl Timeout {
 }
 
 /// Diagnoses the cluster in the last part of the time limit.
-async fn diagnose_before(bootstrap: &[Endpoint], start: Instant, limit: Duration) -> Diagnosis {
+async fn diagnose_before(
+    env: &Env,
+    bootstrap: &[Endpoint],
+    start: Instant,
+    limit: Duration,
+) -> Diagnosis {
     let time = DIAGNOSIS_TIME_MAX.min(limit / 2);
     sleep_until(start + limit.saturating_sub(time)).await;
-    diagnose(bootstrap, time).await
+    diagnose(env, bootstrap, time).await
 }
 
 async fn any_broker_responds(cluster: &Cluster, limit: Duration) -> bool {
@@ -126,6 +132,6 @@ async fn any_broker_responds(cluster: &Cluster, limit: Duration) -> bool {
     }
     let brokers = cluster.brokers();
     let probes: FuturesUnordered<_> =
-        brokers.iter().map(|broker| connect_to(&broker.endpoint, limit)).collect();
+        brokers.iter().map(|broker| connect_to(cluster.env(), &broker.endpoint, limit)).collect();
     probes.any(|probe| ready(probe.is_ok())).await
 }

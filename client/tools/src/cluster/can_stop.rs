@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{current::Current, status::min_isr_by_topic};
 use crate::{
-    Context, Error,
+    Context, Error, access,
     connect::Connect,
     output::{Output, ignore_broken_pipe},
     reassignments::Reassignments,
@@ -81,6 +81,7 @@ impl CanStop {
             *last = match timeout(CHECK_TIME_MAX, Box::pin(self.check())).await {
                 Ok(Ok(report)) => report,
                 Ok(Err(error @ (Error::Usage(_) | Error::NotFound(_)))) => return Err(error),
+                Ok(Err(error)) if access::is_refusal(&error) => return Err(error),
                 Ok(Err(error)) => self.unknown(error.to_string()),
                 Err(_) => self.unknown("the brokers do not respond"),
             };
@@ -100,7 +101,8 @@ impl CanStop {
         let node = BrokerId(self.id);
         let bootstrap = self.connect.cluster(false).await?;
         let limit = QUORUM_WAIT_MAX.min(self.connect.timeout.limit() / 2);
-        let Some(Current { cluster, described, quorum }) = Current::find(bootstrap, limit).await?
+        let Some(Current { cluster, described, quorum, .. }) =
+            Current::find(bootstrap, limit).await?
         else {
             return Ok(self.unknown("no active controller responds"));
         };
@@ -111,6 +113,7 @@ impl CanStop {
             return Err(Error::NotFound(format!("the cluster has no broker or controller {node}")));
         }
 
+        access::require_all_topics(&cluster).await?;
         let admin = Admin::new(cluster.clone());
         let handshakes = join_all(described.brokers.iter().map(|it| liveness(&cluster, it)));
         let (voters, brokers) = join(watch_voters(&admin, quorum, node), handshakes).await;

@@ -29,16 +29,31 @@ pub(super) struct Current {
     pub(super) described: DescribeClusterResponse,
     /// None for a cluster without a quorum: Kafka with ZooKeeper.
     pub(super) quorum: Option<Liveness>,
+    /// The refusal of DescribeQuorum, if that is why `quorum` is missing.
+    pub(super) denial: Option<client::Error>,
 }
 
 impl Current {
     /// None if no broker reaches an active controller within `limit`. A request may then be left hanging on the
     /// connection of `bootstrap`.
     pub(super) async fn find(bootstrap: Cluster, limit: Duration) -> Result<Option<Self>, Error> {
+        match Self::find_for_any_user(bootstrap, limit).await? {
+            Some(Self { denial: Some(denial), .. }) => Err(denial.into()),
+            found => Ok(found),
+        }
+    }
+
+    /// Like [`Self::find`], but goes on without the quorum if the user may not describe it.
+    pub(super) async fn find_for_any_user(
+        bootstrap: Cluster,
+        limit: Duration,
+    ) -> Result<Option<Self>, Error> {
+        let env = bootstrap.env().clone();
         let others = bootstrap.brokers().into_iter().map(|broker| {
+            let env = env.clone();
             let attempt = async move {
                 sleep(HEAD_START_MAX.min(limit / 4)).await;
-                match connect_to(&broker.endpoint, limit).await {
+                match connect_to(&env, &broker.endpoint, limit).await {
                     Ok(cluster) => Self::wait_for(cluster).await,
                     Err(_) => pending().await,
                 }
@@ -70,13 +85,14 @@ impl Current {
     }
 
     async fn of(cluster: &Cluster) -> Result<Self, client::Error> {
-        let quorum = match Admin::new(cluster.clone()).describe_quorum().await {
-            Ok(quorum) => Some(Liveness::new(quorum)),
-            Err(client::Error::UnsupportedVersion { .. }) => None,
+        let (quorum, denial) = match Admin::new(cluster.clone()).describe_quorum().await {
+            Ok(quorum) => (Some(Liveness::new(quorum)), None),
+            Err(client::Error::UnsupportedVersion { .. }) => (None, None),
+            Err(error) if error.is_authorization_failure() => (None, Some(error)),
             Err(error) => return Err(error),
         };
         let described = describe_cluster(cluster, true).await?;
-        Ok(Self { cluster: cluster.clone(), described, quorum })
+        Ok(Self { cluster: cluster.clone(), described, quorum, denial })
     }
 }
 

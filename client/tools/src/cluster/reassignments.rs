@@ -163,8 +163,9 @@ async fn describe(
     let topics = Admin::new(cluster.clone()).list_topics().await?;
     let topics: BTreeMap<_, _> = topics.iter().map(|topic| (&topic.name, topic)).collect();
     let brokers = cluster.brokers();
-    let reports =
-        join_all(brokers.iter().map(|broker| timeout(limit, sizes(broker, moving, limit))));
+    let reports = join_all(
+        brokers.iter().map(|broker| timeout(limit, sizes(cluster.env(), broker, moving, limit))),
+    );
     let sizes: Sizes = reports.await.into_iter().flatten().flatten().flatten().collect();
     let view = |(at, it): (&TopicPartition, &PartitionReassignment)| {
         let partition = topics.get(&at.topic).and_then(|topic| topic.partitions.get(&at.partition));
@@ -192,7 +193,12 @@ async fn describe(
 }
 
 /// The sizes of a broker's replicas among `moving`. `None` if it has none, or does not respond.
-async fn sizes(broker: &Broker, moving: &Moving, limit: Duration) -> Option<Sizes> {
+async fn sizes(
+    env: &client::Env,
+    broker: &Broker,
+    moving: &Moving,
+    limit: Duration,
+) -> Option<Sizes> {
     let mut topics: BTreeMap<TopicName, Vec<_>> = BTreeMap::new();
     for (at, _) in moving.iter().filter(|(_, it)| it.replicas.contains(&broker.id)) {
         topics.entry(at.topic.clone()).or_default().push(at.partition);
@@ -201,7 +207,7 @@ async fn sizes(broker: &Broker, moving: &Moving, limit: Duration) -> Option<Size
     let topics =
         topics.into_iter().map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions });
     let request = DescribeLogDirsRequest { topics: Some(topics.collect()) };
-    let cluster = connect_to(&broker.endpoint, limit).await.ok()?;
+    let cluster = connect_to(env, &broker.endpoint, limit).await.ok()?;
     let response = cluster.any().await.ok()?.call(&request).await.ok()?;
     let mut sizes = Sizes::new();
     for topic in response.results.into_iter().flat_map(|dir| dir.topics) {

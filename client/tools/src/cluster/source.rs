@@ -36,8 +36,8 @@ impl MetadataSource {
     /// Looks for an up-to-date broker for at most `limit`.
     pub(crate) async fn find(connect: &Connect, limit: Duration) -> Result<Self, Error> {
         let bootstrap = connect.cluster(false).await?;
-        if let Some(Current { cluster, described, quorum }) =
-            Box::pin(Current::find(bootstrap, limit)).await?
+        if let Some(Current { cluster, described, quorum, .. }) =
+            Box::pin(Current::find_for_any_user(bootstrap, limit)).await?
         {
             let quorum = quorum.map(|liveness| liveness.quorum);
             return Ok(Self { cluster, described, quorum, is_current: true });

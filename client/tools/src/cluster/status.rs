@@ -26,7 +26,7 @@ use self::{
 };
 use super::{
     super::{
-        Context, Error,
+        Context, Error, access,
         connect::Connect,
         output::{Output, Table, ignore_broken_pipe, optional_cell},
         reassignments::Reassignments,
@@ -153,7 +153,16 @@ impl Status {
         let deadline = Instant::now() + self.connect.timeout.limit();
         let left = || deadline.saturating_duration_since(Instant::now());
         let bootstrap = self.connect.cluster(false).await?;
-        let current = Current::find(bootstrap, QUORUM_WAIT_MAX.min(left() / 2)).await?;
+        let current =
+            Current::find_for_any_user(bootstrap, QUORUM_WAIT_MAX.min(left() / 2)).await?;
+        if let Some(denial) = current.as_ref().and_then(|current| current.denial.clone()) {
+            if self.check {
+                return Err(denial.into());
+            }
+            context.warn(
+                "the quorum and the log directories are left out: this user lacks Describe on the cluster",
+            );
+        }
         let stale = current.is_none();
         let (cluster, described, quorum) = if let Some(current) = current {
             (current.cluster, current.described, current.quorum)
@@ -164,6 +173,10 @@ impl Status {
             (cluster, described, None)
         };
         let features = features(api_versions(&cluster).await?);
+        let topics_check = access::require_all_topics(&cluster).await;
+        if topics_check.is_err_and(|error| error.is_authorization_failure()) {
+            context.warn("only the topics that this user may describe are counted");
+        }
         let admin = Admin::new(cluster.clone());
         let (topics, reassignments) = match stale {
             true => (admin.list_topics().await?, Reassignments::default()),
@@ -174,7 +187,7 @@ impl Status {
         let probes = described
             .brokers
             .iter()
-            .map(async |broker| (broker.broker_id, Probe::of(broker, limit).await));
+            .map(async |broker| (broker.broker_id, Probe::of(cluster.env(), broker, limit).await));
         let min_isr_by_topic = async {
             let min_isr_by_topic = min_isr_by_topic(&cluster, &topics);
             match stale {
@@ -187,7 +200,8 @@ impl Status {
         };
         let hanging = Box::pin(transactions::find_hanging(&cluster, &topics, limit));
         let voters = quorum.as_ref().map(|liveness| &liveness.quorum);
-        let versions = Box::pin(Versions::fetch(&described.brokers, voters, limit));
+        let versions =
+            Box::pin(Versions::fetch(&*cluster.env().net, &described.brokers, voters, limit));
         let balancer = Box::pin(async {
             if stale { None } else { BalancerView::fetch(&cluster, limit).await }
         });

@@ -6,7 +6,6 @@
 use client::{
     Admin, Connection, ConnectionOptions, Endpoint,
     admin::{ConfigChange, Operation},
-    net::Tcp,
 };
 use metadata::near_miss::nearest;
 use protocol::{
@@ -37,7 +36,7 @@ pub(super) struct Loggers {
 
 impl Loggers {
     pub(super) async fn of(connect: &Connect, node: BrokerId) -> Result<Self, Error> {
-        let connection = open(&locate(connect, node).await?).await?;
+        let connection = open(connect, &locate(connect, node).await?).await?;
         let too_old = || {
             Error::Cluster(format!("node {node} cannot change its log levels at run time"))
                 .with_tip("upgrade the node, or restart it with --log FILTER")
@@ -147,7 +146,7 @@ async fn locate(connect: &Connect, node: BrokerId) -> Result<Endpoint, Error> {
                 endpoint_type: ENDPOINT_CONTROLLERS,
                 ..Default::default()
             };
-            let listed = open(&controller).await?.call(&request).await?.brokers;
+            let listed = open(connect, &controller).await?.call(&request).await?.brokers;
             return endpoint(listed).ok_or_else(|| {
                 Error::NotFound(format!("the controller at {address} knows no controller {node}"))
                     .with_tip("for a broker, give --bootstrap the address of a broker")
@@ -173,8 +172,8 @@ async fn locate(connect: &Connect, node: BrokerId) -> Result<Endpoint, Error> {
     )
 }
 
-async fn open(Endpoint { host, port }: &Endpoint) -> Result<Connection, Error> {
-    Ok(Connection::open(&Tcp, host, *port, &ConnectionOptions::default()).await?)
+async fn open(connect: &Connect, Endpoint { host, port }: &Endpoint) -> Result<Connection, Error> {
+    Ok(Connection::open(&*connect.env()?.net, host, *port, &ConnectionOptions::default()).await?)
 }
 
 fn check(node: BrokerId, code: ErrorCode, message: Option<String>) -> Result<(), Error> {

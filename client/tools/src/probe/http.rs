@@ -2,10 +2,7 @@
 
 use std::io;
 
-use client::{
-    Endpoint,
-    net::{Net as _, Tcp},
-};
+use client::{Endpoint, net::Net};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// The rest of a longer response is not read. A probe's response has a few lines.
@@ -21,8 +18,8 @@ pub(super) struct Response {
 }
 
 /// Requests a path. The caller limits the time.
-pub(super) async fn get(server: &Endpoint, path: &str) -> io::Result<Response> {
-    let mut stream = Tcp.connect(&server.host, server.port).await?;
+pub(super) async fn get(net: &dyn Net, server: &Endpoint, path: &str) -> io::Result<Response> {
+    let mut stream = net.connect(&server.host, server.port).await?;
     // In HTTP/1.0, the body is not chunked and ends with the connection.
     let request = format!("GET {path} HTTP/1.0\r\nHost: {server}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;

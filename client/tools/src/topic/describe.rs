@@ -80,16 +80,29 @@ impl Describe {
         let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
         let mut view = Vec::new();
         let (described, mut overrides_by_topic) = (self.describe_topics(&admin).await?, Vec::new());
+        let mut denied_count = 0_usize;
         for topics in described.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = topics.iter().map(resource).collect();
             let configs = admin.describe_resources(&resources).await?;
             for topic in topics {
-                let configs = configs[&resource(topic)].clone()?;
+                let configs = match configs[&resource(topic)].clone() {
+                    Err(error) if error.is_authorization_failure() => {
+                        denied_count += 1;
+                        Vec::new()
+                    }
+                    configs => configs?,
+                };
                 let overrides =
                     configs.into_iter().filter(|config| config.config_source == SOURCE_TOPIC);
                 overrides_by_topic
                     .push(overrides.map(|config| (config.name, config.value)).collect());
             }
+        }
+        if denied_count > 0 {
+            context.warn(format!(
+                "configurations are left out: this user lacks DescribeConfigs on {denied_count} of \
+                 the topics"
+            ));
         }
         // Last, because without an active controller this request occupies the connection.
         let moving = Reassignments::of(&admin, &described, self.connect.timeout.limit() / 8).await;

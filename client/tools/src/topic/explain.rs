@@ -77,6 +77,7 @@ impl Selection {
         Commands {
             topic: self.topic.name().to_string(),
             bootstrap: connect.bootstrap().to_owned(),
+            command_config: connect.command_config().map(PathBuf::from),
             replica_dirs: self.replica_dirs.clone(),
         }
     }

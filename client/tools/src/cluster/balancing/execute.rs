@@ -243,8 +243,9 @@ impl<'a> Execution<'a> {
                 return 0;
             }
             let names = moves.iter().map(|it| it.partition.clone()).collect();
-            let dirs =
-                LogDirs::of(broker, Some(names), PROGRESS_TIME_MAX).await.unwrap_or_default();
+            let dirs = LogDirs::of(self.cluster.env(), broker, Some(names), PROGRESS_TIME_MAX)
+                .await
+                .unwrap_or_default();
             let size = |it: &&Move| Some(it.bytes.min(*dirs.sizes.get(&it.partition)?));
             moves.iter().filter_map(size).fold(0, u64::saturating_add)
         });

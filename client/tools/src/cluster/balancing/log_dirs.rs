@@ -32,12 +32,13 @@ impl LogDirs {
     /// # Errors
     /// The cause, for a message.
     pub(super) async fn of(
+        env: &client::Env,
         broker: &DescribeClusterBroker,
         partitions: Option<Vec<TopicPartition>>,
         limit: Duration,
     ) -> Result<Self, String> {
         let port = u16::try_from(broker.port).map_err(|_| "its port is invalid".to_owned())?;
-        let cluster = connect_to(&Endpoint { host: broker.host.clone(), port }, limit).await?;
+        let cluster = connect_to(env, &Endpoint { host: broker.host.clone(), port }, limit).await?;
         let topic = |it: TopicPartition| DescribableLogDirTopic {
             topic: it.topic,
             partitions: vec![it.partition],

@@ -37,6 +37,7 @@ pub(in crate::cluster) struct Survey {
 
 impl Survey {
     pub(in crate::cluster) async fn of(cluster: Cluster) -> Result<Self, Error> {
+        crate::access::require_all_topics(&cluster).await?;
         let admin = Admin::new(cluster.clone());
         // Metadata does not tell a moving partition from one with more replicas, so the
         // reassignments are listed before and after it.
@@ -46,9 +47,10 @@ impl Survey {
         reassignments.extend(admin.list_partition_reassignments(None).await?);
         let balancer = describe_balancer(&cluster).await?;
 
+        let env = cluster.env();
         let unfenced = registered.iter().filter(|broker| !broker.is_fenced);
         let described = unfenced.map(|broker| async move {
-            (broker.broker_id, LogDirs::of(broker, None, DESCRIBE_TIME_MAX).await)
+            (broker.broker_id, LogDirs::of(env, broker, None, DESCRIBE_TIME_MAX).await)
         });
         let (mut dirs, mut unreachable) = (BTreeMap::new(), Vec::new());
         for (id, result) in join_all(described).await {

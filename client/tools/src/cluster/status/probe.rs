@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Cluster, Endpoint};
+use client::{Cluster, Endpoint, Env};
 use protocol::{
     ErrorCode,
     api::{
@@ -21,6 +21,8 @@ pub(super) enum Probe {
     Unreachable(String),
     /// The broker responds, but DescribeLogDirs failed, with the cause.
     LogDirsUnknown(String),
+    /// The broker responds, but the user may not describe its log directories.
+    LogDirsHidden,
     LogDirs(Vec<LogDir>),
 }
 
@@ -42,18 +44,20 @@ enum LogDirState {
 }
 
 impl Probe {
-    pub(super) async fn of(broker: &DescribeClusterBroker, limit: Duration) -> Self {
+    pub(super) async fn of(env: &Env, broker: &DescribeClusterBroker, limit: Duration) -> Self {
         let deadline = Instant::now() + limit;
         let Ok(port) = u16::try_from(broker.port) else {
             return Self::Unreachable(format!("it advertises the invalid port {}", broker.port));
         };
-        let cluster = match connect_to(&Endpoint { host: broker.host.clone(), port }, limit).await {
-            Ok(cluster) => cluster,
-            Err(cause) => return Self::Unreachable(cause),
-        };
+        let cluster =
+            match connect_to(env, &Endpoint { host: broker.host.clone(), port }, limit).await {
+                Ok(cluster) => cluster,
+                Err(cause) => return Self::Unreachable(cause),
+            };
         match timeout(deadline.saturating_duration_since(Instant::now()), log_dirs(&cluster)).await
         {
             Ok(Ok(dirs)) => Self::LogDirs(dirs),
+            Ok(Err(error)) if error.is_authorization_failure() => Self::LogDirsHidden,
             Ok(Err(error)) => Self::LogDirsUnknown(error.to_string()),
             Err(_) => Self::LogDirsUnknown("no response to DescribeLogDirs".to_owned()),
         }
@@ -66,6 +70,7 @@ impl Probe {
             Self::LogDirsUnknown(cause) => {
                 vec![format!("did not describe its log directories: {cause}")]
             }
+            Self::LogDirsHidden => Vec::new(),
             Self::LogDirs(dirs) => dirs.iter().filter_map(LogDir::problem).collect(),
         }
     }

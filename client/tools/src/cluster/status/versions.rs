@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use client::{Connection, ConnectionOptions, admin::Quorum, net::Tcp};
+use client::{Connection, ConnectionOptions, admin::Quorum, net::Net};
 use futures_util::future::join_all;
 use protocol::{
     BrokerId,
@@ -26,9 +26,11 @@ pub(super) struct NodeVersion {
 }
 
 impl NodeVersion {
-    async fn fetch(host: &str, port: u16) -> Option<Self> {
+    /// ApiVersions needs no login, which a controller listener might refuse.
+    async fn fetch(net: &dyn Net, host: &str, port: u16) -> Option<Self> {
         let options = ConnectionOptions::default();
-        let connection = Connection::open(&Tcp, host, port, &options).await.ok()?;
+        let stream = net.connect(host, port).await.ok()?;
+        let connection = Connection::handshake(stream, host, &options).await.ok()?;
         Some(Self::of(&connection.call(&api_versions_request()).await.ok()?))
     }
 
@@ -64,6 +66,7 @@ pub(super) struct Versions(BTreeMap<BrokerId, NodeVersion>);
 impl Versions {
     /// Queries each broker, and the controller listener of each other voter, for at most `limit`.
     pub(super) async fn fetch(
+        net: &dyn Net,
         brokers: &[DescribeClusterBroker],
         quorum: Option<&Quorum>,
         limit: Duration,
@@ -80,7 +83,7 @@ impl Versions {
         let mut queries = Vec::new();
         for (id, (host, port)) in addresses {
             queries.push(async move {
-                Some((id, timeout(limit, NodeVersion::fetch(host, port)).await.ok()??))
+                Some((id, timeout(limit, NodeVersion::fetch(net, host, port)).await.ok()??))
             });
         }
         Self(join_all(queries).await.into_iter().flatten().collect())

@@ -9,6 +9,7 @@ use crate::topic::partition_list::PartitionList;
 pub(in crate::topic) struct Commands {
     pub(in crate::topic) topic: String,
     pub(in crate::topic) bootstrap: String,
+    pub(in crate::topic) command_config: Option<PathBuf>,
     pub(in crate::topic) replica_dirs: Vec<PathBuf>,
 }
 
@@ -40,7 +41,7 @@ impl Commands {
     }
 
     pub(super) fn cluster_status(&self) -> String {
-        format!("ottla cluster status {}", flag("--bootstrap", &self.bootstrap))
+        format!("ottla cluster status {}", self.connection_flags())
     }
 
     fn for_topic(&self, action: &str, flags: &[String]) -> String {
@@ -50,8 +51,18 @@ impl Commands {
         };
         let mut words = vec![format!("ottla topic {action}"), topic];
         words.extend_from_slice(flags);
-        words.push(flag("--bootstrap", &self.bootstrap));
+        words.push(self.connection_flags());
         words.join(" ")
+    }
+
+    fn connection_flags(&self) -> String {
+        let bootstrap = flag("--bootstrap", &self.bootstrap);
+        match &self.command_config {
+            Some(file) => {
+                format!("{bootstrap} {}", flag("--command-config", &file.to_string_lossy()))
+            }
+            None => bootstrap,
+        }
     }
 }
 
@@ -77,11 +88,12 @@ mod tests {
         let commands = Commands {
             topic: "-t".to_owned(),
             bootstrap: "[::1]:9092".to_owned(),
+            command_config: Some("my client.properties".into()),
             replica_dirs: vec!["/mnt/it's $HOME".into()],
         };
         assert_eq!(
             commands.elect_unclean(Some(&PartitionList::of([0, 1, 5])), true),
-            r"ottla topic elect --topic=-t --unclean --partition 0-1,5 --replica-dir '/mnt/it'\''s $HOME' --execute --bootstrap '[::1]:9092'"
+            r"ottla topic elect --topic=-t --unclean --partition 0-1,5 --replica-dir '/mnt/it'\''s $HOME' --execute --bootstrap '[::1]:9092' --command-config 'my client.properties'"
         );
     }
 }

@@ -223,7 +223,11 @@ async fn probe_brokers(
         if let (Some(hosted), Ok(port)) = (hosted, u16::try_from(listed.port)) {
             let endpoint = Endpoint { host: listed.host.clone(), port };
             attempts.push(async move {
-                (id, Box::pin(Probe::start(&endpoint, hosted, limit)).await, endpoint)
+                (
+                    id,
+                    Box::pin(Probe::start(source.cluster.env(), &endpoint, hosted, limit)).await,
+                    endpoint,
+                )
             });
         }
     }

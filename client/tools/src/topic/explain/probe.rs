@@ -70,12 +70,13 @@ impl Probe {
     /// # Errors
     /// Why the broker did not respond within `limit`.
     pub(super) async fn start(
+        env: &Env,
         endpoint: &Endpoint,
         hosted: Hosted,
         limit: Duration,
     ) -> Result<Self, String> {
         let probe = async {
-            let (env, options) = (Env::system(), ConnectionOptions::default());
+            let options = ConnectionOptions::default();
             let mut probe = Self {
                 connection: Connection::open(&*env.net, &endpoint.host, endpoint.port, &options)
                     .await?,

@@ -115,7 +115,7 @@ impl Case {
 }
 
 fn commands() -> Commands {
-    Commands { topic: "t".into(), bootstrap: "b:1".into(), replica_dirs: Vec::new() }
+    Commands { topic: "t".into(), bootstrap: "b:1".into(), ..Commands::default() }
 }
 
 #[test]

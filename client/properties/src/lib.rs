@@ -1,4 +1,5 @@
-//! Java's properties format, in which `server.properties` and `meta.properties` are written.
+//! Java's properties format, in which `server.properties`, `meta.properties` and the properties of
+//! clients are written.
 //!
 //! The parser handles comments, the three separators, escapes and line continuations as
 //! `java.util.Properties` does. Unlike Java, it ignores invisible characters that editors add: byte
@@ -40,7 +41,8 @@ pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
 }
 
 /// Escapes a value so that this parser and Java's read it back unchanged.
-pub(crate) fn escape(text: &str) -> String {
+#[must_use]
+pub fn escape(text: &str) -> String {
     let escape_unit = |unit: u16| match u8::try_from(unit) {
         Ok(byte) if byte.is_ascii_graphic() && !br"\=:#!".contains(&byte) => {
             char::from(byte).to_string()
