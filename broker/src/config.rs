@@ -19,8 +19,10 @@ mod endpoints;
 mod environment;
 mod error;
 mod groups;
+mod image_secrets;
 mod keys;
 mod listener;
+mod peers;
 mod providers;
 mod quorum;
 mod quotas;
@@ -57,6 +59,7 @@ pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
+pub use peers::PeerSettings;
 pub use quorum::{Quorum, Voter};
 pub use quotas::{QuotaSettings, QuotaWindow};
 pub use replica_selector::ReplicaSelector;
@@ -69,6 +72,7 @@ pub(crate) use self::tls::TlsListener;
 pub(crate) use groups::group_layers;
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
+pub(crate) use peers::{NodeLogin, PeerListener};
 pub(crate) use reserve::Reserve;
 pub(crate) use system::read_text;
 
@@ -107,12 +111,14 @@ pub struct BrokerConfig {
     pub advertised_controller_listeners: Vec<Listener>,
     /// The listener for traffic between brokers.
     pub inter_broker_listener_name: String,
-    /// The names of the controller listeners. A broker-only node connects to the first.
+    /// The names of the controller listeners. The configured controllers are reached on the first.
     pub controller_listener_names: Vec<String>,
     /// The TLS settings of the listeners and the admin port.
     pub tls: TlsSettings,
     /// The logins that the listeners accept, and the node's own.
     pub sasl: SaslSettings,
+    /// The security of the connections to other nodes.
+    pub peers: PeerSettings,
     /// The authorizer's settings. `None` if everything is allowed.
     pub authorizer: Option<AuthorizerSettings>,
     /// The configured voters or bootstrap servers.
@@ -287,7 +293,10 @@ impl BrokerConfig {
         let node_id = roles::node_id(settings)?;
         let endpoints = Endpoints::from_settings(settings, roles, &sources.hostname)?;
         let quorum = Quorum::from_settings(settings, node_id, roles, &endpoints)?;
+        let secrets_dir = image_secrets::SECRETS_DIR.as_ref();
+        image_secrets::apply(settings, &endpoints, &sources.environment, secrets_dir)?;
         rules::check(settings)?;
+        rules::check_security_providers(settings, &endpoints)?;
         let admin_listener = endpoints.admin_listener(settings)?;
         let console = ConsoleSettings::from_settings(
             settings,
@@ -315,6 +324,8 @@ impl BrokerConfig {
         let tls = TlsSettings::from_settings(settings, &endpoints)?;
         let sasl = SaslSettings::from_settings(settings, &endpoints, &sources.environment)?;
         let has_other_voters = roles.controller && !is_quorum_of_one;
+        let peers =
+            PeerSettings::from_settings(settings, &endpoints, &sasl, roles, has_other_voters)?;
         let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised
@@ -338,6 +349,7 @@ impl BrokerConfig {
             controller_listener_names: endpoints.controller_listeners,
             tls,
             sasl,
+            peers,
             authorizer,
             quorum,
             is_quorum_of_one,

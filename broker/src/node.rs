@@ -27,7 +27,7 @@ use tracing::{error, info, warn};
 use crate::{
     admin::{AdminPort, NodePhase, Phase},
     api::Broker,
-    cluster::{KnownVoters, MetadataFollower},
+    cluster::{KnownVoters, MetadataFollower, PeerNets},
     config::{BrokerConfig, topic_config},
     error::Error,
     metrics::Metrics,
@@ -114,6 +114,7 @@ impl Node {
         admin: Option<&AdminPort>,
     ) -> Result<Self, Error> {
         let authenticator = Authenticator::load(&config).await?;
+        let peers = PeerNets::load(&config, &env.for_client(), tls).await?;
         phase.set(Phase::Starting("opening its directories"));
         let identity = {
             let (config, env) = (config.clone(), env.clone());
@@ -132,7 +133,7 @@ impl Node {
         let controller = match config.roles.controller {
             true => {
                 phase.set(Phase::Starting("opening or repairing the controller's store"));
-                Some(start_controller(&config, &env, &identity.cluster_id).await?)
+                Some(start_controller(&config, &env, &peers, &identity.cluster_id).await?)
             }
             false => None,
         };
@@ -146,6 +147,7 @@ impl Node {
             authenticator,
             Arc::clone(tls),
             Arc::clone(audit),
+            peers,
         );
         let broker = Arc::new(broker);
 

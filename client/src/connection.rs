@@ -154,7 +154,21 @@ impl Connection {
         port: u16,
         options: &ConnectionOptions,
     ) -> Result<Self, Error> {
-        Self::open_with(net, host, port, options, &api_versions_request()).await
+        Self::open_with(net, host, port, options, &api_versions_request(), true).await
+    }
+
+    /// Like [`Self::open`], but skips the login. A listener that expects one then serves only
+    /// ApiVersions.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn open_without_login(
+        net: &dyn Net,
+        host: &str,
+        port: u16,
+        options: &ConnectionOptions,
+    ) -> Result<Self, Error> {
+        Self::open_with(net, host, port, options, &api_versions_request(), false).await
     }
 
     /// Like [`Self::open`], with a first request that may name the expected broker (KIP-1242).
@@ -164,13 +178,14 @@ impl Connection {
         port: u16,
         options: &ConnectionOptions,
         first: &ApiVersionsRequest,
+        logs_in: bool,
     ) -> Result<Self, Error> {
         let address: Arc<str> = format!("{host}:{port}").into();
         let failed = |error| Error::Connect { address: address.clone(), source: Arc::new(error) };
         let opening = async {
             let stream = net.connect(host, port).await.map_err(failed)?;
             let connection = Self::start(stream, address.clone(), options).negotiate(first).await?;
-            if let Some(login) = net.login(host, port) {
+            if logs_in && let Some(login) = net.login(host, port) {
                 Box::pin(connection.log_in(login)).await?;
             }
             Ok(connection)

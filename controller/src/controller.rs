@@ -43,7 +43,8 @@ use tokio::{
 };
 
 use crate::{
-    Error, Formatted, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
+    BrokerAccess, Error, Formatted, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint,
+    VoterKey,
     auto_balancer::{AutoBalancer, Balancing},
     balancer::Balancer,
     decision_counts::DecisionCounter,
@@ -90,6 +91,9 @@ pub struct ControllerConfig {
     pub listener_name: String,
     /// That listener's address. Without one, this node does not register with the leader.
     pub endpoint: Option<VoterEndpoint>,
+    /// The ports of this node's other controller listeners. If the log has one of them, the node has
+    /// it replaced by `endpoint`.
+    pub other_listener_ports: Vec<u16>,
     /// `controller.quorum.auto.join.enable`: whether this node makes itself a voter.
     pub auto_join: bool,
     /// `ottla.quorum.bootstrap.brokers`: the brokers that must report that they have no data, before
@@ -130,6 +134,7 @@ impl ControllerConfig {
             other_controllers: Vec::new(),
             listener_name: "CONTROLLER".to_owned(),
             endpoint: None,
+            other_listener_ports: Vec::new(),
             auto_join: false,
             bootstrap_brokers: BTreeSet::new(),
             settings: Settings::default(),
@@ -150,8 +155,10 @@ impl ControllerConfig {
 pub struct ControllerEnv {
     /// Opens the store.
     pub stores: Arc<dyn Stores>,
-    /// Connects to the other voters and to brokers.
+    /// Connects to the other controllers.
     pub net: Arc<dyn Net>,
+    /// Connects to brokers.
+    pub brokers: BrokerAccess,
     /// The wall clock, for informational timestamps and the expiry of delegation tokens.
     pub clock: Arc<dyn Clock>,
     /// Generates topic ids.
@@ -263,7 +270,7 @@ impl Controller {
             // At least two heartbeats must be missed.
             isolation_timeout: (config.broker_session_timeout / 2)
                 .max(2 * config.broker_heartbeat_interval),
-            net: env.net.clone(),
+            net: env.brokers.transport.clone(),
             quorum: quorum.clone(),
             published: published.clone(),
             sessions: sessions.clone(),
@@ -272,7 +279,7 @@ impl Controller {
         let (disconnects, disconnected) = mpsc::channel(probe::DISCONNECTS_QUEUED_MAX);
         let prober = Prober {
             node: config.node_id,
-            net: env.net.clone(),
+            net: env.brokers.transport.clone(),
             quorum: quorum.clone(),
             published: published.clone(),
             sessions: sessions.clone(),
@@ -284,7 +291,7 @@ impl Controller {
             node: config.node_id,
             cluster_id: cluster_id.clone(),
             settings: settings.clone(),
-            net: env.net.clone(),
+            brokers: env.brokers.clone(),
             quorum: quorum.clone(),
             published: published.clone(),
             sessions: sessions.clone(),
@@ -317,6 +324,7 @@ impl Controller {
             published: published.clone(),
             store: store.clone(),
             net: env.net.clone(),
+            brokers: env.brokers.clone(),
             cluster_id: cluster_id.clone(),
             controllers: config.other_controllers.clone(),
         };
@@ -372,6 +380,7 @@ impl Controller {
             let registration = Registration {
                 changes: voter_changes.clone(),
                 endpoint,
+                other_listener_ports: config.other_listener_ports,
                 configured: config.other_controllers,
                 election_timeout: config.quorum_election_timeout,
                 joins: config.auto_join,

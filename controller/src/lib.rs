@@ -4,6 +4,7 @@ mod auto_balancer;
 pub mod backup;
 mod balancer;
 pub mod blocking;
+mod broker_access;
 mod controller;
 mod decision_counts;
 mod deprecated;
@@ -30,6 +31,7 @@ mod token_expiry;
 mod usage_reports;
 mod voter_changes;
 
+pub use broker_access::{BrokerAccess, RequestRoute};
 pub use controller::{Controller, ControllerConfig, ControllerEnv};
 pub use decision_counts::DecisionCounts;
 pub use error::Error;

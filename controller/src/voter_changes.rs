@@ -111,6 +111,7 @@ impl VoterChanges {
         cluster_id: &str,
         key: VoterKey,
         endpoint: &VoterEndpoint,
+        changes_listener: bool,
     ) -> Result<(), Refusal> {
         rules::check_cluster_id(&self.cluster_id, Some(cluster_id))?;
         rules::check_target(key, endpoint)?;
@@ -120,7 +121,8 @@ impl VoterChanges {
         }
         let is_reached = self.quorum.info().member(&key).is_some_and(|member| {
             member.endpoint == *endpoint
-                || member.silent_for.is_some_and(|silence| silence < OBSERVER_SILENCE_MAX)
+                || !changes_listener
+                    && member.silent_for.is_some_and(|silence| silence < OBSERVER_SILENCE_MAX)
         });
         if is_reached { Ok(()) } else { self.set_endpoint(key, endpoint).await }
     }

@@ -95,7 +95,7 @@ impl Console {
             ));
         }
         Self {
-            peers: Peers::new(Arc::clone(&broker.env.net)),
+            peers: Peers::new(broker.peers.clone()),
             last_voters: Mutex::default(),
             history,
             requests: Semaphore::new(REQUESTS_MAX),

@@ -18,11 +18,7 @@ pub(super) async fn connect(broker: &Broker) -> Result<Admin, client::Error> {
         code: ErrorCode::BrokerIdNotRegistered,
         message: None,
     })?;
-    let env = client::Env {
-        net: Arc::clone(&broker.env.net),
-        clock: Arc::clone(&broker.env.clock),
-        entropy: Arc::clone(&broker.env.entropy),
-    };
+    let env = client::Env { net: Arc::clone(&broker.peers.brokers), ..broker.env.for_client() };
     let options = ClusterOptions { allow_auto_topic_creation: false, ..ClusterOptions::default() };
     Ok(Admin::new(Cluster::connect(env, vec![bootstrap], options).await?))
 }

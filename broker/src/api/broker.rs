@@ -8,7 +8,7 @@ use metadata::{ClusterImage, Feature};
 use protocol::{BrokerId, ErrorCode};
 
 use crate::{
-    cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
+    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
     config::{BrokerConfig, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator, markers::MarkerWriter, transaction::TransactionCoordinator,
@@ -41,6 +41,8 @@ pub(crate) struct Broker {
     /// Present if delegation tokens are enabled.
     pub(crate) token_signer: Option<Arc<crate::security::TokenSigner>>,
     pub(crate) cluster: Arc<ClusterView>,
+    /// The networks for connections to other nodes. `env.net` has no TLS and no login.
+    pub(crate) peers: PeerNets,
     pub(crate) forwarder: Forwarder,
     pub(crate) read_barrier: ReadBarrier,
     pub(crate) producer_ids: Arc<ProducerIds>,

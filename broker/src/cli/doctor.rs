@@ -27,6 +27,7 @@ use self::{
 };
 use super::{Error, Process, configuration::Configuration};
 use crate::{
+    cluster::PeerNets,
     config::{BrokerConfig, Loaded},
     runtime::blocking,
 };
@@ -115,10 +116,11 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     let pid = inspected.iter().find_map(|dir| dir.holder?.pid);
     let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
 
+    let peers = Box::pin(PeerNets::for_command(config, &client::Env::system())).await;
     let (syncs, listeners, (controllers, skews)) = tokio::join!(
         join_all(inspected.iter().map(|dir| fsync::check(dir))),
-        listeners::check(config, &node),
-        controllers::check(config, &node),
+        listeners::check(config, &node, peers.as_ref().ok()),
+        controllers::check(config, &node, peers.as_ref()),
     );
     let mut findings = check_configuration(loaded);
     findings.extend(limits::check(config, pid));

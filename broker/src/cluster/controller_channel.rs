@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use client::{Connection, ConnectionOptions, net::Net};
+use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
 use metadata::record::QuorumGeneration;
 use protocol::{ErrorCode, Request};
 use tokio::time::{sleep, timeout};
@@ -57,6 +57,7 @@ pub(crate) struct ControllerChannels {
     controllers: Vec<Address>,
     connect_timeout: Duration,
     gate: Arc<GenerationGate>,
+    refusals: Arc<Mutex<Warnings>>,
 }
 
 impl ControllerChannels {
@@ -67,7 +68,14 @@ impl ControllerChannels {
         gate: Arc<GenerationGate>,
     ) -> Self {
         let connect_timeout = config.connection_setup_timeout;
-        Self { net, active, controllers: config.controllers(), connect_timeout, gate }
+        Self {
+            net,
+            active,
+            controllers: config.controllers(),
+            connect_timeout,
+            gate,
+            refusals: Arc::default(),
+        }
     }
 
     /// A channel with its own connection, and the configured connection setup timeout.
@@ -78,7 +86,11 @@ impl ControllerChannels {
     pub(crate) fn open_with(&self, timeouts: ChannelTimeouts) -> ControllerChannel {
         let (net, active) = (Arc::clone(&self.net), Arc::clone(&self.active));
         let channel = ControllerChannel::new(net, active, self.controllers.clone(), timeouts);
-        ControllerChannel { gate: Arc::clone(&self.gate), ..channel }
+        ControllerChannel {
+            gate: Arc::clone(&self.gate),
+            refusals: Arc::clone(&self.refusals),
+            ..channel
+        }
     }
 }
 
@@ -91,6 +103,8 @@ pub(crate) struct ControllerChannel {
     connect_timeout: Mutex<Duration>,
     state: Mutex<ChannelState>,
     gate: Arc<GenerationGate>,
+    /// Limits the warnings about refused logins and certificates, for all channels together.
+    refusals: Arc<Mutex<Warnings>>,
 }
 
 /// The channel's connection, and the state that selects its next target.
@@ -141,7 +155,16 @@ impl ControllerChannel {
         };
         let connect_timeout = Mutex::new(INITIAL_CONNECT_TIMEOUT);
         let (state, gate) = (Mutex::default(), Arc::default());
-        Self { net, active, controllers, options, connect_timeout, state, gate }
+        Self {
+            net,
+            active,
+            controllers,
+            options,
+            connect_timeout,
+            state,
+            gate,
+            refusals: Arc::default(),
+        }
     }
 
     /// Sends a request that only the active controller serves. Any response but NOT_CONTROLLER
@@ -261,6 +284,11 @@ impl ControllerChannel {
                 Ok(ControllerConnection { connection, address, attempt, generation, quorum })
             }
             Err(error) => {
+                if error.is_security_failure()
+                    && self.refusals.lock().expect("no panic under this lock").are_due()
+                {
+                    tracing::warn!(%error, "cannot connect to a controller; retrying");
+                }
                 self.rotate(attempt, &address, generation);
                 sleep(RETRY_BACKOFF).await;
                 Err(error)

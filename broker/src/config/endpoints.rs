@@ -8,6 +8,7 @@ use std::{
 use super::{
     ConfigError, Listener, Roles, SecurityProtocol,
     listener::{Address, parse_endpoint, parse_protocols},
+    quorum::is_loopback,
     sources::Settings,
 };
 
@@ -20,6 +21,8 @@ pub(super) struct Endpoints {
     pub(super) advertised: Vec<Listener>,
     pub(super) inter_broker_listener: String,
     pub(super) controller_listeners: Vec<String>,
+    /// `listener.security.protocol.map`, with its defaults.
+    protocols: BTreeMap<String, SecurityProtocol>,
 }
 
 impl Endpoints {
@@ -41,16 +44,85 @@ impl Endpoints {
         }
         let protocols = Protocols::from_settings(settings, &controller_listeners)?;
         let listeners = protocols.endpoints(settings, "listeners")?;
-        let advertised = advertised(settings, roles, &listeners, &protocols, host)?;
+        let mut advertised = advertised(settings, roles, &listeners, &protocols, host)?;
+        // The first controller listener is the one that the other controllers use.
+        advertised
+            .sort_by_key(|own| controller_listeners.iter().position(|name| *name == own.name));
         let inter_broker_listener = inter_broker_listener(settings)?;
-        let endpoints = Self { listeners, advertised, inter_broker_listener, controller_listeners };
+        let endpoints = Self {
+            listeners,
+            advertised,
+            inter_broker_listener,
+            controller_listeners,
+            protocols: protocols.map,
+        };
         endpoints.check_listeners(settings)?;
         endpoints.check_controllers(settings, roles)?;
         endpoints.check_advertised(settings)?;
         if roles.broker {
             endpoints.check_brokers(settings)?;
         }
+        endpoints.check_protocols(settings)?;
         Ok(endpoints)
+    }
+
+    /// The protocols of this node's listeners, and of those that it connects to.
+    pub(super) fn protocols_in_use(&self) -> impl Iterator<Item = SecurityProtocol> {
+        let peers = self.controller_listeners.iter().chain([&self.inter_broker_listener]);
+        let peers = peers.filter_map(|name| self.protocols.get(name).copied());
+        self.listeners.iter().map(|own| own.protocol).chain(peers)
+    }
+
+    /// Whether any of those has TLS or SASL.
+    pub(super) fn is_secured(&self) -> bool {
+        self.protocols_in_use().any(|protocol| protocol != SecurityProtocol::Plaintext)
+    }
+
+    /// The protocol of a listener of other nodes. Only a node without any security assumes PLAINTEXT
+    /// for a name that the map lacks.
+    pub(super) fn protocol_of(&self, name: &str) -> Result<SecurityProtocol, String> {
+        match self.protocols.get(name) {
+            Some(protocol) => Ok(*protocol),
+            None if !self.is_secured() => Ok(SecurityProtocol::Plaintext),
+            None => Err(format!(
+                "{PROTOCOL_MAP} has no protocol for {name}, which this node connects to; add it, or \
+                 correct inter.broker.listener.name or controller.listener.names"
+            )),
+        }
+    }
+
+    /// Refuses settings that would leave the traffic between nodes less secure than they suggest.
+    fn check_protocols(&self, settings: &Settings) -> Result<(), ConfigError> {
+        const BY_PROTOCOL: &str = "security.inter.broker.protocol";
+        let name = &self.inter_broker_listener;
+        if settings.is_set(BY_PROTOCOL)
+            && let Some(mapped) = self.protocols.get(name).filter(|mapped| mapped.name() != name)
+        {
+            return rule_error(format!(
+                "{}: {PROTOCOL_MAP} gives the listener {name} the protocol {mapped}; set \
+                 inter.broker.listener.name instead",
+                settings.describe(BY_PROTOCOL)
+            ));
+        }
+        // As in Kafka, a controller listener defaults to PLAINTEXT only if no listener is secured. A
+        // node that is a cluster by itself may keep the default on loopback.
+        let is_exposed = |name: &&String| {
+            let own = self.listeners.iter().find(|own| own.name == **name);
+            SecurityProtocol::from_name(name).is_none()
+                && !own.is_some_and(|own| is_loopback(&own.host))
+        };
+        let has_quorum = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"]
+            .into_iter()
+            .any(|key| settings.is_set(key));
+        match self.controller_listeners.iter().find(is_exposed) {
+            Some(name) if has_quorum && !settings.is_set(PROTOCOL_MAP) && self.is_secured() => {
+                rule_error(format!(
+                    "{PROTOCOL_MAP} isn't set: beside a secured listener, the controller listener \
+                     {name} needs an explicit protocol; list every listener there, such as {name}:SSL"
+                ))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn is_controller_listener(&self, listener: &Listener) -> bool {

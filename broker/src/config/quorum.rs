@@ -120,7 +120,7 @@ fn own_address(endpoints: &Endpoints) -> Option<&Listener> {
     endpoints.advertised.iter().find(|listener| endpoints.is_controller_listener(listener))
 }
 
-fn is_loopback(host: &str) -> bool {
+pub(super) fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 

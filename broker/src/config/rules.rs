@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, io, net::IpAddr};
 
 use metadata::config::{Layers, parse_host_limits, validate_topic};
 
-use super::{ConfigError, sources::Settings};
+use super::{
+    ConfigError,
+    endpoints::Endpoints,
+    sources::{PLUGINS_UNSUPPORTED, Settings},
+};
 
 /// A shorter election timeout would expire before a vote response can arrive.
 const ELECTION_TIMEOUT_MS_MIN: i64 = 20;
@@ -37,6 +41,22 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     validate_topic(&Layers { static_broker, ..Layers::default() }).map_err(|conflict| {
         ConfigError::Rule(format!("the topic defaults contradict each other: {conflict}"))
     })
+}
+
+/// Refuses Java's security providers, which would decide how peers are verified. On a node without TLS
+/// and SASL they change nothing, and cause only the usual warning.
+pub(super) fn check_security_providers(
+    settings: &Settings,
+    endpoints: &Endpoints,
+) -> Result<(), ConfigError> {
+    const KEY: &str = "security.providers";
+    if endpoints.is_secured() && settings.text(KEY).is_some() {
+        return Err(ConfigError::Rule(format!(
+            "{}: {PLUGINS_UNSUPPORTED}; remove the key to use the built-in cryptography",
+            settings.describe(KEY)
+        )));
+    }
+    Ok(())
 }
 
 /// Checks that the value of `less` doesn't exceed that of `more`. A negative `more` means no limit.

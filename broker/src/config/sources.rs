@@ -295,6 +295,19 @@ impl Settings {
         Ok(())
     }
 
+    /// Sets a key in place of the file and of the key's own variable.
+    pub(super) fn set_unless_on_command_line(
+        &mut self,
+        name: &str,
+        text: &str,
+        origin: Origin,
+    ) -> Result<(), ConfigError> {
+        if self.origin(name) != Some(&Origin::CommandLine) {
+            self.settings.remove(name);
+        }
+        self.set_default_from(name, text, origin)
+    }
+
     /// Adds an item to a key's comma-separated value.
     pub(super) fn append(&mut self, name: &str, item: &str) -> Result<(), ConfigError> {
         let Some(Setting { mut written, resolved, .. }) = self.settings.remove(name) else {

@@ -4,6 +4,9 @@
 //! successfully, and then fail at the advertised address. After startup, a node therefore connects
 //! to itself as a client would, and logs a warning on failure. The check is only advisory, since in
 //! some networks only clients can reach that address.
+//!
+//! A node has credentials only for the listeners between nodes. Of another secured listener, it checks
+//! only that the address accepts connections.
 
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
@@ -21,11 +24,12 @@ use client::{
         },
     },
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::{
-    config::{Address, BrokerConfig, Listener},
+    cluster::PeerNets,
+    config::{Address, BrokerConfig, Listener, SecurityProtocol},
     network::ListenerKind,
     node::Node,
 };
@@ -59,12 +63,41 @@ pub(crate) enum CheckFailure {
     Unreachable(io::Error),
     /// The peer does not respond as a Kafka broker.
     NotABroker(client::Error),
+    /// TLS or this node's login fails there.
+    Security(client::Error),
     /// The peer belongs to the cluster with this id.
     OtherCluster(String),
     /// The peer is another node of this cluster.
     OtherNode,
     /// The peer is a controller listener instead of a broker listener, or the reverse.
     OtherKind,
+}
+
+/// How far a listener can be checked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Access<'a> {
+    /// This network may send requests to it.
+    Requests(&'a dyn Net),
+    /// This network may only connect. A request would be refused, and be logged as a failed login or a denial.
+    Connection(&'a dyn Net),
+}
+
+impl<'a> Access<'a> {
+    /// `peers` is `None` where this node's credentials are missing, or do not fit the address.
+    pub(crate) fn of(
+        config: &BrokerConfig,
+        listener: &str,
+        peers: Option<&'a PeerNets>,
+        transport: &'a dyn Net,
+    ) -> Self {
+        let is_plaintext =
+            |own: &Listener| own.name == listener && own.protocol == SecurityProtocol::Plaintext;
+        if config.authorizer.is_none() && config.listeners.iter().any(is_plaintext) {
+            return Self::Requests(transport);
+        }
+        let net = peers.and_then(|peers| peers.for_own_listener(config, listener));
+        net.map_or(Self::Connection(transport), Self::Requests)
+    }
 }
 
 /// Checks each advertised listener, and warns about those that do not lead to this node.
@@ -74,7 +107,8 @@ pub(crate) async fn run(config: &BrokerConfig, node: &Node, net: &dyn Net) {
     }
     let identity = Identity { cluster_id: node.cluster_id().to_owned(), node_id: config.node_id };
     for (name, address) in addresses(config, node.addresses()) {
-        match check(net, &address, &identity).await {
+        let access = Access::of(config, &name, Some(&node.broker.peers), net);
+        match check(access, &address, &identity).await {
             Ok(()) => debug!(listener = name, %address, "advertised listener is reachable"),
             Err(failure) => warn!("{}", warning(&name, &address, &failure)),
         }
@@ -94,10 +128,14 @@ fn addresses(config: &BrokerConfig, bound: &[(String, SocketAddr)]) -> Vec<(Stri
     listeners.filter_map(advertised).collect()
 }
 
-async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<(), CheckFailure> {
+async fn check(
+    access: Access<'_>,
+    address: &Address,
+    identity: &Identity,
+) -> Result<(), CheckFailure> {
     let mut attempt = 1;
     loop {
-        match probe(net, address, ListenerKind::Broker, identity).await {
+        match probe(access, address, ListenerKind::Broker, identity).await {
             Err(
                 CheckFailure::Unresolvable(_)
                 | CheckFailure::Refused
@@ -112,11 +150,22 @@ async fn check(net: &dyn Net, address: &Address, identity: &Identity) -> Result<
 
 /// Checks once whether an address leads to a listener of this kind on the node.
 pub(crate) async fn probe(
-    net: &dyn Net,
+    access: Access<'_>,
     address: &Address,
     kind: ListenerKind,
     identity: &Identity,
 ) -> Result<(), CheckFailure> {
+    let net = match access {
+        Access::Requests(net) => net,
+        Access::Connection(net) => {
+            let connected = timeout(ATTEMPT_TIME_MAX, net.connect(&address.host, address.port));
+            return connected
+                .await
+                .map_err(|_| CheckFailure::TimedOut)?
+                .map(drop)
+                .map_err(|error| (&error).into());
+        }
+    };
     let options = ConnectionOptions {
         connect_timeout: ATTEMPT_TIME_MAX,
         request_timeout: ATTEMPT_TIME_MAX,
@@ -157,7 +206,16 @@ pub(crate) async fn probe(
 
 impl From<client::Error> for CheckFailure {
     fn from(error: client::Error) -> Self {
-        let client::Error::Connect { source, .. } = &error else { return Self::NotABroker(error) };
+        match &error {
+            client::Error::Connect { source, .. } => Self::from(&**source),
+            _ if error.is_security_failure() => Self::Security(error),
+            _ => Self::NotABroker(error),
+        }
+    }
+}
+
+impl From<&io::Error> for CheckFailure {
+    fn from(source: &io::Error) -> Self {
         let copy = || io::Error::new(source.kind(), source.to_string());
         match source.kind() {
             io::ErrorKind::ConnectionRefused => Self::Refused,
@@ -179,6 +237,7 @@ impl fmt::Display for CheckFailure {
             }
             Self::Unreachable(error) => write!(f, "it can't be reached ({error})"),
             Self::NotABroker(error) => write!(f, "the peer is not a Kafka broker ({error})"),
+            Self::Security(error) => write!(f, "{error}"),
             Self::OtherCluster(id) => {
                 write!(f, "the address belongs to a node of another cluster ({id})")
             }
@@ -195,6 +254,10 @@ fn warning(listener: &str, address: &Address, failure: &CheckFailure) -> String 
     let fix = match failure {
         CheckFailure::Unresolvable(_) => {
             "advertise a host name or an address that clients can resolve"
+        }
+        CheckFailure::Security(_) => {
+            "give the node a certificate that names the advertised host, and a login that the \
+             listener accepts"
         }
         CheckFailure::OtherCluster(_) | CheckFailure::OtherNode => {
             "advertise a different address on each node"
@@ -257,11 +320,11 @@ mod tests {
         let bound = node.addresses()[0].1;
         let address = Address::new(&bound.ip().to_string(), bound.port());
         let identity = |node_id| Identity { cluster_id: node.cluster_id().to_owned(), node_id };
-        assert!(check(&Tcp, &address, &identity(BrokerId(1))).await.is_ok());
-        let other = check(&Tcp, &address, &identity(BrokerId(2))).await;
+        assert!(check(Access::Requests(&Tcp), &address, &identity(BrokerId(1))).await.is_ok());
+        let other = check(Access::Requests(&Tcp), &address, &identity(BrokerId(2))).await;
         assert!(matches!(other, Err(CheckFailure::OtherNode)), "{other:?}");
         let foreign = Identity { cluster_id: "other".to_owned(), node_id: BrokerId(1) };
-        let foreign = check(&Tcp, &address, &foreign).await;
+        let foreign = check(Access::Requests(&Tcp), &address, &foreign).await;
         assert!(matches!(foreign, Err(CheckFailure::OtherCluster(_))), "{foreign:?}");
         Box::pin(node.shutdown()).await;
     }
@@ -285,7 +348,8 @@ mod tests {
             }
         }
         let identity = Identity { cluster_id: "c".to_owned(), node_id: BrokerId(1) };
-        let checked = check(&BlackHole, &Address::new("kafka", 9092), &identity).await;
+        let checked =
+            check(Access::Requests(&BlackHole), &Address::new("kafka", 9092), &identity).await;
         assert!(matches!(checked, Err(CheckFailure::TimedOut)));
     }
 }

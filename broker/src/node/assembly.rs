@@ -8,7 +8,7 @@ use metadata::Settings;
 use super::{authorizers, identity};
 use crate::{
     api::Broker,
-    cluster::{ClusterView, Forwarder, ProducerIds, ReadBarrier},
+    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
     config::{self, Address, BrokerConfig, Voter, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator,
@@ -35,13 +35,21 @@ pub(super) fn assemble(
     authenticator: Authenticator,
     tls: Arc<NodeTls>,
     audit: Arc<Audit>,
+    peers: PeerNets,
 ) -> Broker {
+    // For the components that connect to other brokers.
+    let inter_broker_env = Env { net: Arc::clone(&peers.brokers), ..env.clone() };
     let shutdown = ShutdownPhases::default();
-    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&env.net), cluster_id));
+    let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&peers.controllers), cluster_id));
     let supervisor = supervisor(&config, &shutdown);
     let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
-    let replicas =
-        ReplicaManager::new(Arc::clone(&config), &env, Arc::clone(&cluster), log_dirs, supervisor);
+    let replicas = ReplicaManager::new(
+        Arc::clone(&config),
+        &inter_broker_env,
+        Arc::clone(&cluster),
+        log_dirs,
+        supervisor,
+    );
     let groups =
         Arc::new(GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)));
     let marker_writer = Arc::new(MarkerWriter::new(
@@ -50,8 +58,12 @@ pub(super) fn assemble(
         Arc::clone(&groups),
         Arc::clone(&env.clock),
     ));
-    let marker_sender =
-        MarkerSender::new(&config, &env, Arc::clone(&cluster), Arc::clone(&marker_writer));
+    let marker_sender = MarkerSender::new(
+        &config,
+        &inter_broker_env,
+        Arc::clone(&cluster),
+        Arc::clone(&marker_writer),
+    );
     let transactions = Arc::new(TransactionCoordinator::new(
         &config,
         &env,
@@ -84,7 +96,7 @@ pub(super) fn assemble(
         read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
         verifier: TransactionVerifier::new(
             &config,
-            Arc::clone(&env.net),
+            Arc::clone(&peers.brokers),
             Arc::clone(&cluster),
             Arc::clone(&transactions),
         ),
@@ -101,6 +113,7 @@ pub(super) fn assemble(
         shutdown,
         metrics,
         cluster,
+        peers,
         controller,
     }
 }
@@ -113,6 +126,7 @@ pub(super) fn supervisor(config: &BrokerConfig, shutdown: &ShutdownPhases) -> Su
 pub(super) async fn start_controller(
     config: &BrokerConfig,
     env: &Env,
+    peers: &PeerNets,
     cluster_id: &str,
 ) -> Result<Arc<Controller>, Error> {
     let defaults = ControllerConfig::new(config.node_id, cluster_id, identity::store_path(config));
@@ -132,6 +146,12 @@ pub(super) async fn start_controller(
         },
         listener_name: config.controller_listener_names.first().cloned().unwrap_or_default(),
         endpoint: identity::controller_endpoint(config),
+        other_listener_ports: config
+            .advertised_controller_listeners
+            .iter()
+            .skip(1)
+            .map(|own| own.port)
+            .collect(),
         auto_join: config.quorum_auto_join,
         bootstrap_brokers: identity::bootstrap_brokers(config),
         settings: Settings {
@@ -155,7 +175,8 @@ pub(super) async fn start_controller(
     };
     let controller_env = ControllerEnv {
         stores: Arc::clone(&env.stores),
-        net: Arc::clone(&env.net),
+        net: Arc::clone(&peers.controllers),
+        brokers: peers.broker_access.clone(),
         clock: Arc::clone(&env.clock),
         entropy: Arc::clone(&env.entropy),
         observer: Arc::clone(&env.witness) as _,

@@ -64,7 +64,7 @@ pub(super) fn start(
     let read_barrier = broker.read_barrier.clone();
     tasks.push(supervisor.spawn("read barrier", move || read_barrier.clone().run()));
     if !config.roles.controller {
-        let (cluster, net) = (Arc::clone(&broker.cluster), Arc::clone(&broker.env.net));
+        let (cluster, net) = (Arc::clone(&broker.cluster), Arc::clone(&broker.peers.controllers));
         let search = ControllerSearch { cluster, net, controllers: config.controllers() };
         tasks.push(supervisor.spawn("controller search", move || search.clone().run()));
     }

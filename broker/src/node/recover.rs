@@ -166,7 +166,7 @@ pub async fn plan_rejoin(
     let target = Target::open(config, env).await?;
     let cluster_id = sources::cluster_id(target.cluster_id.as_deref(), cluster_id, &[])?;
     let own = target.backup.as_ref().map(|backup| backup.image.generation()).unwrap_or_default();
-    let reached = survey::newest_generation(config, env, &cluster_id).await;
+    let reached = survey::newest_generation(config, env, &cluster_id).await?;
     let generation =
         if reached.supersedes(target.generation) { reached } else { target.generation };
     match generation.supersedes(own) {

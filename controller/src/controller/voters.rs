@@ -57,7 +57,12 @@ impl Controller {
     /// Handles RaftRegister, another controller's request to receive the log.
     pub async fn raft_register(&self, request: RaftRegisterRequest) -> RaftRegisterResponse {
         let Member { key, endpoint } = &request.member;
-        let registration = self.voter_changes.register(&request.cluster_id, *key, endpoint);
+        let registration = self.voter_changes.register(
+            &request.cluster_id,
+            *key,
+            endpoint,
+            request.changes_listener,
+        );
         let (error_code, error_message) =
             outcome(Box::pin(registration).await).unwrap_or_else(|error| (error, None));
         RaftRegisterResponse { error_code, error_message, voters: self.quorum.voter_members() }

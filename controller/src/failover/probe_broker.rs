@@ -12,6 +12,8 @@ use metadata::record::BrokerEndpoint;
 use protocol::{BrokerId, ErrorCode};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::BrokerAccess;
+
 /// The upper limit on a request's `timeout_ms`.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
@@ -55,7 +57,7 @@ pub async fn responds_within(
 ) -> Option<bool> {
     let options = options(limit);
     let responding = async {
-        while Connection::open(net, &endpoint.host, endpoint.port, &options).await.is_err() {
+        while !responds(net, endpoint, &options).await {
             sleep(RETRY_BACKOFF).await;
         }
     };
@@ -64,6 +66,13 @@ pub async fn responds_within(
         () = responding => Some(true),
         was_running = sleep_and_check_running(limit) => was_running.then_some(false),
     }
+}
+
+/// Sends ApiVersions without a login, whose failure would say nothing about the broker. A broker that
+/// refuses this node's certificate, or whose own is refused, has responded too.
+async fn responds(net: &dyn Net, endpoint: &BrokerEndpoint, options: &ConnectionOptions) -> bool {
+    let connected = Connection::open_without_login(net, &endpoint.host, endpoint.port, options);
+    connected.await.err().is_none_or(|error| error.is_security_failure())
 }
 
 /// Sleeps for `time`. Returns false, possibly sooner, if this process stopped running in between.
@@ -79,10 +88,10 @@ pub(super) async fn sleep_and_check_running(time: Duration) -> bool {
     true
 }
 
-/// Sends the request to all of the receiver's endpoints, since the controller may reach only some.
+/// Sends the request to all of the receiver's usable endpoints.
 /// Returns the first `has_responded`, or `None` if there is none within `limit`.
 pub(super) async fn call(
-    net: &dyn Net,
+    brokers: &BrokerAccess,
     endpoints: &[BrokerEndpoint],
     request: &ProbeBrokerRequest,
     limit: Duration,
@@ -90,7 +99,9 @@ pub(super) async fn call(
     let options = options(limit);
     let mut calls = FuturesUnordered::new();
     for endpoint in endpoints {
-        calls.push(call_endpoint(net, endpoint, request, &options));
+        if let Some(net) = brokers.net_for(endpoint) {
+            calls.push(call_endpoint(net, endpoint, request, &options));
+        }
     }
     let first = async {
         while let Some(result) = calls.next().await {

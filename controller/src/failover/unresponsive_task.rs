@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use client::net::Net;
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use metadata::{ClusterImage, Decision, EarlyFencing, Settings};
 use protocol::{BrokerEpoch, BrokerId};
@@ -20,8 +19,8 @@ use super::{
     unresponsive::{Declined, Reports, Verdict},
 };
 use crate::{
-    controller::locked, heartbeats::Sessions, published::Published, quorum_loop::Proposer,
-    raft::Quorum,
+    BrokerAccess, controller::locked, heartbeats::Sessions, published::Published,
+    quorum_loop::Proposer, raft::Quorum,
 };
 
 /// How often the brokers are checked for overdue polls.
@@ -39,7 +38,7 @@ pub(crate) struct UnresponsiveBrokerDetector {
     pub node: BrokerId,
     pub cluster_id: Arc<str>,
     pub settings: Arc<Settings>,
-    pub net: Arc<dyn Net>,
+    pub brokers: BrokerAccess,
     pub quorum: Arc<Quorum>,
     pub published: Arc<Published>,
     pub sessions: Arc<Mutex<Sessions>>,
@@ -147,7 +146,7 @@ impl UnresponsiveBrokerDetector {
             timeout_ms: i32::try_from(round.probe_timeout.as_millis()).unwrap_or(i32::MAX),
         };
         let endpoints = &image.brokers().get(receiver)?.endpoints;
-        probe_broker::call(&*self.net, endpoints, &request, limit).await
+        probe_broker::call(&self.brokers, endpoints, &request, limit).await
     }
 
     async fn fence(&self, round: Round, witnesses: &[BrokerId]) {

@@ -12,14 +12,14 @@ use std::{
 use bytes::Bytes;
 use client::{net::Net, warnings::Warnings};
 use futures_util::{StreamExt, stream};
-use metadata::record::QuorumGeneration;
+use metadata::record::{BrokerEndpoint, QuorumGeneration};
 use protocol::Stored;
 use store::{Batch, Durability, Store};
 use tokio::{sync::Notify, time::sleep};
 
 use super::QuorumGenerationRequest;
 use crate::{
-    Error, VoterEndpoint, blocking,
+    BrokerAccess, Error, VoterEndpoint, blocking,
     controller::locked,
     keys,
     published::Published,
@@ -87,6 +87,7 @@ pub(crate) struct GenerationWatch {
     pub published: Arc<Published>,
     pub store: Arc<dyn Store>,
     pub net: Arc<dyn Net>,
+    pub brokers: BrokerAccess,
     pub cluster_id: Arc<str>,
     /// The configured controllers.
     pub controllers: Vec<VoterEndpoint>,
@@ -96,8 +97,11 @@ impl GenerationWatch {
     pub(crate) async fn run(self) {
         let asking = async {
             loop {
-                let requests = stream::iter(self.nodes_to_ask()).map(|node| self.ask(node));
-                requests.buffer_unordered(ASKED_AT_ONCE_MAX).count().await;
+                let mut requests = Vec::new();
+                for (net, node) in self.nodes_to_ask() {
+                    requests.push(self.ask(net, node));
+                }
+                stream::iter(requests).buffer_unordered(ASKED_AT_ONCE_MAX).count().await;
                 sleep(ASK_INTERVAL).await;
             }
         };
@@ -115,28 +119,33 @@ impl GenerationWatch {
         self.guard.quorum.fail(Error::Superseded { by });
     }
 
-    fn nodes_to_ask(&self) -> Vec<VoterEndpoint> {
+    fn nodes_to_ask(&self) -> Vec<(&dyn Net, VoterEndpoint)> {
         let quorum = &self.guard.quorum;
         let image = Arc::clone(&self.published.current().image);
         let fenced = image.brokers().iter().filter(|broker| broker.fenced);
-        let endpoints = fenced.filter_map(|broker| broker.endpoints.first());
+        let route = |at: &BrokerEndpoint| {
+            Some((
+                self.brokers.net_for(at)?,
+                VoterEndpoint { host: at.host.clone(), port: at.port },
+            ))
+        };
         let mut nodes: Vec<_> =
-            endpoints.map(|at| VoterEndpoint { host: at.host.clone(), port: at.port }).collect();
+            fenced.filter_map(|broker| broker.endpoints.iter().find_map(route)).collect();
         let is_needed = match quorum.leading_term() {
             Some(_) => !nodes.is_empty(),
             None => quorum.generation().is_some() && !quorum.has_live_leader(),
         };
-        nodes.extend(self.controllers.iter().cloned());
         let voters = quorum.voter_members().into_iter().map(|voter| voter.endpoint);
-        nodes.extend(voters.filter(|at| !self.controllers.contains(at)));
+        let voters = voters.filter(|at| !self.controllers.contains(at));
+        nodes.extend(self.controllers.iter().cloned().chain(voters).map(|at| (&*self.net, at)));
         if is_needed { nodes } else { Vec::new() }
     }
 
-    async fn ask(&self, node: VoterEndpoint) {
+    async fn ask(&self, net: &dyn Net, node: VoterEndpoint) {
         let generation = self.guard.quorum.generation().unwrap_or_default();
         let request =
             QuorumGenerationRequest { cluster_id: self.cluster_id.to_string(), generation };
-        let Ok(connection) = connect(&*self.net, &node, ASK_INTERVAL).await else { return };
+        let Ok(connection) = connect(net, &node, ASK_INTERVAL).await else { return };
         if let Ok(response) = connection.call(&request).await
             && response.error_code.is_none()
         {

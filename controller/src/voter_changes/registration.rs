@@ -7,6 +7,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
+use metadata::MetadataVersion;
 use protocol::{
     ErrorCode, Request,
     api::{
@@ -40,6 +41,9 @@ protocol::api! {
         cluster_id: String { 0.. },
         /// The sender, and the address of its controller listener.
         member: Member { 0.. },
+        /// Whether the log has the address of another of the sender's listeners, which is to be
+        /// replaced although it still works. Set from `metadata.version` 4.
+        changes_listener: bool { 0.., tag 10260 },
     }
 
     /// The result; NOT_CONTROLLER from any controller but the active one.
@@ -56,6 +60,8 @@ pub(crate) struct Registration {
     pub changes: Arc<VoterChanges>,
     /// The address of this node's controller listener.
     pub endpoint: VoterEndpoint,
+    /// The ports of its other controller listeners.
+    pub other_listener_ports: Vec<u16>,
     /// The configured controllers.
     pub configured: Vec<VoterEndpoint>,
     pub election_timeout: Duration,
@@ -80,13 +86,17 @@ impl Registration {
                 {
                     endpoint_checked = state;
                 }
+                if self.changes_listener() {
+                    // A failed write is repeated in the next round.
+                    let _ = changes.set_endpoint(changes.key, &self.endpoint).await;
+                }
                 for (key, endpoint) in changes.quorum.pending_moves() {
                     // A failed write is repeated in the next round.
                     let _ = changes.set_endpoint(key, &endpoint).await;
                 }
                 self.forget_superseded_observers(&mut superseded).await;
                 Ok(())
-            } else if self.needs_registration(started_at) {
+            } else if self.needs_registration(started_at) || self.changes_listener() {
                 self.register(&mut hints).await
             } else {
                 self.join().await
@@ -109,6 +119,17 @@ impl Registration {
         } else if superseded.1.elapsed() > SUPERSEDED_TIMEOUTS * self.election_timeout {
             let _ = self.changes.forget_superseded(keys).await;
         }
+    }
+
+    /// Whether the log has the address of a listener that is no longer this node's first. It must be
+    /// replaced while it works, so that the listener can be removed without losing a voter.
+    fn changes_listener(&self) -> bool {
+        let VoterChanges { quorum, published, key, .. } = &*self.changes;
+        let is_other =
+            |port: u16| port != self.endpoint.port && self.other_listener_ports.contains(&port);
+        !self.other_listener_ports.is_empty()
+            && published.current().image.metadata_version() >= MetadataVersion::SECURITY
+            && quorum.info().member(key).is_some_and(|own| is_other(own.endpoint.port))
     }
 
     fn needs_registration(&self, started_at: Instant) -> bool {
@@ -137,7 +158,11 @@ impl Registration {
             }
         }
         let member = Member { key: *key, endpoint: self.endpoint.clone() };
-        let request = RaftRegisterRequest { cluster_id: cluster_id.to_string(), member };
+        let request = RaftRegisterRequest {
+            cluster_id: cluster_id.to_string(),
+            member,
+            changes_listener: self.changes_listener(),
+        };
         let mut responses: FuturesUnordered<_> =
             targets.iter().map(|at| self.call(at, &request, REQUEST_TIMEOUT)).collect();
         let mut result = Ok(());

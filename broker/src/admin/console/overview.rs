@@ -25,7 +25,7 @@ use super::{
     replication::PartitionCounts,
     source::Source,
 };
-use crate::runtime::build_info;
+use crate::{network::ListenerKind, runtime::build_info};
 
 /// A voter responds to its leader several times a second.
 const VOTER_SILENCE_MS_MAX: i64 = 5_000;
@@ -69,8 +69,8 @@ async fn probe(
     // A fenced broker is known to be out of service, and waiting for it would delay the page.
     let unfenced = address.as_ref().filter(|_| registration.is_some_and(|it| !it.fenced));
     let (as_broker, as_voter, log_dirs) = tokio::join!(
-        api_versions(source, unfenced),
-        api_versions(source, voter),
+        api_versions(source, ListenerKind::Broker, unfenced),
+        api_versions(source, ListenerKind::Controller, voter),
         log_dirs(source, unfenced),
     );
     let software = [&as_broker, &as_voter].into_iter().find_map(|it| it.as_ref()?.as_ref().ok());
@@ -97,6 +97,7 @@ async fn probe(
 
 async fn api_versions(
     source: &Source<'_>,
+    kind: ListenerKind,
     at: Option<&Endpoint>,
 ) -> Option<Result<ApiVersionsResponse, String>> {
     let request = ApiVersionsRequest {
@@ -105,14 +106,16 @@ async fn api_versions(
         client_software_version: build_info::VERSION.into(),
         ..ApiVersionsRequest::default()
     };
-    Some(source.peers.call(at?, &request).await)
+    Some(source.peers.call(kind, at?, &request).await)
 }
 
 async fn log_dirs(source: &Source<'_>, at: Option<&Endpoint>) -> Vec<LogDir> {
     let Some(at) = at else { return Vec::new() };
     // No topics: only the directories themselves.
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-    let Ok(response) = source.peers.call(at, &request).await else { return Vec::new() };
+    let Ok(response) = source.peers.call(ListenerKind::Broker, at, &request).await else {
+        return Vec::new();
+    };
     let log_dir = |dir: DescribeLogDirsResult| LogDir {
         is_failed: !dir.error_code.is_none(),
         is_full: dir.is_full,

@@ -6,13 +6,15 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use client::{Connection, ConnectionOptions, Endpoint, net::Net};
+use client::{Connection, ConnectionOptions, Endpoint};
 use protocol::Request;
 use tokio::time::timeout;
+
+use crate::{cluster::PeerNets, network::ListenerKind};
 
 /// The timeout of one request, with connecting. A page needs at most three in sequence.
 const CALL_TIMEOUT: Duration = Duration::from_millis(2500);
@@ -23,29 +25,30 @@ const IDLE_MAX: usize = 4;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 pub(super) struct Peers {
-    net: Arc<dyn Net>,
+    nets: PeerNets,
     options: ConnectionOptions,
     /// A connection carries one request at a time, so that a slow one delays no other page.
     idle: Mutex<BTreeMap<Endpoint, Vec<Connection>>>,
 }
 
 impl Peers {
-    pub(super) fn new(net: Arc<dyn Net>) -> Self {
+    pub(super) fn new(nets: PeerNets) -> Self {
         let options = ConnectionOptions {
             client_id: Some("ottla-console".to_owned()),
             response_bytes_max: RESPONSE_BYTES_MAX,
             ..ConnectionOptions::default()
         };
-        Self { net, options, idle: Mutex::default() }
+        Self { nets, options, idle: Mutex::default() }
     }
 
     /// Sends a request. The error is a message for the page.
     pub(super) async fn call<R: Request>(
         &self,
+        kind: ListenerKind,
         to: &Endpoint,
         request: &R,
     ) -> Result<R::Response, String> {
-        match timeout(CALL_TIMEOUT, Box::pin(self.exchange(to, request))).await {
+        match timeout(CALL_TIMEOUT, Box::pin(self.exchange(kind, to, request))).await {
             Ok(result) => result.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no response from {to} within {CALL_TIMEOUT:?}")),
         }
@@ -53,12 +56,17 @@ impl Peers {
 
     async fn exchange<R: Request>(
         &self,
+        kind: ListenerKind,
         to: &Endpoint,
         request: &R,
     ) -> Result<R::Response, client::Error> {
+        let net = match kind {
+            ListenerKind::Broker => &self.nets.brokers,
+            ListenerKind::Controller => &self.nets.controllers,
+        };
         let connection = match self.take_idle(to) {
             Some(connection) => connection,
-            None => Connection::open(&*self.net, &to.host, to.port, &self.options).await?,
+            None => Connection::open(&**net, &to.host, to.port, &self.options).await?,
         };
         let response = connection.call(request).await?;
         let mut idle = self.idle();

@@ -87,7 +87,7 @@ impl<'a> Source<'a> {
         request: &R,
     ) -> Result<R::Response, String> {
         let endpoint = self.endpoint(id).ok_or("it is not registered")?;
-        self.peers.call(&endpoint, request).await
+        self.peers.call(crate::network::ListenerKind::Broker, &endpoint, request).await
     }
 
     /// Sends the requests concurrently. Returns the responses, and warns about each failure.

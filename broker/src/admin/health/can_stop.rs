@@ -116,7 +116,7 @@ async fn responding_brokers(broker: &Broker) -> Option<BTreeSet<BrokerId>> {
     for other in image.brokers().unfenced().filter(|other| other.id != broker.id()) {
         handshakes.push(async move {
             let at = other.endpoint(&broker.config.inter_broker_listener_name)?;
-            let opened = Connection::open(&*broker.env.net, &at.host, at.port, options).await;
+            let opened = Connection::open(&*broker.peers.brokers, &at.host, at.port, options).await;
             opened.is_ok().then_some(other.id)
         });
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use client::{
     Connection, ConnectionOptions,
     env::{Clock as _, SystemClock},
-    net::Tcp,
+    net::Net,
 };
 use controller::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
@@ -24,7 +24,10 @@ use super::{
     finding::{Finding, Status},
     resolver::NETWORK_TIME_MAX,
 };
-use crate::config::{Address, BrokerConfig};
+use crate::{
+    cluster::PeerNets,
+    config::{Address, BrokerConfig},
+};
 
 /// The result of contacting one controller.
 #[derive(Clone, Debug)]
@@ -41,7 +44,19 @@ enum Contact {
 }
 
 /// The findings, and the clocks of the other controllers.
-pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Finding>, Vec<Sample>) {
+pub(super) async fn check(
+    config: &BrokerConfig,
+    node: &NodeState,
+    peers: Result<&PeerNets, &crate::Error>,
+) -> (Vec<Finding>, Vec<Sample>) {
+    let net = match peers {
+        Ok(peers) => &*peers.controllers,
+        Err(error) => {
+            let about = Finding::of("security", "certificates and logins");
+            let remedy = "correct the setting, or run the command as the node's user";
+            return (vec![about.failure(error, remedy)], Vec::new());
+        }
+    };
     let address = |(host, port): (String, u16)| Address { host, port };
     let voter = config.listed_voters().iter().find(|voter| voter.id == config.node_id);
     let own = voter.map(|voter| voter.address.clone());
@@ -51,7 +66,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Findi
     let addresses: Vec<_> =
         config.controllers().into_iter().map(address).filter(is_asked).collect();
     let contacts = addresses.iter().map(|address| async move {
-        match timeout(NETWORK_TIME_MAX, contact(address, config)).await {
+        match timeout(NETWORK_TIME_MAX, contact(net, address, config)).await {
             Ok(contact) => contact.unwrap_or_else(|error| Contact::Unreachable(error.to_string())),
             Err(_) => {
                 Contact::Unreachable(format!("no response in {} s", NETWORK_TIME_MAX.as_secs()))
@@ -76,9 +91,13 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> (Vec<Findi
     (findings, samples.filter(|sample| Some(&sample.controller) != own.as_ref()).collect())
 }
 
-async fn contact(address: &Address, config: &BrokerConfig) -> Result<Contact, client::Error> {
+async fn contact(
+    net: &dyn Net,
+    address: &Address,
+    config: &BrokerConfig,
+) -> Result<Contact, client::Error> {
     let options = ConnectionOptions::default();
-    let connection = Connection::open(&Tcp, &address.host, address.port, &options).await?;
+    let connection = Connection::open(net, &address.host, address.port, &options).await?;
     let request =
         DescribeClusterRequest { endpoint_type: ENDPOINT_CONTROLLERS, ..Default::default() };
     let cluster = connection.call(&request).await?;

@@ -13,19 +13,29 @@ use super::{
     resolver::{NETWORK_TIME_MAX, is_loopback, resolve},
 };
 use crate::{
+    cluster::PeerNets,
     config::{Address, BrokerConfig, Listener},
     network::ListenerKind,
-    node::advertised_check::{CheckFailure, Identity, probe},
+    node::advertised_check::{Access, CheckFailure, Identity, probe},
 };
 
-pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> Vec<Finding> {
+pub(super) async fn check(
+    config: &BrokerConfig,
+    node: &NodeState,
+    peers: Option<&PeerNets>,
+) -> Vec<Finding> {
     let running = node.cluster_id.clone().filter(|_| node.is_running);
     let running = running.map(|cluster_id| Identity { cluster_id, node_id: config.node_id });
     let running = running.as_ref();
     let bound = config.listeners.iter().map(|listener| async move {
         let address = Address::new(&listener.host, listener.port);
         let about = Finding::of("listener", listener);
-        match identify(config, &listener.name, &reachable(&address), running).await {
+        // A certificate names the advertised host, not the bound address.
+        let access = Access::of(config, &listener.name, None, &Tcp);
+        match identify(config, access, &listener.name, &reachable(&address), running).await {
+            Some(Ok(())) if matches!(access, Access::Connection(_)) => {
+                about.ok("accepts connections")
+            }
             Some(Ok(())) => about.ok("held by this node"),
             Some(Err(CheckFailure::Refused)) | None => bind(&about, &address, node).await,
             Some(Err(failure)) => judge_probe(&about, &failure),
@@ -44,7 +54,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> Vec<Findin
     };
     let advertised = config.advertised_listeners.iter();
     let advertised = advertised.chain(&config.advertised_controller_listeners);
-    let advertised = advertised.map(|listener| check_advertised(config, listener, running));
+    let advertised = advertised.map(|listener| check_advertised(config, peers, listener, running));
     let (bound, admin, advertised) = tokio::join!(join_all(bound), admin, join_all(advertised));
     bound.into_iter().chain(admin).chain(advertised).collect()
 }
@@ -52,6 +62,7 @@ pub(super) async fn check(config: &BrokerConfig, node: &NodeState) -> Vec<Findin
 /// Whether the running node responds at an address. `None` if there is nothing to ask.
 async fn identify(
     config: &BrokerConfig,
+    access: Access<'_>,
     listener: &str,
     address: &Address,
     running: Option<&Identity>,
@@ -61,7 +72,7 @@ async fn identify(
         true => ListenerKind::Controller,
         false => ListenerKind::Broker,
     };
-    let probed = timeout(NETWORK_TIME_MAX, probe(&Tcp, address, kind, identity)).await;
+    let probed = timeout(NETWORK_TIME_MAX, probe(access, address, kind, identity)).await;
     Some(probed.unwrap_or(Err(CheckFailure::TimedOut)))
 }
 
@@ -105,6 +116,10 @@ fn judge_probe(about: &About, failure: &CheckFailure) -> Finding {
         CheckFailure::OtherCluster(_) | CheckFailure::OtherNode | CheckFailure::OtherKind => {
             about.failure(message, "give each listener of each node its own address")
         }
+        CheckFailure::Security(error) => about.failure(
+            error,
+            "give the node a certificate that names this host, and a login that the listener accepts",
+        ),
         // A broker accepts clients only once it is unfenced, and in some networks only clients
         // reach an advertised address.
         _ => about.warning(
@@ -116,6 +131,7 @@ fn judge_probe(about: &About, failure: &CheckFailure) -> Finding {
 
 async fn check_advertised(
     config: &BrokerConfig,
+    peers: Option<&PeerNets>,
     listener: &Listener,
     running: Option<&Identity>,
 ) -> Finding {
@@ -125,8 +141,12 @@ async fn check_advertised(
     }
     let about = Finding::of("advertised", listener);
     let address = Address::new(&listener.host, listener.port);
-    match identify(config, &listener.name, &address, running).await {
+    let access = Access::of(config, &listener.name, peers, &Tcp);
+    match identify(config, access, &listener.name, &address, running).await {
         None => finding,
+        Some(Ok(())) if matches!(access, Access::Connection(_)) => {
+            about.ok(format_args!("accepts connections; {}", finding.message))
+        }
         Some(Ok(())) => about.ok(format_args!("leads to this node; {}", finding.message)),
         Some(Err(failure)) => judge_probe(&about, &failure),
     }

@@ -5,7 +5,6 @@ const ELECTION_TIMEOUT: &str =
 const METADATA_STORE: &str = "the metadata log is stored in RocksDB";
 const NO_SAMPLES: &str = "metrics are not sampled";
 const SNAPSHOTS: &str = "snapshots are triggered by ottla.metadata.snapshot.entries";
-const NO_SECURITY: &str = "TLS and authentication are not supported yet";
 
 metadata::config_keys! {
     /// The controller quorum and the metadata log.
@@ -39,7 +38,7 @@ metadata::config_keys! {
     /// voter with its node id.
     "controller.quorum.auto.join.enable": Boolean = "false", low;
     /// The SASL mechanism for connections to controllers.
-    "sasl.mechanism.controller.protocol": String = "GSSAPI", high, ignored(NO_SECURITY);
+    "sasl.mechanism.controller.protocol": String = "GSSAPI", high;
     /// The interval at which the slowest controller events are logged, in milliseconds.
     "controller.performance.sample.period.ms": Long = "60000",
         at_least(100), ignored(NO_SAMPLES), internal;

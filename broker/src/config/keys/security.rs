@@ -1,7 +1,8 @@
 //! The keys of TLS, SASL and delegation tokens.
 
-const NO_SECURITY: &str = "TLS and authentication are not supported yet";
 const NO_KERBEROS: &str = "Kerberos is not supported";
+const FIXED_TOKEN_TIMING: &str = "a node replaces its token after three quarters of its lifetime";
+const NO_ASSERTIONS: &str = "a node gets its token by client credentials or from a file";
 
 metadata::config_keys! {
     /// TLS, SASL and delegation tokens.
@@ -19,7 +20,7 @@ metadata::config_keys! {
     /// stops the node from starting.
     "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         per_broker;
-    /// Java classes that create security providers.
+    /// Java classes that create security providers. With TLS or SASL, they stop the node from starting.
     "security.providers": String = null, low, plugin;
     /// The lifetime of a SASL session, in milliseconds, within which the client must
     /// re-authenticate. With 0, only the expiry of a token ends a session.
@@ -90,7 +91,7 @@ metadata::config_keys! {
     /// default, Kerberos, stops a node with such a listener from starting.
     "sasl.enabled.mechanisms": List = "GSSAPI";
     /// The SASL mechanism between brokers.
-    "sasl.mechanism.inter.broker.protocol": String = "GSSAPI", per_broker, ignored(NO_SECURITY);
+    "sasl.mechanism.inter.broker.protocol": String = "GSSAPI";
     /// The size limit of a request before authentication, in bytes.
     "sasl.server.max.receive.size": Int = "524288";
     /// The JAAS entry with PLAIN's users and the node's own login. It takes the prefix
@@ -121,64 +122,63 @@ metadata::config_keys! {
     /// The rules that map a Kerberos principal to a short name.
     "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", ignored(NO_KERBEROS);
     /// The fraction of a token's lifetime after which it is refreshed.
-    "sasl.login.refresh.window.factor": Double = "0.8", per_broker, ignored(NO_SECURITY);
+    "sasl.login.refresh.window.factor": Double = "0.8", per_broker, ignored(FIXED_TOKEN_TIMING);
     /// The jitter of the token refresh time.
-    "sasl.login.refresh.window.jitter": Double = "0.05", per_broker, ignored(NO_SECURITY);
+    "sasl.login.refresh.window.jitter": Double = "0.05", per_broker, ignored(FIXED_TOKEN_TIMING);
     /// The minimum time between two token refreshes, in seconds.
-    "sasl.login.refresh.min.period.seconds": Short = "60", per_broker, ignored(NO_SECURITY);
+    "sasl.login.refresh.min.period.seconds": Short = "60", per_broker, ignored(FIXED_TOKEN_TIMING);
     /// The minimum time left before expiry when a token is refreshed, in seconds.
-    "sasl.login.refresh.buffer.seconds": Short = "300", per_broker, ignored(NO_SECURITY);
+    "sasl.login.refresh.buffer.seconds": Short = "300", per_broker, ignored(FIXED_TOKEN_TIMING);
     /// The timeout for connecting to the identity provider, in milliseconds.
-    "sasl.login.connect.timeout.ms": Int = null, low, ignored(NO_SECURITY);
+    "sasl.login.connect.timeout.ms": Int = null, low, ignored(FIXED_TOKEN_TIMING);
     /// The timeout for reading from the identity provider, in milliseconds.
-    "sasl.login.read.timeout.ms": Int = null, low, ignored(NO_SECURITY);
+    "sasl.login.read.timeout.ms": Int = null, low, ignored(FIXED_TOKEN_TIMING);
     /// The initial backoff after a failed login, in milliseconds.
-    "sasl.login.retry.backoff.ms": Long = "100", low, ignored(NO_SECURITY);
+    "sasl.login.retry.backoff.ms": Long = "100", low, ignored(FIXED_TOKEN_TIMING);
     /// The maximum backoff after a failed login, in milliseconds.
-    "sasl.login.retry.backoff.max.ms": Long = "10000", low, ignored(NO_SECURITY);
-    /// A Java class that fetches tokens.
-    "sasl.oauthbearer.jwt.retriever.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
-        plugin;
+    "sasl.login.retry.backoff.max.ms": Long = "10000", low, ignored(FIXED_TOKEN_TIMING);
+    /// The source of a node's own tokens: Kafka's default, client credentials or file retriever.
+    "sasl.oauthbearer.jwt.retriever.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever";
     /// A Java class that checks tokens.
     /// Any but Kafka's own stops a node that uses SASL from starting.
     "sasl.oauthbearer.jwt.validator.class": Class = "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator";
     /// The scope of a token request.
-    "sasl.oauthbearer.scope": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.scope": String = null;
     /// The client id of a token request.
-    "sasl.oauthbearer.client.credentials.client.id": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.client.credentials.client.id": String = null;
     /// The client secret of a token request.
-    "sasl.oauthbearer.client.credentials.client.secret": Password = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.client.credentials.client.secret": Password = null;
     /// The algorithm that signs assertions.
     "sasl.oauthbearer.assertion.algorithm": String = "RS256",
-        one_of_any_case(&["ES256", "RS256"]), ignored(NO_SECURITY);
+        one_of_any_case(&["ES256", "RS256"]), ignored(NO_ASSERTIONS);
     /// The audience of an assertion.
-    "sasl.oauthbearer.assertion.claim.aud": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.claim.aud": String = null, ignored(NO_ASSERTIONS);
     /// The lifetime of an assertion, in seconds.
     "sasl.oauthbearer.assertion.claim.exp.seconds": Int = "300",
-        between(0, 86_400), low, ignored(NO_SECURITY);
+        between(0, 86_400), low, ignored(NO_ASSERTIONS);
     /// The issuer of an assertion.
-    "sasl.oauthbearer.assertion.claim.iss": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.claim.iss": String = null, ignored(NO_ASSERTIONS);
     /// Whether an assertion has an id.
-    "sasl.oauthbearer.assertion.claim.jti.include": Boolean = "false", ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.claim.jti.include": Boolean = "false", ignored(NO_ASSERTIONS);
     /// How far in the past an assertion becomes valid, in seconds.
     "sasl.oauthbearer.assertion.claim.nbf.seconds": Int = "60",
-        between(0, 3600), low, ignored(NO_SECURITY);
+        between(0, 3600), low, ignored(NO_ASSERTIONS);
     /// The subject of an assertion.
-    "sasl.oauthbearer.assertion.claim.sub": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.claim.sub": String = null, ignored(NO_ASSERTIONS);
     /// A file with a pre-generated assertion.
-    "sasl.oauthbearer.assertion.file": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.file": String = null, ignored(NO_ASSERTIONS);
     /// The file of the key that signs assertions.
-    "sasl.oauthbearer.assertion.private.key.file": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.private.key.file": String = null, ignored(NO_ASSERTIONS);
     /// The passphrase of the key that signs assertions.
-    "sasl.oauthbearer.assertion.private.key.passphrase": Password = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.private.key.passphrase": Password = null, ignored(NO_ASSERTIONS);
     /// A template file for assertions.
-    "sasl.oauthbearer.assertion.template.file": String = null, ignored(NO_SECURITY);
+    "sasl.oauthbearer.assertion.template.file": String = null, ignored(NO_ASSERTIONS);
     /// The claim of a token that holds the scope.
     "sasl.oauthbearer.scope.claim.name": String = "scope", low, ignored("ACLs do not use scopes");
     /// The claim of a token that holds the subject.
     "sasl.oauthbearer.sub.claim.name": String = "sub", low;
-    /// The URL of the identity provider's token endpoint.
-    "sasl.oauthbearer.token.endpoint.url": String = null, ignored(NO_SECURITY);
+    /// The identity provider's token endpoint for a node's own login, or `file:PATH` for a token.
+    "sasl.oauthbearer.token.endpoint.url": String = null;
     /// The `https://`, `http://` or `file:/` URL of the JSON Web Key Set (JWKS) that verifies tokens.
     "sasl.oauthbearer.jwks.endpoint.url": String = null;
     /// The JWKS refresh interval, in milliseconds.

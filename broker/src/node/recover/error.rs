@@ -81,6 +81,20 @@ pub enum RecoverError {
          the configured controllers: start the recovered controller first"
     )]
     NotSuperseded(QuorumGeneration),
+    /// This node's certificates or login cannot be loaded.
+    #[error("{0}")]
+    Credentials(String),
+    /// A running controller does not accept this node, so the quorum may still work.
+    #[error(
+        "the controller at {address} is running and may be active, but refuses this node: {reason}. \
+         Correct this node's credentials, or stop that controller first"
+    )]
+    Refused {
+        /// The controller's `host:port`.
+        address: String,
+        /// The refusal.
+        reason: String,
+    },
     /// A counter would overflow.
     #[error(transparent)]
     Advance(#[from] AdvanceError),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use client::{Connection, ConnectionOptions};
+use client::{Connection, ConnectionOptions, net::Net};
 use controller::{
     backup::{Backup, MetadataBackupRequest},
     generation::QuorumGenerationRequest,
@@ -10,10 +10,10 @@ use controller::{
 };
 use futures_util::{StreamExt, future::join_all, stream};
 use metadata::record::QuorumGeneration;
-use protocol::BrokerId;
+use protocol::{BrokerId, ErrorCode};
 
 use super::{Origin, RecoverError, Source};
-use crate::{config::BrokerConfig, runtime::Env};
+use crate::{cluster::PeerNets, config::BrokerConfig, runtime::Env};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -43,13 +43,18 @@ struct Node {
     broker: Option<BrokerId>,
 }
 
-/// The reply of a node that knows of an active controller.
-struct Active;
+/// A reply that rules a recovery out.
+enum Obstacle {
+    /// The node knows of an active controller.
+    Active,
+    /// A controller is running, and refuses to tell this node whether it is active.
+    Refused(String),
+}
 
 /// Adds the copies of the controllers, of `brokers`, and of every broker in any copy.
 ///
 /// # Errors
-/// [`RecoverError::QuorumIsActive`].
+/// [`RecoverError::QuorumIsActive`], and the errors of this node's credentials.
 pub(super) async fn collect(
     config: &BrokerConfig,
     env: &Env,
@@ -58,6 +63,7 @@ pub(super) async fn collect(
     brokers: &[Address],
     sources: &mut Vec<Source>,
 ) -> Result<Vec<Unreachable>, RecoverError> {
+    let peers = &peer_nets(config, env).await?;
     let node = |is_controller| move |address| Node { address, is_controller, broker: None };
     let controllers = config.controllers().into_iter().chain(voters.iter().cloned());
     let mut nodes: Vec<_> = controllers.map(node(true)).collect();
@@ -72,7 +78,7 @@ pub(super) async fn collect(
             return Ok(unreachable);
         }
         let requests = stream::iter(nodes).map(|node| async move {
-            let reply = ask(env, cluster_id, &node).await;
+            let reply = ask(peers, cluster_id, &node).await;
             (node, reply)
         });
         let mut replies = requests.buffered(ASKED_AT_ONCE_MAX);
@@ -81,7 +87,10 @@ pub(super) async fn collect(
         {
             let address = format!("{host}:{port}");
             match reply {
-                Ok(Err(Active)) => return Err(RecoverError::QuorumIsActive(address)),
+                Ok(Err(Obstacle::Active)) => return Err(RecoverError::QuorumIsActive(address)),
+                Ok(Err(Obstacle::Refused(reason))) => {
+                    return Err(RecoverError::Refused { address, reason });
+                }
                 Ok(Ok(backup)) if is_controller => {
                     add(sources, Origin::Controller(address), backup);
                 }
@@ -119,14 +128,28 @@ fn registered_brokers(config: &BrokerConfig, sources: &[Source]) -> Vec<Node> {
 }
 
 /// The error is the reason why the node gave no copy.
-async fn ask(env: &Env, cluster_id: &str, node: &Node) -> Result<Result<Backup, Active>, String> {
-    let connection = connect(env, &node.address).await.map_err(|error| error.to_string())?;
+async fn ask(
+    peers: &PeerNets,
+    cluster_id: &str,
+    node: &Node,
+) -> Result<Result<Backup, Obstacle>, String> {
+    let net = if node.is_controller { &peers.controllers } else { &peers.brokers };
+    let connection = match connect(&**net, &node.address).await {
+        Err(error) if node.is_controller && error.is_security_failure() => {
+            return Ok(Err(Obstacle::Refused(error.to_string())));
+        }
+        connected => connected.map_err(|error| error.to_string())?,
+    };
     if node.is_controller {
         // Controllers of every version serve this request.
         let cluster_id = cluster_id.to_owned();
         let poll = MetadataPollRequest { cluster_id, max_bytes: 0, ..Default::default() };
-        if connection.call(&poll).await.is_ok_and(|response| response.is_active) {
-            return Ok(Err(Active));
+        match connection.call(&poll).await {
+            Ok(response) if response.is_active => return Ok(Err(Obstacle::Active)),
+            Ok(response) if response.error_code == ErrorCode::ClusterAuthorizationFailed => {
+                return Ok(Err(Obstacle::Refused(response.error_code.to_string())));
+            }
+            _ => {}
         }
     }
     let response = connection.call(&MetadataBackupRequest { catch_up: true }).await;
@@ -139,7 +162,7 @@ async fn ask(env: &Env, cluster_id: &str, node: &Node) -> Result<Result<Backup, 
     if backup.cluster_id != cluster_id {
         return Err(format!("it belongs to cluster {}", backup.cluster_id));
     }
-    Ok(if response.is_current { Err(Active) } else { Ok(backup) })
+    Ok(if response.is_current { Err(Obstacle::Active) } else { Ok(backup) })
 }
 
 /// The newest generation among the configured controllers that respond.
@@ -147,16 +170,23 @@ pub(super) async fn newest_generation(
     config: &BrokerConfig,
     env: &Env,
     cluster_id: &str,
-) -> QuorumGeneration {
+) -> Result<QuorumGeneration, RecoverError> {
+    let peers = peer_nets(config, env).await?;
+    let net = &*peers.controllers;
     let request =
         &QuorumGenerationRequest { cluster_id: cluster_id.to_owned(), ..Default::default() };
-    let ask = |address: Address| async move { connect(env, &address).await?.call(request).await };
+    let ask = |address: Address| async move { connect(net, &address).await?.call(request).await };
     let responses = join_all(config.controllers().into_iter().map(ask)).await;
     let generations = responses.into_iter().flatten().map(|response| response.generation);
-    generations.max_by_key(|generation| generation.number).unwrap_or_default()
+    Ok(generations.max_by_key(|generation| generation.number).unwrap_or_default())
 }
 
-async fn connect(env: &Env, (host, port): &Address) -> Result<Connection, client::Error> {
+async fn peer_nets(config: &BrokerConfig, env: &Env) -> Result<PeerNets, RecoverError> {
+    let loaded = Box::pin(PeerNets::for_command(config, &env.for_client())).await;
+    loaded.map_err(|error| RecoverError::Credentials(error.to_string()))
+}
+
+async fn connect(net: &dyn Net, (host, port): &Address) -> Result<Connection, client::Error> {
     let options = ConnectionOptions { connect_timeout: CONNECT_TIMEOUT, ..Default::default() };
-    Connection::open(&*env.net, host, *port, &options).await
+    Connection::open(net, host, *port, &options).await
 }

@@ -29,8 +29,7 @@ impl NodeVersion {
     /// ApiVersions needs no login, which a controller listener might refuse.
     async fn fetch(net: &dyn Net, host: &str, port: u16) -> Option<Self> {
         let options = ConnectionOptions::default();
-        let stream = net.connect(host, port).await.ok()?;
-        let connection = Connection::handshake(stream, host, &options).await.ok()?;
+        let connection = Connection::open_without_login(net, host, port, &options).await.ok()?;
         Some(Self::of(&connection.call(&api_versions_request()).await.ok()?))
     }
 
