@@ -37,6 +37,7 @@ mod recreation;
 mod replaced_disk;
 mod sasl;
 mod scale;
+mod secured;
 mod silence;
 mod single_node_faults;
 mod slow_disk;
@@ -264,6 +265,18 @@ scenarios! {
     TRANSACTION_OPERATIONS on (|| operations::with_spare_nodes(transaction_swarms::with_transactions())) {
         operations::transaction_swarm_with_operations,
     }
+    CLUSTER_SECURITY on (|| ClusterSpec::random().with_security()) {
+        secured::cluster_swarm_with_security,
+    }
+    GROUP_SECURITY on (|| groups::with_groups().with_security()) {
+        secured::group_swarm_with_security,
+    }
+    TRANSACTION_SECURITY on (|| transaction_swarms::with_transactions().with_security()) {
+        secured::transaction_swarm_with_security,
+    }
+    SECURED_FAILURE_DETECTION on (|| failure_detection::combined_nodes().with_security()) {
+        secured::unresponsive_secured_broker_is_replaced_within_3_s,
+    }
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
         late_requests::late_produce_opens_no_transaction,
         late_requests::verification_does_not_survive_a_marker,
@@ -316,6 +329,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     LOG_DIR_MOVES,
     FAILURE_DETECTION_ON_COMBINED_NODES,
     FAILURE_DETECTION,
+    SECURED_FAILURE_DETECTION,
     GROUPS_ON_COMBINED_NODES,
     GROUPS_WITH_SEPARATE_CONTROLLERS,
     OFFSETS_LOG,
@@ -374,9 +388,14 @@ const OPERATION_SWARMS: &[&[Scenario]] = &[
     RECOVERY_SWARMS,
 ];
 
+/// The name that lets the seed pick among the swarms on secured clusters.
+const SECURITY_CAMPAIGN: &str = "security";
+
+const SECURITY_SWARMS: &[&[Scenario]] = &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY];
+
 /// Returns the named scenario. Without a name the seed picks one, and half of the seeds pick
-/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions, and
-/// with `operations` a swarm with operations.
+/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
+/// with `operations` a swarm with operations, and with `security` one on a secured cluster.
 ///
 /// # Errors
 /// No scenario has that name.
@@ -394,6 +413,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
             return in_rotation(&[TRANSACTION_SWARMS, PIPELINE_SWARMS], slot);
         }
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
+        (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
         (Some(name), _) => name,
     };
     let name = deprecated::current_scenario_name(name);

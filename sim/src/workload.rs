@@ -1,6 +1,7 @@
 //! Workloads: clients that run against the cluster and record their results for the invariant
 //! checks. They are independent of the faults that are injected.
 
+pub(crate) mod access_changes;
 pub mod churn;
 pub mod consume;
 pub mod latest;

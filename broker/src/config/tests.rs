@@ -1,5 +1,6 @@
 mod docs;
 mod images;
+mod peers;
 mod providers;
 
 use std::{collections::BTreeSet, path::Path};
@@ -312,11 +313,6 @@ fn validation_errors_name_the_problem_and_the_fix() {
         (&["listeners=PLAINTEXT://:9092,PLAINTEXT://:9094"], "two listeners are named PLAINTEXT"),
         (&["listeners=PLAINTEXT://:9092,CONTROLLER://:9092"], "share port 9092"),
         (&["listeners=INSIDE://:9092,CONTROLLER://:9093"], "add INSIDE:PLAINTEXT to"),
-        (&["listeners=SSL://:9092,CONTROLLER://:9093"], "uses SSL, which isn't supported yet"),
-        (
-            &["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL"],
-            "listener CONTROLLER uses SASL_SSL, which isn't supported yet",
-        ),
         (&["listener.security.protocol.map=PLAINTEXT:TLS"], "TLS isn't one of PLAINTEXT, SSL"),
         (
             &["listeners=PLAINTEXT://:9092", "process.roles=broker,controller"],

@@ -26,7 +26,7 @@ fn test_env(stores: impl Stores) -> ControllerEnv {
     ControllerEnv {
         stores: Arc::new(stores),
         net: Arc::new(Tcp),
-        brokers: crate::BrokerAccess::plaintext(Arc::new(Tcp)),
+        brokers: BrokerAccess::plaintext(Arc::new(Tcp)),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
         observer: Arc::new(crate::NoopObserver),
