@@ -14,6 +14,7 @@ mod session;
 mod acls;
 mod advertised;
 mod cluster;
+mod command_config;
 mod completions;
 mod configs;
 mod console;

@@ -41,9 +41,12 @@ fn run_every_scenario(seed: u64) {
     let names = stdout(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
     let is_large = |name| THIRTY_BROKERS.iter().chain(HUNDRED_BROKERS).any(|one| one.name == name);
-    for name in names.lines().filter(|name| !is_large(*name)) {
+    // To save time, each seed runs one of the three swarms on secured clusters.
+    let is_in_campaign = |name: &str| name.ends_with("_swarm_with_security");
+    for name in names.lines().filter(|name| !is_large(*name) && !is_in_campaign(name)) {
         run_scenario(name, seed);
     }
+    run_scenario("security", seed);
 }
 
 // One test for each seed, so that they run in parallel.
