@@ -20,6 +20,7 @@ mod environment;
 mod error;
 mod groups;
 mod image_secrets;
+mod initial_users;
 mod keys;
 mod listener;
 mod peers;
@@ -57,6 +58,7 @@ pub use delegation_tokens::DelegationTokenSettings;
 pub use describe::{describe_broker, describe_cluster_default};
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
+pub use initial_users::InitialUser;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
 pub use peers::PeerSettings;
@@ -70,6 +72,7 @@ pub use transactions::{TransactionSettings, TransactionsTopic};
 pub(crate) use self::sasl::{JwksSource, OAuthSettings, SaslListener};
 pub(crate) use self::tls::TlsListener;
 pub(crate) use groups::group_layers;
+pub(crate) use initial_users::InitialPassword;
 #[cfg(feature = "cli")]
 pub(crate) use keys::all as broker_keys;
 pub(crate) use peers::{NodeLogin, PeerListener};
@@ -221,6 +224,8 @@ pub struct BrokerConfig {
     pub transactions: TransactionSettings,
     /// The settings of delegation tokens.
     pub delegation_tokens: DelegationTokenSettings,
+    /// The SCRAM users that a controller is formatted with.
+    pub initial_users: Vec<InitialUser>,
 
     /// Whether a broker moves its leaderships to other replicas before it stops.
     pub controlled_shutdown_enable: bool,
@@ -422,6 +427,7 @@ impl BrokerConfig {
             offsets_commit_timeout: settings.millis("offsets.commit.timeout.ms")?,
             transactions: TransactionSettings::from_settings(settings)?,
             delegation_tokens: DelegationTokenSettings::from_settings(settings)?,
+            initial_users: InitialUser::from_settings(settings)?,
 
             controlled_shutdown_enable: settings.boolean("controlled.shutdown.enable"),
             controlled_shutdown_time_max: settings.millis("ottla.controlled.shutdown.max.ms")?,

@@ -8,6 +8,7 @@
 mod acls;
 mod config_resources;
 mod configs;
+mod delegation_tokens;
 mod elections;
 mod features;
 mod groups;
@@ -20,6 +21,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod records;
+mod scram_users;
 mod topics;
 mod transactions;
 mod voters;
@@ -37,6 +39,7 @@ use protocol::{
 pub use self::{
     config_resources::{ResourceId, ResourceKind},
     configs::{ConfigChange, ConfigResource, Operation},
+    delegation_tokens::{DelegationToken, NewDelegationToken},
     elections::{Election, ElectionResults},
     features::NewLevel,
     groups::{GroupDescription, GroupResults, MemberDescription},
@@ -47,6 +50,7 @@ pub use self::{
     reassignments::{
         PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets,
     },
+    scram_users::{NewScramCredential, ScramCredentials},
     topics::{NewPartitions, NewTopic, TopicResults},
     transactions::{TransactionDescription, TransactionFilter, TransactionListing},
 };

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use bytes::Bytes;
 use metadata::{ClusterImage, MetadataRecord, MetadataVersion, RecordBatch};
-use protocol::{DirectoryId, Stored};
+use protocol::{DirectoryId, Secret, Stored};
 use store::{Batch, Durability, Store, Stores};
 
 use crate::{Error, VoterEndpoint, VoterKey, keys};
@@ -40,6 +40,7 @@ mod stored {
     #![allow(unreachable_pub)] // The macros declare their structs `pub`.
 
     use bytes::Bytes;
+    use protocol::Secret;
 
     use crate::{VoterEndpoint, VoterKey};
 
@@ -51,6 +52,9 @@ mod stored {
             voters: Vec<FormatVoter> { 0.. },
             /// An encoded `RecordBatch`.
             bootstrap: Bytes { 0.. },
+            /// An encoded `RecordBatch` with the SCRAM users of the first entry, or empty. They are
+            /// kept apart, so that an older build can read this record after a downgrade.
+            initial_users: Secret<Bytes> { 0.., tag 10_220 },
         }
     }
 
@@ -156,9 +160,12 @@ pub(crate) fn encode(format: &Format, records: &[MetadataRecord]) -> Bytes {
     let voters = voters
         .map(|(key, endpoint)| FormatVoter { key: *key, endpoint: endpoint.clone() })
         .collect();
-    let bootstrap = RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
-    StoredFormat { cluster_id: format.cluster_id.clone(), key: format.key, voters, bootstrap }
-        .to_bytes()
+    let is_user = |record: &MetadataRecord| matches!(record, MetadataRecord::ScramCredential(_));
+    let (users, others): (Vec<_>, Vec<_>) = records.iter().cloned().partition(is_user);
+    let pack = |records: &[_]| RecordBatch::pack(records, MetadataVersion::LATEST).to_bytes();
+    let initial_users = Secret::new(if users.is_empty() { Bytes::new() } else { pack(&users) });
+    let (cluster_id, key) = (format.cluster_id.clone(), format.key);
+    StoredFormat { cluster_id, key, voters, bootstrap: pack(&others), initial_users }.to_bytes()
 }
 
 /// Reads the format of the store in a directory, or `None` if it is unformatted. Creates an empty
@@ -183,7 +190,11 @@ pub(crate) fn read(store: &dyn Store) -> Result<Option<Formatted>, Error> {
     let read = StoredFormat::from_bytes(Bytes::from(bytes)).and_then(|stored| {
         let voters = stored.voters.into_iter().map(|voter| (voter.key, voter.endpoint)).collect();
         let format = Format { cluster_id: stored.cluster_id, key: stored.key, voters };
-        let bootstrap = RecordBatch::from_bytes(stored.bootstrap)?.unpack()?;
+        let mut bootstrap = RecordBatch::from_bytes(stored.bootstrap)?.unpack()?;
+        if !stored.initial_users.expose().is_empty() {
+            let users = RecordBatch::from_bytes(stored.initial_users.expose().clone())?;
+            bootstrap.extend(users.unpack()?);
+        }
         Ok(Formatted { format, bootstrap })
     });
     read.map(Some).map_err(|source| Error::Value { what: "format", source })
@@ -211,6 +222,19 @@ mod tests {
         let found = formatted(&stores, dir).unwrap().unwrap();
         assert_eq!(found.format, example());
         assert_eq!(found.bootstrap, ClusterImage::bootstrap_records());
+    }
+
+    #[test]
+    fn initial_users_are_stored_where_an_older_build_skips_them() {
+        let (stores, dir) = (MemoryStores::default(), Path::new("metadata"));
+        let user =
+            metadata::record::ScramCredentialRecord { name: "a".into(), ..Default::default() };
+        let records = [ClusterImage::bootstrap_records(), vec![user.into()]].concat();
+        format_with_records(&stores, dir, &example(), &records).unwrap();
+        assert_eq!(formatted(&stores, dir).unwrap().unwrap().bootstrap, records);
+        let untagged = StoredFormat::from_bytes(encode(&example(), &records)).unwrap().bootstrap;
+        let untagged = RecordBatch::from_bytes(untagged).unwrap().unpack().unwrap();
+        assert_eq!(untagged, ClusterImage::bootstrap_records());
     }
 
     #[test]

@@ -126,6 +126,7 @@ planted_bugs! {
     session_outlives_expiry,
     controller_serves_stored_acls,
     snapshot_keeps_revoked_acls,
+    leaderless_controller_accepts_initial_users,
     vote_immediately_after_restart,
     restarted_broker_keeps_registration,
     wiped_voter_votes,

@@ -72,6 +72,8 @@ properties! {
     ACLS_ENFORCED: "acls-enforced" = "acls-enforced",
     /// A connection whose SASL session has expired is served only after it re-authenticates.
     SESSIONS_EXPIRE: "sessions-expire" = "sessions-expire",
+    /// A node that has applied the deletion or change of a credential never accepts it again.
+    CREDENTIALS_REVOKED: "credentials-revoked" = "credentials-revoked",
 
     // Consumer groups
     /// A partition has at most one owner in a group.

@@ -7,6 +7,7 @@ mod client_library;
 mod cluster;
 mod compaction;
 mod coordinators;
+mod credentials;
 mod damaged_store;
 mod deleted_records;
 mod epochs;
@@ -244,6 +245,9 @@ scenarios! {
     SASL_SESSIONS on (sasl::short_sessions) {
         sasl::session_is_renewed_with_requests_in_flight_or_expires,
     }
+    CREDENTIALS on (credentials::scram_between_nodes) {
+        credentials::revoked_credential_stays_revoked,
+    }
     ACLS on (acls::separate_controllers) {
         acls::revoked_acl_stays_revoked,
     }
@@ -345,6 +349,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     INITIAL_CONTROLLERS,
     SNAPSHOTS,
     SASL_SESSIONS,
+    CREDENTIALS,
     ACLS,
     ACLS_ON_COMBINED_NODES,
     QUORUM_FAULTS,

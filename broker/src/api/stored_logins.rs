@@ -17,6 +17,7 @@ pub(crate) struct StoredLogins<'a> {
     broker: &'a Broker,
     image: Arc<ClusterImage>,
     is_loaded: bool,
+    kind: ListenerKind,
 }
 
 impl Broker {
@@ -34,7 +35,7 @@ impl Broker {
                 (self.cluster.metadata.owned_image(), is_loaded)
             }
         };
-        StoredLogins { broker: self, image, is_loaded }
+        StoredLogins { broker: self, image, is_loaded, kind }
     }
 }
 
@@ -47,6 +48,12 @@ impl StoredLogins<'_> {
 
     /// A user's credential.
     pub(crate) fn scram_credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential> {
+        if !self.is_loaded
+            && self.kind == ListenerKind::Controller
+            && let Some(own) = self.broker.own_logins.credential(algorithm, name)
+        {
+            return Some(own);
+        }
         scram_credential(&self.image, algorithm, name)
     }
 

@@ -2,12 +2,12 @@
 //! tool.
 
 use clap::Args;
-use protocol::Uuid;
+use protocol::{Secret, Uuid};
 use tracing::warn;
 
 use crate::{
     DirectoryFormatted, Env, FormatMode, InitialControllers,
-    config::{ClusterId, Loaded},
+    config::{ClusterId, InitialUser, Loaded},
     format_node,
 };
 
@@ -17,6 +17,7 @@ const EXAMPLES: &str = "\
 Examples:
   ottla format --cluster-id $(ottla random-uuid) --config server.properties --standalone
   ottla format --cluster-id 4L6g3nShT-eMCtK--X86sw --config broker.properties
+  ottla format -t 4L6g3nShT-eMCtK--X86sw -c FILE -S 'SCRAM-SHA-512=[name=admin,password=secret]'
   ottla format --cluster-id 4L6g3nShT-eMCtK--X86sw --config controller.properties \
     --initial-controllers \
     1@a:9093:MkU3OEVBNTcwNTJENDM2Qg,2@b:9093:u_ucTMKWRwGUGuWNYVmUTA,3@c:9093:1pfhjNyrTAK2R-JmGTCqxQ";
@@ -46,19 +47,43 @@ pub(super) struct Format {
     /// by `ottla cluster quorum`. The other controllers replicate the metadata to the new disk.
     #[arg(long, value_name = "ID", requires = "no_initial_controllers")]
     directory_id: Option<Uuid>,
+    /// A SCRAM user of the new cluster: `SCRAM-SHA-512=[name=NAME,password=PASSWORD]`, optionally with
+    /// iterations and salt, or with salt and saltedpassword in base64. May be repeated; pass the same
+    /// to each initial controller. The key ottla.scram.initial.users keeps it off the command line.
+    #[arg(long, short = 'S', value_name = "CREDENTIAL", value_parser = secret)]
+    add_scram: Vec<Secret<String>>,
+}
+
+/// The value is parsed later, because clap would quote an invalid one, with its password.
+fn secret(text: &str) -> Result<Secret<String>, std::convert::Infallible> {
+    Ok(Secret::new(text.to_owned()))
 }
 
 impl Format {
     pub(super) fn run(self, mut process: Process) -> Result<(), Error> {
-        let Loaded { config, warnings } = self.configuration.load(&process)?;
+        let Loaded { mut config, warnings } = self.configuration.load(&process)?;
         for warning in warnings {
             warn!("{warning}");
         }
         ClusterId::check(&self.cluster_id).map_err(Error::Usage)?;
         let initial = self.initial_controllers()?;
+        for (position, text) in self.add_scram.iter().enumerate() {
+            let invalid = |why| Error::Usage(format!("--add-scram, user {}: {why}", position + 1));
+            config.initial_users.push(InitialUser::parse(text.expose()).map_err(invalid)?);
+        }
         let mode = if self.ignore_formatted { FormatMode::MissingOnly } else { FormatMode::All };
         let env = Env::production(process.quorum_runtime);
-        for dir in format_node(&config, &env, &self.cluster_id, &initial, mode)? {
+        let dirs = format_node(&config, &env, &self.cluster_id, &initial, mode)?;
+        let has_new_store = config.roles.controller
+            && initial.may_be_initial_voter()
+            && dirs.contains(&DirectoryFormatted::Formatted(config.metadata_log_dir.clone()));
+        if !self.add_scram.is_empty() && !has_new_store {
+            warn!(
+                "--add-scram has no effect here: only the initial controllers of a new cluster \
+                 store these users; `ottla user set` adds one to a running cluster"
+            );
+        }
+        for dir in dirs {
             match dir {
                 DirectoryFormatted::Formatted(path) => writeln!(
                     process.output,

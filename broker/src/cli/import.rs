@@ -3,6 +3,7 @@
 
 mod nodes;
 mod report;
+mod security;
 
 use std::{
     io,
@@ -12,7 +13,7 @@ use std::{
 };
 
 use clap::{Args, ValueEnum};
-use import::{Plan, Progress, Request, TopicConfigs, TopicList};
+use import::{Plan, Progress, Request, SourceSecurity, TopicConfigs, TopicList};
 use tokio::time::sleep;
 
 use self::{nodes::Nodes, report::Report};
@@ -50,6 +51,9 @@ pub(super) struct Import {
     /// Do not read a partition's directory, such as a corrupt or diverged replica. May be repeated.
     #[arg(long, value_name = "DIR")]
     ignore_replica: Vec<PathBuf>,
+    /// Import even if Kafka had ACLs or SCRAM users, and the new nodes are not secured.
+    #[arg(long)]
+    allow_open_cluster: bool,
     /// Run all checks and print the plan, but write nothing.
     #[arg(long)]
     dry_run: bool,
@@ -76,6 +80,13 @@ impl Import {
     pub(super) async fn run(self, mut process: Process) -> Result<(), Error> {
         let env = Env::production(process.quorum_runtime.clone());
         let (cluster, configs) = self.nodes.load(&process)?;
+        let sources = self.sources.clone();
+        let read = move |progress: &Progress| SourceSecurity::read(&sources, progress);
+        let source = with_progress(&mut process, Phase::Check, read).await.map_err(failure)?;
+        let problems = security::problems(source, &configs);
+        if !problems.is_empty() && !self.allow_open_cluster {
+            return Err(report::refusal(&problems, self.output, &mut process));
+        }
         let topic_list = self.topics.as_ref().map(|path| parse("--topics", path, TopicList::parse));
         let request = Request {
             topic_configs: parse("--topic-configs", &self.topic_configs, TopicConfigs::parse)?,
@@ -87,13 +98,15 @@ impl Import {
             now: env.clock.now(),
         };
         let prepare = move |progress: &Progress| Plan::prepare(&request, progress);
-        let plan = match with_progress(&mut process, Phase::Check, prepare).await {
+        let mut plan = match with_progress(&mut process, Phase::Check, prepare).await {
             Ok(plan) => plan,
             Err(import::Error::Refused(problems)) => {
                 return Err(report::refusal(&problems, self.output, &mut process));
             }
             Err(error) => return Err(failure(error).with_tip("nothing was written")),
         };
+        // First, because the text shows only so many notes.
+        plan.notes.insert(0, security::note(source, &configs));
         let report = Report::new(&plan, self.dry_run);
         if self.output == Format::Table {
             write!(process.output, "{report}")?;

@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authenticator, NodeTls, quota::QuotaManager},
+    security::{Audit, Authenticator, NodeTls, OwnLogins, TokenSigner, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -92,7 +92,8 @@ pub(super) fn assemble(
             config.request_timeout,
             shutdown.draining.clone(),
         ),
-        token_signer: crate::security::TokenSigner::new(&config.delegation_tokens),
+        own_logins: OwnLogins::new(&config, &*env.entropy),
+        token_signer: TokenSigner::new(&config.delegation_tokens),
         read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
         verifier: TransactionVerifier::new(
             &config,

@@ -18,15 +18,17 @@ use std::{
 };
 
 use controller::{Format, VoterEndpoint, VoterKey, format};
+use metadata::ClusterImage;
 use protocol::{BrokerId, DirectoryId};
 use storage::{LogDir, MetaProperties};
 use tracing::{error, info, warn};
 
 use crate::{
-    config::{BrokerConfig, Origin},
+    config::{BrokerConfig, ConfigError, Origin},
     error::Error,
     node::{InitialController, InitialControllers},
     runtime::Env,
+    security::initial_credential,
 };
 
 /// The directory of the controller's store, within `metadata.log.dir`.
@@ -410,7 +412,14 @@ fn format_store(
     };
     let format = Format { cluster_id: cluster_id.to_owned(), key, voters };
     match initial.may_be_initial_voter() {
-        true => format::format(&*env.stores, &path, &format)?,
+        true => {
+            let mut records = ClusterImage::bootstrap_records();
+            for user in &config.initial_users {
+                let record = initial_credential(user, &*env.entropy).map_err(ConfigError::Rule)?;
+                records.push(record.into());
+            }
+            format::format_with_records(&*env.stores, &path, &format, &records)?;
+        }
         false => format::format_newcomer(&*env.stores, &path, &format)?,
     }
     Ok(directory_id)

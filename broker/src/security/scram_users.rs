@@ -1,9 +1,47 @@
 //! Converts between the SCRAM credentials of the metadata and those of the `sasl` crate.
 
 use bytes::Bytes;
-use metadata::{ClusterImage, ScramKeys};
-use protocol::{ScramMechanism, Secret};
-use sasl::scram::{Algorithm, Credential};
+use client::env::Entropy;
+use metadata::{ClusterImage, ScramKeys, record::ScramCredentialRecord, scram_credential_record};
+use protocol::{
+    ScramMechanism, Secret, api::alter_user_scram_credentials::ScramCredentialUpsertion,
+};
+use sasl::scram::{self, Algorithm, Credential};
+
+use crate::config::{BrokerConfig, InitialPassword, InitialUser};
+
+/// The SCRAM logins with which a controller connects to the others. Until it has metadata, it also
+/// accepts them: a new or wiped controller gets that metadata from a leader that must log in first.
+#[derive(Debug)]
+pub(crate) struct OwnLogins(Vec<(Algorithm, String, Credential)>);
+
+impl OwnLogins {
+    /// Takes milliseconds of CPU time for each login.
+    pub(crate) fn new(config: &BrokerConfig, entropy: &dyn Entropy) -> Self {
+        let mut logins = Vec::new();
+        for listener in config.controller_listener_names.iter().filter(|_| config.roles.controller)
+        {
+            for algorithm in Algorithm::ALL {
+                if let Ok(entry) = config.sasl.node_jaas(listener, algorithm.mechanism())
+                    && entry.module == algorithm.mechanism().login_module()
+                    && let Some((name, password)) =
+                        entry.option("username").zip(entry.option("password"))
+                {
+                    let (password, salt) = (password.as_bytes(), random_salt(entropy));
+                    let credential =
+                        Credential::from_password(algorithm, password, salt, scram::ITERATIONS_MIN);
+                    logins.push((algorithm, name.to_owned(), credential));
+                }
+            }
+        }
+        Self(logins)
+    }
+
+    pub(crate) fn credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential> {
+        let own = self.0.iter().find(|login| login.0 == algorithm && login.1 == name);
+        own.map(|(.., credential)| credential.clone())
+    }
+}
 
 /// A user's stored credential.
 pub(crate) fn scram_credential(
@@ -25,8 +63,47 @@ pub(crate) fn derive_scram_keys(
     mechanism: ScramMechanism,
     salted_password: &Secret<Bytes>,
 ) -> ScramKeys {
-    let algorithm = Algorithm::from_code(mechanism.code()).expect("both have Kafka's codes");
+    let algorithm = algorithm(mechanism);
     let Credential { stored_key, server_key, .. } =
         Credential::from_salted_password(algorithm, salted_password.expose(), Bytes::new(), 0);
     ScramKeys { stored_key, server_key }
+}
+
+/// The record of a user that a new cluster starts with. Takes milliseconds of CPU time.
+///
+/// # Errors
+/// The reason why the credential is unacceptable.
+pub(crate) fn initial_credential(
+    user: &InitialUser,
+    entropy: &dyn Entropy,
+) -> Result<ScramCredentialRecord, String> {
+    let salt = user.salt.clone().unwrap_or_else(|| random_salt(entropy));
+    let salted_password = match &user.password {
+        InitialPassword::Salted(salted) => salted.clone(),
+        InitialPassword::Clear(password) => scram::salted_password(
+            algorithm(user.mechanism),
+            password.expose().as_bytes(),
+            &salt,
+            user.iterations.unsigned_abs(),
+        ),
+    };
+    let upsertion = ScramCredentialUpsertion {
+        name: user.name.clone(),
+        mechanism: user.mechanism.code(),
+        iterations: user.iterations,
+        salt,
+        salted_password,
+    };
+    scram_credential_record(&upsertion, derive_scram_keys)
+        .map_err(|refusal| format!("initial user {:?}: {}", user.name, refusal.message))
+}
+
+fn random_salt(entropy: &dyn Entropy) -> Bytes {
+    let mut random = [0; 32];
+    entropy.fill(&mut random);
+    scram::salt(&random)
+}
+
+fn algorithm(mechanism: ScramMechanism) -> Algorithm {
+    Algorithm::from_code(mechanism.code()).expect("both have Kafka's codes")
 }

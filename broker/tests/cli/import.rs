@@ -79,6 +79,29 @@ fn imported_node_serves_the_records_and_offsets_of_the_source() {
 }
 
 #[test]
+fn secured_source_is_not_imported_into_an_open_cluster_unnoticed() {
+    let source = Source::with_log(&two_records());
+    // The start of an AccessControlEntryRecord, and then a torn write.
+    let metadata = [record(0, 0, "\x01\x12\0"), vec![0; 5]].concat();
+    source.write_log(2, "__cluster_metadata-0", &metadata);
+    assert_refused(&source, "", "Kafka's metadata has ACLs");
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    for (flags, text) in [
+        ("--allow-open-cluster".to_owned(), "allows everything"),
+        (
+            format!("--set authorizer.class.name={authorizer} --set super.users=User:ANONYMOUS"),
+            "only super users",
+        ),
+    ] {
+        let (code, plan) = source.import(&format!("--dry-run {flags}"));
+        assert_eq!(code, Some(0), "{plan}");
+        assert!(plan["notes"][0].as_str().unwrap().contains(text), "{plan}");
+    }
+    source.write_log(2, "__cluster_metadata-0", &record(0, 0, "\x01\x0b\0"));
+    assert_refused(&source, "", "SCRAM users");
+}
+
+#[test]
 fn running_source_is_refused() {
     let source = Source::with_log(&two_records());
     let lock = File::create(source.path("kafka-2/.lock")).unwrap();

@@ -40,5 +40,6 @@ mod reassign;
 mod recover;
 mod topics;
 mod transactions;
+mod users;
 mod versions;
 mod wiped_controller;

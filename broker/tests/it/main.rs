@@ -7,11 +7,13 @@
 
 mod client;
 mod cluster;
+mod delegation_tokens;
 mod gated_disk;
 mod links;
 mod node;
 mod node_log;
 mod records;
+mod scram_users;
 mod security_fixture;
 
 mod acls;

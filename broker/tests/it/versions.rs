@@ -10,10 +10,12 @@ use protocol::{
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         alter_replica_log_dirs::AlterReplicaLogDirsRequest,
+        alter_user_scram_credentials::AlterUserScramCredentialsRequest,
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
         create_acls::CreateAclsRequest,
+        create_delegation_token::CreateDelegationTokenRequest,
         create_partitions::CreatePartitionsRequest,
         create_topics::{CreatableTopic, CreateTopicsRequest},
         delete_acls::DeleteAclsRequest,
@@ -25,13 +27,16 @@ use protocol::{
         describe_client_quotas::DescribeClientQuotasRequest,
         describe_cluster::{DescribeClusterRequest, ENDPOINT_BROKERS, ENDPOINT_CONTROLLERS},
         describe_configs::DescribeConfigsRequest,
+        describe_delegation_token::DescribeDelegationTokenRequest,
         describe_groups::DescribeGroupsRequest,
         describe_log_dirs::DescribeLogDirsRequest,
         describe_metadata::DescribeMetadataRequest,
         describe_quorum::DescribeQuorumRequest,
         describe_replicas::DescribeReplicasRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
+        describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         elect_leaders::ElectLeadersRequest,
+        expire_delegation_token::ExpireDelegationTokenRequest,
         explain_authorization::ExplainAuthorizationRequest,
         fetch::FetchRequest,
         find_coordinator::{FindCoordinatorRequest, KEY_GROUP, KEY_TRANSACTION},
@@ -50,6 +55,7 @@ use protocol::{
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
+        renew_delegation_token::RenewDelegationTokenRequest,
         sync_group::SyncGroupRequest,
         unregister_broker::UnregisterBrokerRequest,
         unregister_controller::UnregisterControllerRequest,
@@ -243,6 +249,12 @@ async fn minimal_request_gets_a_response_at_every_version() {
         controller::failover::probe_broker::ProbeBrokerRequest::default(),
     )
     .await;
+    call_at_every_version(&mut c, AlterUserScramCredentialsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeUserScramCredentialsRequest::default()).await;
+    call_at_every_version(&mut c, CreateDelegationTokenRequest::default()).await;
+    call_at_every_version(&mut c, RenewDelegationTokenRequest::default()).await;
+    call_at_every_version(&mut c, ExpireDelegationTokenRequest::default()).await;
+    call_at_every_version(&mut c, DescribeDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
 }
 

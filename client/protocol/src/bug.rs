@@ -84,6 +84,8 @@ bugs! {
     ControllerServesStoredAcls,
     /// A broker adds the ACLs of a snapshot to those that it had.
     SnapshotKeepsRevokedAcls,
+    /// A controller that knows no leader accepts the SCRAM users that it was formatted with.
+    LeaderlessControllerAcceptsInitialUsers,
     /// A restarted controller votes while the leader's lease may still rely on it.
     VoteImmediatelyAfterRestart,
     /// A broker that restarts quickly is taken for its previous incarnation.

@@ -5,7 +5,8 @@ use std::{future, mem};
 use clap::Subcommand;
 
 use crate::{
-    Context, Error, acl, cluster, config, consume, group, perf, probe, produce, quota, topic, txn,
+    Context, Error, acl, cluster, config, consume, group, perf, probe, produce, quota, token,
+    topic, txn, user,
 };
 
 /// A parsed client command.
@@ -30,6 +31,10 @@ pub enum Command {
     Quota(quota::Quota),
     /// List, add and remove ACLs, and show why an access is allowed or denied.
     Acl(acl::Acl),
+    /// List, set and delete the SCRAM users.
+    User(user::User),
+    /// Create, list, renew and expire delegation tokens.
+    Token(token::Token),
     /// Show the cluster's id, brokers, features, health and quorum.
     Cluster(cluster::Cluster),
     /// Check on its admin port that a node is alive, is ready, or can be stopped.
@@ -53,6 +58,8 @@ impl Command {
             Self::Config(config) => cancel_on_stop(context, |context| config.run(context)).await,
             Self::Acl(acl) => cancel_on_stop(context, |context| acl.run(context)).await,
             Self::Quota(quota) => cancel_on_stop(context, |context| quota.run(context)).await,
+            Self::User(user) => cancel_on_stop(context, |context| user.run(context)).await,
+            Self::Token(token) => cancel_on_stop(context, |context| token.run(context)).await,
             Self::Cluster(cluster) => {
                 let is_endless = cluster.is_endless();
                 match cancel_on_stop(context, |context| cluster.run(context)).await {

@@ -17,6 +17,7 @@ mod group;
 mod offset_lookup;
 mod outcomes;
 mod output;
+mod password;
 mod perf;
 mod printable;
 mod probe;
@@ -28,8 +29,10 @@ mod reassignments;
 mod setting;
 mod time;
 mod timeout;
+mod token;
 mod topic;
 mod txn;
+mod user;
 mod wait;
 
 pub use cluster::read_backup;

@@ -11,6 +11,7 @@ use protocol::{
     api::alter_user_scram_credentials::{
         AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     },
+    bug,
 };
 
 use super::Controller;
@@ -81,7 +82,9 @@ impl Controller {
     #[must_use]
     pub fn initial_users(&self) -> Option<Arc<ClusterImage>> {
         let has_metadata = self.image().features().level(MetadataVersion::FEATURE) > 0;
-        (!has_metadata).then(|| self.initial_users.clone())
+        let is_needed = !has_metadata
+            || bug!(LeaderlessControllerAcceptsInitialUsers) && self.leader().is_none();
+        is_needed.then(|| self.initial_users.clone())
     }
 }
 

@@ -99,7 +99,7 @@ fn features(tools: &mut Tools<'_>) -> Result<()> {
     tools.refused(FEATURES, &format!("downgrade {level_2}"), "might delete metadata")?;
     tools.run(FEATURES, &format!("downgrade --unsafe {level_2}"), &[])?;
     tools.refused(CLIENT_METRICS, "--alter --name all --interval 200", "metadata.version 2")?;
-    tools.run(FEATURES, "upgrade --feature ottla.metadata.version=3", &["was upgraded to 3"])?;
+    tools.run(FEATURES, "upgrade --feature ottla.metadata.version=4", &["was upgraded to 4"])?;
     let listed = tools.run(CLIENT_METRICS, "--list", &[])?;
     ensure!(listed.trim().is_empty(), "the downgrade left the subscriptions {listed}");
     Ok(())

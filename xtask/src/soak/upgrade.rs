@@ -1,6 +1,6 @@
 //! A rolling upgrade from the released commit to this build, under the soak's producers and
 //! consumers. No acknowledged record may be lost, duplicated or reordered. Transactions and
-//! `metadata.version` 3 must be refused until the upgrade is finalized, and work afterwards.
+//! `metadata.version` 3 and 4 must be refused until the upgrade is finalized, and work afterwards.
 
 mod commands;
 mod metadata_version;
@@ -96,6 +96,8 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     await_progress(&mut clients).context("with transactions enabled")?;
     metadata_version::raise_and_reassign(soak, &nodes, &mut clients).context("at level 3")?;
     context.log.note("metadata.version 3: a replica was removed, copied again and made leader")?;
+    metadata_version::raise_and_add_user(&nodes, &mut clients).context("at level 4")?;
+    context.log.note("metadata.version 4: a user and a quota were stored")?;
     Verdict::from_files(&clients.finish()?)
 }
 

@@ -13,6 +13,7 @@ use crate::{
     cli::{Error, Process, configuration::Configuration},
     config::{BrokerConfig, ClusterId, Loaded},
     node::identity::store_path,
+    security::initial_credential,
 };
 
 /// The flags that describe the new cluster.
@@ -137,6 +138,9 @@ pub(super) fn format_controller(
     });
     let cluster_id = layout.cluster_id.clone();
     let format = Format { cluster_id, key: key(node), voters: voters.collect() };
-    let (path, records) = (store_path(&configs[&node.id]), layout.metadata_records());
+    let (path, mut records) = (store_path(&configs[&node.id]), layout.metadata_records());
+    for user in &configs[&node.id].initial_users {
+        records.push(initial_credential(user, &*env.entropy).map_err(io::Error::other)?.into());
+    }
     format_with_records(&*env.stores, &path, &format, &records).map_err(io::Error::other)
 }

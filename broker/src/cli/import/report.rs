@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt, io};
 
-use import::{Layout, Node, Plan, Problem, Topic};
+use import::{Layout, Node, Plan, Topic};
 use serde::Serialize;
 
 use super::Format;
@@ -181,8 +181,8 @@ fn list(label: &str, lines: &[String]) -> String {
 }
 
 /// Prints the problems, and returns the command's error.
-pub(super) fn refusal(problems: &[Problem], format: Format, process: &mut Process) -> Error {
-    let problems: Vec<_> = problems.iter().map(Problem::to_string).collect();
+pub(super) fn refusal(problems: &[impl ToString], format: Format, process: &mut Process) -> Error {
+    let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
     let printed = match format {
         Format::Table => write!(process.warnings, "{}", list("problem", &problems)),
         Format::Json => print_json(&BTreeMap::from([("problems", &problems)]), process),

@@ -54,6 +54,10 @@ metadata::config_keys! {
     /// `controller.quorum.voters` bootstrap a new quorum. This keeps controllers that have all lost
     /// their disks from starting an empty cluster while those brokers are down.
     "ottla.quorum.bootstrap.brokers": List = "";
+    /// The SCRAM users of a new cluster, as for `ottla format --add-scram`, separated by spaces:
+    /// `SCRAM-SHA-512=[name=admin,password=secret]`. Give every initial controller the same. It is
+    /// read only when a controller is formatted, or formats itself.
+    "ottla.scram.initial.users": Password = null;
     /// The time within which a new connection to a SASL listener must log in, in milliseconds.
     "ottla.sasl.login.timeout.ms": Int = "10000", at_least(1);
     /// The number of metadata log entries between two snapshots.

@@ -18,7 +18,17 @@ pub(super) fn expect_success(nodes: &Nodes, words: &[&str], input: &str) -> Resu
 
 /// Runs a command that the cluster must refuse, with an error that contains `reason`.
 pub(super) fn expect_refusal(nodes: &Nodes, words: &[&str], reason: &str) -> Result<()> {
-    let Output { status, stderr, .. } = run(nodes, words, "")?;
+    expect_refusal_with_input(nodes, words, "", reason)
+}
+
+/// Like [`expect_refusal`], with text on standard input.
+pub(super) fn expect_refusal_with_input(
+    nodes: &Nodes,
+    words: &[&str],
+    input: &str,
+    reason: &str,
+) -> Result<()> {
+    let Output { status, stderr, .. } = run(nodes, words, input)?;
     let (command, error) = (words.join(" "), String::from_utf8_lossy(&stderr));
     ensure!(
         status.code() == Some(REFUSED) && error.contains(reason),

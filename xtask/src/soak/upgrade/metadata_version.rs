@@ -1,7 +1,7 @@
-//! `metadata.version` 3 in a rolling upgrade. A released node cannot read its records, so nothing
-//! may write one until every node is upgraded and the level is raised.
+//! `metadata.version` 3 and 4 in a rolling upgrade. A released node cannot read their records, so
+//! nothing may write one until every node is upgraded and the level is raised.
 
-use super::commands::{expect_refusal, expect_success};
+use super::commands::{expect_refusal, expect_refusal_with_input, expect_success};
 use super::{Clients, PHASE_TIMEOUT, POLL_INTERVAL, RECOVERY_TIMEOUT, Soak, TOPIC, await_progress};
 use crate::cluster::Nodes;
 use anyhow::{Result, ensure};
@@ -10,6 +10,10 @@ use std::time::Instant;
 const RAISE: [&str; 4] = ["cluster", "upgrade", "--feature", "metadata.version=3"];
 const CONFIGURE_GROUP: [&str; 5] =
     ["config", "set", "group", "other", "consumer.session.timeout.ms=50000"];
+
+const RAISE_TO_4: [&str; 4] = ["cluster", "upgrade", "--feature", "metadata.version=4"];
+const SET_USER: [&str; 3] = ["user", "set", "alice"];
+const SET_QUOTA: [&str; 5] = ["quota", "set", "--user", "alice", "producer_byte_rate=1000000"];
 
 /// The advice in every refusal for the level.
 const REMEDY: &str = "ottla cluster upgrade";
@@ -27,7 +31,24 @@ pub(super) fn check_unsupported(nodes: &Nodes) -> Result<()> {
 
 fn check_disabled(nodes: &Nodes) -> Result<()> {
     expect_refusal(nodes, &reassign("2,3"), REMEDY)?;
+    check_security_disabled(nodes)?;
     expect_refusal(nodes, &CONFIGURE_GROUP, REMEDY)
+}
+
+fn check_security_disabled(nodes: &Nodes) -> Result<()> {
+    expect_refusal_with_input(nodes, &SET_USER, "password", REMEDY)?;
+    expect_refusal(nodes, &SET_QUOTA, REMEDY)
+}
+
+/// Raises the level from 3 to 4, and stores a user and a quota.
+pub(super) fn raise_and_add_user(nodes: &Nodes, clients: &mut Clients) -> Result<()> {
+    check_security_disabled(nodes)?;
+    expect_success(nodes, &RAISE_TO_4, "")?;
+    expect_success(nodes, &SET_USER, "password")?;
+    expect_success(nodes, &SET_QUOTA, "")?;
+    let users = expect_success(nodes, &["user", "list"], "")?;
+    ensure!(users.contains("alice"), "the new user is not listed: {users}");
+    await_progress(clients)
 }
 
 /// Raises the level once every node is upgraded. Broker 1 then gives up a partition, copies the log

@@ -1,0 +1,17 @@
+//! A controller accepts the users that it was formatted with whenever it knows no leader.
+//!
+//! It needs them only until it has its first metadata, to form the quorum. Later, each restart or
+//! election would let a deleted initial user log in again, or one with its first password.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::CREDENTIALS_REVOKED;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::LeaderlessControllerAcceptsInitialUsers,
+    title: "A controller without a leader accepts its initial users",
+    tier: Tier::Canary,
+    hunting_ground: "revoked_credential_stays_revoked",
+    properties: &[CREDENTIALS_REVOKED],
+};
