@@ -13,7 +13,7 @@ use std::{
 use bytes::Bytes;
 use client::env::Clock;
 use metadata::{RecordBatch, record::QuorumGeneration};
-use protocol::{BrokerId, ErrorCode, Stored, Timestamp};
+use protocol::{BrokerId, ErrorCode, Secret, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
@@ -93,7 +93,7 @@ pub(crate) struct MetadataPolls {
     clock: Arc<dyn Clock>,
     waiting: Semaphore,
     /// The most recently encoded snapshot, and its index.
-    snapshot: Mutex<Option<(i64, Bytes)>>,
+    snapshot: Mutex<Option<(i64, Secret<Bytes>)>>,
 }
 
 impl MetadataPolls {
@@ -152,10 +152,12 @@ impl MetadataPolls {
         if let Some((index, bytes)) = &*last
             && self.published.has_changes_after(*index)
         {
-            return (*index, bytes.clone());
+            return (*index, bytes.expose().clone());
         }
         let level = applied.image.metadata_version();
         let batch = RecordBatch::pack(&applied.image.to_records(), level);
-        last.insert((applied.index(), batch.to_bytes())).clone()
+        let bytes = batch.to_bytes();
+        *last = Some((applied.index(), Secret::new(bytes.clone())));
+        (applied.index(), bytes)
     }
 }

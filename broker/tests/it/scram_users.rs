@@ -94,6 +94,7 @@ async fn credential_is_neither_served_nor_logged() {
     assert_eq!(client.call(0, &request).await.results[0].error_code, ErrorCode::None);
     node.log().wait_for_line(&["SCRAM credential set", "dave", "User:admin"]).await;
     assert_eq!(node.log().find_line(&[SALT]), None);
+    assert!(!format!("{:?}", node.node()).contains(SALT));
 
     let mut served = bytes::BytesMut::new();
     let metadata = client.call(0, &DescribeMetadataRequest::default()).await;

@@ -17,11 +17,17 @@ pub(crate) struct IncomingSnapshot {
     transfer: Option<Transfer>,
 }
 
-#[derive(Debug)]
 struct Transfer {
     ballot: Ballot,
     description: SnapshotDescription,
     bytes: BytesMut,
+}
+
+/// Hides the bytes, which hold credentials.
+impl std::fmt::Debug for Transfer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Transfer({} bytes)", self.bytes.len())
+    }
 }
 
 impl IncomingSnapshot {
