@@ -19,4 +19,4 @@ pub(crate) use node_tls::{ListenerTls, NodeTls};
 pub(crate) use principal::Principal;
 pub(crate) use protocol::acl::{Operation, ResourceType};
 pub(crate) use resource::Resource;
-pub(crate) use scram_users::{OwnLogins, derive_scram_keys, initial_credential, scram_credential};
+pub(crate) use scram_users::{derive_scram_keys, initial_credential, scram_credential};

@@ -245,7 +245,7 @@ scenarios! {
     SASL_SESSIONS on (sasl::short_sessions) {
         sasl::session_is_renewed_with_requests_in_flight_or_expires,
     }
-    CREDENTIALS on (credentials::scram_between_nodes) {
+    CREDENTIALS on (credentials::scram_between_brokers) {
         credentials::revoked_credential_stays_revoked,
     }
     ACLS on (acls::separate_controllers) {

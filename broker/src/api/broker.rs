@@ -18,7 +18,7 @@ use crate::{
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
-    security::{Audit, Authenticator, Authorizer, OwnLogins, TokenSigner, quota::QuotaManager},
+    security::{Audit, Authenticator, Authorizer, TokenSigner, quota::QuotaManager},
 };
 
 /// The components that request handlers use, by layer.
@@ -38,7 +38,6 @@ pub(crate) struct Broker {
     pub(crate) tls: Arc<crate::security::NodeTls>,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,
-    pub(crate) own_logins: OwnLogins,
     /// Present if delegation tokens are enabled.
     pub(crate) token_signer: Option<Arc<TokenSigner>>,
     pub(crate) cluster: Arc<ClusterView>,

@@ -17,7 +17,6 @@ pub(crate) struct StoredLogins<'a> {
     broker: &'a Broker,
     image: Arc<ClusterImage>,
     is_loaded: bool,
-    kind: ListenerKind,
 }
 
 impl Broker {
@@ -35,7 +34,7 @@ impl Broker {
                 (self.cluster.metadata.owned_image(), is_loaded)
             }
         };
-        StoredLogins { broker: self, image, is_loaded, kind }
+        StoredLogins { broker: self, image, is_loaded }
     }
 }
 
@@ -48,12 +47,6 @@ impl StoredLogins<'_> {
 
     /// A user's credential.
     pub(crate) fn scram_credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential> {
-        if !self.is_loaded
-            && self.kind == ListenerKind::Controller
-            && let Some(own) = self.broker.own_logins.credential(algorithm, name)
-        {
-            return Some(own);
-        }
         scram_credential(&self.image, algorithm, name)
     }
 

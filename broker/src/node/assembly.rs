@@ -21,7 +21,7 @@ use crate::{
     network::SocketServer,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authenticator, NodeTls, OwnLogins, TokenSigner, quota::QuotaManager},
+    security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -92,7 +92,6 @@ pub(super) fn assemble(
             config.request_timeout,
             shutdown.draining.clone(),
         ),
-        own_logins: OwnLogins::new(&config, &*env.entropy),
         token_signer: TokenSigner::new(&config.delegation_tokens),
         read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
         verifier: TransactionVerifier::new(

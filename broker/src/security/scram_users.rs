@@ -8,40 +8,7 @@ use protocol::{
 };
 use sasl::scram::{self, Algorithm, Credential};
 
-use crate::config::{BrokerConfig, InitialPassword, InitialUser};
-
-/// The SCRAM logins with which a controller connects to the others. Until it has metadata, it also
-/// accepts them: a new or wiped controller gets that metadata from a leader that must log in first.
-#[derive(Debug)]
-pub(crate) struct OwnLogins(Vec<(Algorithm, String, Credential)>);
-
-impl OwnLogins {
-    /// Takes milliseconds of CPU time for each login.
-    pub(crate) fn new(config: &BrokerConfig, entropy: &dyn Entropy) -> Self {
-        let mut logins = Vec::new();
-        for listener in config.controller_listener_names.iter().filter(|_| config.roles.controller)
-        {
-            for algorithm in Algorithm::ALL {
-                if let Ok(entry) = config.sasl.node_jaas(listener, algorithm.mechanism())
-                    && entry.module == algorithm.mechanism().login_module()
-                    && let Some((name, password)) =
-                        entry.option("username").zip(entry.option("password"))
-                {
-                    let (password, salt) = (password.as_bytes(), random_salt(entropy));
-                    let credential =
-                        Credential::from_password(algorithm, password, salt, scram::ITERATIONS_MIN);
-                    logins.push((algorithm, name.to_owned(), credential));
-                }
-            }
-        }
-        Self(logins)
-    }
-
-    pub(crate) fn credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential> {
-        let own = self.0.iter().find(|login| login.0 == algorithm && login.1 == name);
-        own.map(|(.., credential)| credential.clone())
-    }
-}
+use crate::config::{InitialPassword, InitialUser};
 
 /// A user's stored credential.
 pub(crate) fn scram_credential(

@@ -55,17 +55,14 @@ async fn password_is_set_changed_and_deleted() {
 }
 
 #[tokio::test]
-async fn nodes_of_a_new_cluster_log_in_to_each_other_with_scram() {
+async fn brokers_of_a_new_cluster_log_in_to_each_other_with_scram() {
     let jaas = "org.apache.kafka.common.security.scram.ScramLoginModule required \
                 username=\"node\" password=\"n\";";
     let mut hosts = cluster::three_hosts(&[]);
     for host in &mut hosts {
         let settings = [
             "ottla.scram.initial.users=SCRAM-SHA-512=[name=node,password=n]",
-            "listener.name.controller.sasl.enabled.mechanisms=SCRAM-SHA-512",
-            "sasl.mechanism.controller.protocol=SCRAM-SHA-512",
             "sasl.mechanism.inter.broker.protocol=SCRAM-SHA-512",
-            &format!("listener.name.controller.scram-sha-512.sasl.jaas.config={jaas}"),
             &format!("listener.name.broker.scram-sha-512.sasl.jaas.config={jaas}"),
         ];
         secure(host, &settings);

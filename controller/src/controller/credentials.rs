@@ -77,8 +77,8 @@ impl Controller {
         self.decide(|image, _| Decision::unchanged(Arc::new(image.clone()))).await
     }
 
-    /// The users that this node was formatted with, until it has applied its first metadata. Nodes
-    /// that log in to each other with SCRAM need them to elect the leader that writes that metadata.
+    /// The users that this node was formatted with, until it has applied its first metadata. Brokers
+    /// that log in with SCRAM need them: the first request of one makes the leader write that metadata.
     #[must_use]
     pub fn initial_users(&self) -> Option<Arc<ClusterImage>> {
         let has_metadata = self.image().features().level(MetadataVersion::FEATURE) > 0;

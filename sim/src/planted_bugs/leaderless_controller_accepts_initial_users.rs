@@ -1,6 +1,6 @@
 //! A controller accepts the users that it was formatted with whenever it knows no leader.
 //!
-//! It needs them only until it has its first metadata, to form the quorum. Later, each restart or
+//! It needs them only until it has its first metadata, to admit the brokers. Later, each restart or
 //! election would let a deleted initial user log in again, or one with its first password.
 
 use protocol::Bug;

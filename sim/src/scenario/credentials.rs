@@ -1,4 +1,4 @@
-//! Scenarios of stored credentials, on a cluster whose nodes log in to each other with SCRAM.
+//! Scenarios of stored credentials, on a cluster whose brokers log in to each other with SCRAM.
 //!
 //! Alice and Bob are initial users. Alice is deleted, a delegation token is deleted, and then Bob
 //! gets a new password, which shows that a node has applied all three changes.
@@ -29,7 +29,7 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(2);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn scram_between_nodes() -> ClusterSpec {
+pub(super) fn scram_between_brokers() -> ClusterSpec {
     let users =
         ["node", "alice", "bob"].map(|user| format!("{MECHANISM}=[name={user},password=first]"));
     let jaas = "org.apache.kafka.common.security.scram.ScramLoginModule required \
@@ -38,8 +38,7 @@ pub(super) fn scram_between_nodes() -> ClusterSpec {
         .with_security()
         .with_snapshots(SNAPSHOT_ENTRIES, 1)
         .with(format!("ottla.scram.initial.users={}", users.join(" ")))
-        .with(format!("listener.name.controller.sasl.enabled.mechanisms={MECHANISM}"))
-        .with(format!("sasl.mechanism.controller.protocol={MECHANISM}"))
+        .with(format!("listener.name.controller.sasl.enabled.mechanisms=PLAIN,{MECHANISM}"))
         .with(format!("sasl.mechanism.inter.broker.protocol={MECHANISM}"))
         .with(format!("listener.name.controller.scram-sha-256.sasl.jaas.config={jaas}"))
         .with(format!("listener.name.broker.scram-sha-256.sasl.jaas.config={jaas}"))
