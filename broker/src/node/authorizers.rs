@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use controller::Controller;
+use sasl::Mechanism;
 use tokio::task::JoinHandle;
+use tracing::warn;
 
 use crate::{
     api::Broker,
     config::BrokerConfig,
-    security::{Audit, Authorizer},
+    security::{Audit, Authorizer, Principal},
 };
 
 /// The authorizers of the broker and of the controller. A node with one role has only one.
@@ -33,6 +35,16 @@ pub(super) fn load_controller_acls(broker: &Broker) -> Option<JoinHandle<()>> {
         return None;
     }
     let authorizer = Arc::clone(&broker.controller_authorizer);
+    if let Some(own) = own_principal(&broker.config)
+        && !broker.config.is_quorum_of_one
+        && !authorizer.is_super_user(&own)
+    {
+        warn!(
+            principal = own.as_str(),
+            "this controller's principal is not in super.users; unless the other controllers list \
+             it, their quorum cannot form after a restart"
+        );
+    }
     let shutdown = broker.shutdown.draining.clone();
     Some(broker.env.quorum_runtime.spawn(async move {
         tokio::select! {
@@ -41,4 +53,12 @@ pub(super) fn load_controller_acls(broker: &Broker) -> Option<JoinHandle<()>> {
             () = authorizer.load() => {}
         }
     }))
+}
+
+/// The principal with which this node connects to controllers, if it logs in with a user name.
+fn own_principal(config: &BrokerConfig) -> Option<Principal> {
+    let mechanism = config.static_overrides.get("sasl.mechanism.controller.protocol")?;
+    let listener = config.controller_listener_names.first()?;
+    let login = config.sasl.node_jaas(listener, Mechanism::from_name(mechanism)?).ok()?;
+    login.option("username").map(Principal::user)
 }
