@@ -82,7 +82,7 @@ impl Dev {
         let (events, event_receiver) = mpsc::channel(EVENTS_MAX);
         let mut nodes = Vec::new();
         for id in layout.ids() {
-            nodes.push(NodeProcess::new(id, layout.settings(id), log.clone(), events.clone()));
+            nodes.push(NodeProcess::new(id, &layout, log.clone(), events.clone()));
         }
         let mut cluster = Cluster {
             nodes,

@@ -73,13 +73,14 @@ fn java(bootstrap: &str, authority: &Path, password: &str) -> String {
     )
 }
 
+/// Uses PLAIN, because the SCRAM of librdkafka before 2.6.1, as in many builds of kcat, is refused.
 fn librdkafka(bootstrap: &str, authority: &Path, password: &str) -> String {
     let authority = authority.display();
     format!(
         "bootstrap.servers={bootstrap}\n\
          security.protocol=SASL_SSL\n\
          ssl.ca.location={authority}\n\
-         sasl.mechanism=SCRAM-SHA-512\n\
+         sasl.mechanism=PLAIN\n\
          sasl.username={USER}\n\
          sasl.password={password}\n"
     )

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use protocol::Secret;
+
 use super::{
     super::{Error, start::console_url},
     credentials::{AUTHORITY_FILE, Credentials, KEY_STORE_FILE, NODE_SUBJECT, USER},
@@ -19,6 +21,9 @@ const ADMIN_PORT_OFFSET: u16 = 2000;
 
 /// The offset of a secure cluster's inter-broker port from its broker port.
 const INTERNAL_PORT_OFFSET: u16 = 3000;
+
+/// The variable of the key that lists the users of PLAIN.
+const PLAIN_USERS_VARIABLE: &str = "OTTLA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG";
 
 /// A larger quorum tolerates more failures, which is of no use on one machine.
 const CONTROLLERS_MAX: u16 = 3;
@@ -191,6 +196,20 @@ impl Layout {
         settings
     }
 
+    /// The settings that hold a secret, as environment variables. Other users of the machine can
+    /// read a process's arguments, but not its environment.
+    pub(super) fn environment(&self) -> Vec<(&'static str, Secret<String>)> {
+        let plain_users = |credentials: &Credentials| {
+            let entry = format!(
+                "org.apache.kafka.common.security.plain.PlainLoginModule required \
+                 user_{USER}=\"{}\";",
+                credentials.password.expose()
+            );
+            (PLAIN_USERS_VARIABLE, Secret::new(entry))
+        };
+        self.credentials.iter().map(plain_users).collect()
+    }
+
     /// The configuration that a node's process will load, and the user with which a secure cluster
     /// is formatted.
     pub(super) fn config(&self, id: u16) -> Result<BrokerConfig, Error> {
@@ -199,13 +218,16 @@ impl Layout {
             format!("ottla.scram.initial.users=SCRAM-SHA-512=[name={USER},password={password}]")
         });
         let sets = user.into_iter().chain(self.settings(id)).collect();
-        let sources = Sources { sets, ..Sources::default() };
+        let environment = self.environment().into_iter();
+        let environment =
+            environment.map(|(name, value)| (name.to_owned(), value.expose().clone())).collect();
+        let sources = Sources { environment, sets, ..Sources::default() };
         Ok(BrokerConfig::load(&sources)?.config)
     }
 }
 
-/// Clients log in with SCRAM, and nodes use mutual TLS. These settings become command-line
-/// arguments, which other users of the machine can read, so they hold no secret.
+/// Clients log in with SCRAM or PLAIN, and nodes use mutual TLS. These settings become command-line
+/// arguments, so they hold no secret.
 fn security_settings(credentials: &Credentials) -> Vec<String> {
     let fixed = [
         "listener.security.protocol.map=CLIENTS:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL",
@@ -215,7 +237,7 @@ fn security_settings(credentials: &Credentials) -> Vec<String> {
         "ssl.truststore.type=PEM",
         "listener.name.internal.ssl.client.auth=required",
         "listener.name.controller.ssl.client.auth=required",
-        "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     ];
     let own = [

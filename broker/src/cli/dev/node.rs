@@ -7,9 +7,13 @@ use std::{
     thread,
 };
 
+use protocol::Secret;
 use tokio::{sync::mpsc, time::Instant};
 
-use super::super::{Error, attached, logging::LogFormat};
+use super::{
+    super::{Error, attached, logging::LogFormat},
+    layout::Layout,
+};
 
 /// Output of a node's process.
 #[derive(Debug)]
@@ -25,6 +29,7 @@ pub(super) enum Event {
 pub(super) struct NodeProcess {
     pub(super) id: u16,
     settings: Vec<String>,
+    environment: Vec<(&'static str, Secret<String>)>,
     log: Option<String>,
     events: mpsc::Sender<Event>,
     child: Option<Child>,
@@ -38,11 +43,20 @@ impl NodeProcess {
     /// Creates a node without starting its process.
     pub(super) fn new(
         id: u16,
-        settings: Vec<String>,
+        layout: &Layout,
         log: Option<String>,
         events: mpsc::Sender<Event>,
     ) -> Self {
-        Self { id, settings, log, events, child: None, is_serving: false, restarts_at: None }
+        Self {
+            id,
+            settings: layout.settings(id),
+            environment: layout.environment(),
+            log,
+            events,
+            child: None,
+            is_serving: false,
+            restarts_at: None,
+        }
     }
 
     /// Spawns the node's process.
@@ -57,6 +71,7 @@ impl NodeProcess {
         for setting in &self.settings {
             command.args(["--set", setting]);
         }
+        command.envs(self.environment.iter().map(|(name, value)| (name, value.expose())));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // A separate process group, so that Ctrl-C reaches only the parent. The parent stops the
         // nodes by closing their standard input.

@@ -39,7 +39,8 @@ fn secure_cluster_serves_only_its_user_and_keeps_it_across_restarts() {
     assert_eq!(dev.line("security.protocol=").unwrap(), "SASL_SSL");
     dev.run(&format!("topic create orders {as_admin}"));
     // Without an authorizer, this fails with SECURITY_DISABLED.
-    dev.run(&format!("acl list {as_admin}"));
+    let librdkafka = files.join("librdkafka.properties");
+    dev.run(&format!("acl list --command-config {}", librdkafka.display()));
 
     let port: u16 = dev.bootstrap.rsplit(':').next().unwrap().parse().unwrap();
     for port in [port, port + 1000, port + 3000] {
