@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use protocol::Secret;
 use protocol::api::sasl_authenticate::SaslAuthenticateRequest;
 use protocol::api::sasl_handshake::SaslHandshakeRequest;
+use rcgen::{CertificateParams, KeyPair, PKCS_RSA_SHA256};
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::{ClientConfig, RootCertStore};
@@ -28,11 +29,14 @@ const SASL_VERSION: i16 = 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Listener {
     Plaintext,
+    /// With a P-256 certificate, which costs the node and the client about the same.
     Tls,
     MutualTls,
+    /// With a certificate of 2048 bits, which costs the node much more than the client.
+    RsaTls,
     /// PLAIN without TLS.
     Sasl,
-    /// PLAIN over TLS.
+    /// PLAIN over TLS, with the RSA certificate.
     SaslTls,
 }
 
@@ -46,19 +50,26 @@ pub(crate) struct SecuredNode {
 impl SecuredNode {
     /// Starts a node with new certificates and further `settings`, and creates the topic.
     pub(crate) fn start(program: &Path, directory: &Path, settings: &[&str]) -> Result<Self> {
-        let [port, controller, tls, mutual, sasl, sasl_tls] = free_ports()?;
+        let [port, controller, tls, mutual, rsa, sasl, sasl_tls] = free_ports()?;
         let authority = Authority::new("bench")?;
-        let [key_store, trust_store] = ["pem", "crt"].map(|kind| directory.with_extension(kind));
+        let [key_store, rsa_store, trust_store] =
+            ["pem", "rsa", "crt"].map(|kind| directory.with_extension(kind));
         let own = authority.issue("CN=node", &["127.0.0.1"])?;
         std::fs::write(&key_store, own.keystore_pem()).context("writing a key store")?;
-        std::fs::write(&trust_store, authority.certificate_pem())
-            .context("writing a certificate")?;
+        let rsa_key = KeyPair::generate_for(&PKCS_RSA_SHA256)?;
+        let rsa_certificate =
+            CertificateParams::new(["127.0.0.1".to_owned()])?.self_signed(&rsa_key)?.pem();
+        std::fs::write(&rsa_store, rsa_key.serialize_pem() + &rsa_certificate)
+            .context("writing a key store")?;
+        let trusted = authority.certificate_pem() + &rsa_certificate;
+        std::fs::write(&trust_store, &trusted).context("writing the trust store")?;
 
         let listeners = [
             ("PLAINTEXT", "PLAINTEXT", port),
             ("CONTROLLER", "PLAINTEXT", controller),
             ("TLS", "SSL", tls),
             ("MUTUAL", "SSL", mutual),
+            ("RSA", "SSL", rsa),
             ("SASL", "SASL_PLAINTEXT", sasl),
             ("SASL_TLS", "SASL_SSL", sasl_tls),
         ];
@@ -75,6 +86,8 @@ impl SecuredNode {
             format!("ssl.keystore.location={}", key_store.display()),
             "ssl.truststore.type=PEM".to_owned(),
             format!("ssl.truststore.location={}", trust_store.display()),
+            format!("listener.name.rsa.ssl.keystore.location={}", rsa_store.display()),
+            format!("listener.name.sasl_tls.ssl.keystore.location={}", rsa_store.display()),
             "listener.name.mutual.ssl.client.auth=required".to_owned(),
             "sasl.enabled.mechanisms=PLAIN".to_owned(),
             format!("listener.name.sasl.plain.sasl.jaas.config={jaas}"),
@@ -84,11 +97,12 @@ impl SecuredNode {
         let mut server = Server::ottla_at(program, directory, [port, controller], &all)?;
         server.wait_until_ready(1)?;
 
-        let [anonymous, identified] = client_configs(&authority)?;
+        let [anonymous, identified] = client_configs(&authority, &trusted)?;
         let mut node = Self::with_topic(server)?;
         node.listeners.extend([
             (Listener::Tls, (tls, Some(Arc::clone(&anonymous)))),
             (Listener::MutualTls, (mutual, Some(identified))),
+            (Listener::RsaTls, (rsa, Some(Arc::clone(&anonymous)))),
             (Listener::Sasl, (sasl, None)),
             (Listener::SaslTls, (sasl_tls, Some(anonymous))),
         ]);
@@ -134,9 +148,11 @@ pub(crate) fn log_in(connection: &mut Connection, password: &str) -> Result<bool
 
 /// The settings of a client without a certificate, and of one with. Neither resumes sessions, so
 /// every connection has a full handshake.
-fn client_configs(authority: &Authority) -> Result<[Arc<ClientConfig>; 2]> {
+fn client_configs(authority: &Authority, trusted: &str) -> Result<[Arc<ClientConfig>; 2]> {
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_slice(authority.certificate_pem().as_bytes())?)?;
+    for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
+        roots.add(certificate?)?;
+    }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?

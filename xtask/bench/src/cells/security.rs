@@ -1,13 +1,14 @@
 //! The cost of TLS, logins and ACLs. Each cell compares a node that uses the feature with one that
 //! does not, in the same run.
 
-mod logins;
+mod flood;
+mod handshakes;
 mod throughput;
 
 use crate::cell::{Cell, CellResults};
 
 pub(crate) fn cells() -> Vec<Cell> {
-    [throughput::cells(), logins::cells()].into_iter().flatten().collect()
+    [throughput::cells(), handshakes::cells(), flood::cells()].into_iter().flatten().collect()
 }
 
 /// Says what the column `ceiling` holds, which in other groups is the stub.
