@@ -18,7 +18,9 @@ ARG OTTLA_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
     OTTLA_COMMIT="$OTTLA_COMMIT" cargo build --locked --release --package broker --bin ottla \
-    && install -D --strip target/release/ottla /rootfs/usr/local/bin/ottla
+    && install -D --strip target/release/ottla /rootfs/usr/local/bin/ottla \
+    && install -d /rootfs/usr/share/doc/ottla \
+    && cargo xtask notices >/rootfs/usr/share/doc/ottla/third-party-notices.txt
 
 # A new volume takes the owner of its mount point. /var/lib/kafka/data is the volume of Kafka's images.
 RUN install -d -o 1000 -g 1000 /rootfs/var/lib/ottla /rootfs/var/lib/kafka/data \

@@ -58,6 +58,13 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// `cargo xtask notices`, for the container image.
+pub(crate) fn print_notices(arguments: &[String]) -> Result<ExitCode> {
+    ensure!(arguments.is_empty(), "notices takes no arguments");
+    print!("{}", notices::collect(&Project::locate()?)?);
+    Ok(ExitCode::SUCCESS)
+}
+
 fn release_build(project: &Project, toolchain: &Toolchain) -> Command {
     let mut build = toolchain.cargo(BuildMode::Real, "build");
     build.args(["--release", "--locked", "--package", "broker", "--bin", "ottla"]);

@@ -76,6 +76,7 @@ cargo xtask COMMAND
                            at random; by default for ten minutes, with a fresh release build
   dist [--ottla FILE]      build the tarball and the Debian package into target/dist, from a release
                            build or from FILE
+  notices                  print the licences of the crates in the binary, as the packages have them
   api-snapshot             regenerate xtask/released-api from the released commit
   fix                      apply clippy's suggestions and format the sources
 ";
@@ -103,6 +104,7 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "sim" => sim::run(rest),
         "soak" => soak::run(rest),
         "dist" => dist::run(rest),
+        "notices" => dist::print_notices(rest),
         "api-snapshot" => api_snapshot::run(rest),
         "fix" => fix::run(rest),
         "help" | "--help" | "-h" => {
