@@ -30,6 +30,8 @@ class Nodes:
     def __init__(self, root: Path, cleanup: ExitStack) -> None:
         self.root, self.cleanup = root, cleanup
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        # The size of each log at its node's last start.
+        self.log_starts: dict[int, int] = {}
         self.addresses: dict[tuple[int, str], str] = {}
 
     def address(self, node: int, name: str) -> str:
@@ -55,19 +57,22 @@ class Nodes:
     def start(self, node: int) -> None:
         command = [binary(), "start", "--strict", "--config", str(self.config(node))]
         with self.log(node).open("a") as output:
+            self.log_starts[node] = output.tell()
             process = subprocess.Popen(command, env={}, stdout=output, stderr=output)
         self.processes[node] = process
         self.cleanup.callback(process.wait)
         self.cleanup.callback(process.kill)
 
     def wait_until_running(self, node: int) -> None:
-        """Waits until the broker has started as often as its process."""
-
         def is_running() -> bool:
             assert self.processes[node].poll() is None, f"node {node} has exited"
-            return "broker is running" in self.log(node).read_text().rpartition(" starting ")[2]
+            return b"broker is running" in self.log(node).read_bytes()[self.log_starts[node] :]
 
         wait_until(f"node {node} runs", is_running)
+
+    def kill(self, node: int) -> None:
+        self.processes[node].kill()
+        self.processes[node].wait()
 
     def stop(self, node: int) -> None:
         self.processes[node].send_signal(signal.SIGTERM)

@@ -49,9 +49,9 @@ class Stores:
         authority = "-CA ca.crt -CAkey ca.key -CAcreateserial -extfile extensions"
         self.run(f"openssl x509 -req -in {name}.csr {authority} -out {name}.crt")
 
-    def with_openssl(self, name: str) -> None:
+    def with_openssl(self, common_name: str, name: str = "") -> None:
         """Writes NAME.key, NAME.crt, the PEM store NAME.pem and the PKCS12 store NAME.p12."""
-        subject = f"-subj /O=Example/CN={name}"
+        subject, name = f"-subj /O=Example/CN={common_name}", name or common_name
         self.run(f"openssl req {EC_KEY} -nodes {subject} -keyout {name}.key -out {name}.csr")
         self.sign(name)
         key = self.run(f"openssl pkcs8 -topk8 -in {name}.key -passout pass:{KEY_PASSWORD}")
