@@ -4,8 +4,8 @@ metadata::config_keys! {
     /// Settings that Kafka has no key for.
     pub(crate) OTTLA;
 
-    /// The `host:port` of the admin port, which serves metrics, health checks and the console
-    /// without authentication. The port is off unless this is set.
+    /// The `host:port` of the admin port, which serves metrics, health checks and the console. It
+    /// asks for no login unless ACLs are on. The port is off unless this is set.
     "ottla.admin.listener": String = null;
     /// The free space on a log directory's disk, in bytes, below which the broker rejects produce
     /// requests there and hands leadership to replicas that have the same records. Below a quarter
