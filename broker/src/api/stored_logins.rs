@@ -51,7 +51,7 @@ impl StoredLogins<'_> {
     }
 
     /// The credential and the owner of a token that has not expired. The first call for a token
-    /// derives the credential, which takes milliseconds.
+    /// derives the credential, which takes too long for an async worker.
     pub(crate) fn delegation_token(
         &self,
         algorithm: Algorithm,

@@ -26,7 +26,7 @@ pub(crate) struct ListenerAuthenticator {
     /// Present if OAUTHBEARER is enabled.
     pub(crate) jwks: Option<Arc<JwksCache>>,
     pub(crate) metrics: LoginMetrics,
-    /// One signature check at a time for first logins, so that a flood takes at most one core.
+    /// One expensive check at a time for first logins, so that a flood takes at most one core.
     login_checks: Arc<Semaphore>,
     /// Connected clients have their own queue, or a flood would make their sessions expire.
     reauthentication_checks: Arc<Semaphore>,
@@ -89,9 +89,9 @@ impl Authenticator {
 }
 
 impl ListenerAuthenticator {
-    /// Waits for the turn to verify a token's signature. A connection waits here at most once at a
-    /// time, and a new one no longer than its login timeout.
-    pub(crate) async fn signature_permit(&self, is_reauthentication: bool) -> OwnedSemaphorePermit {
+    /// Waits for the turn to verify a bearer token, or to derive the credential of a delegation token.
+    /// A connection waits here at most once at a time, and a new one no longer than its login timeout.
+    pub(crate) async fn check_permit(&self, is_reauthentication: bool) -> OwnedSemaphorePermit {
         let checks = match is_reauthentication {
             true => &self.reauthentication_checks,
             false => &self.login_checks,

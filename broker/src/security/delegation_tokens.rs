@@ -15,6 +15,7 @@ use sasl::{
     Identity,
     scram::{self, Algorithm, Credential},
 };
+use tokio::sync::Semaphore;
 
 use super::Principal;
 use crate::{config::DelegationTokenSettings, runtime::blocking};
@@ -28,6 +29,8 @@ pub(crate) struct TokenSigner {
     /// The credentials of tokens that were named in a login. Each takes milliseconds to derive, so
     /// none is evicted while its token exists: repeating a login attempt must be cheap.
     credentials: Mutex<Credentials>,
+    /// One search for an HMAC at a time. Any user can start one, and syncs share the blocking pool.
+    searches: Arc<Semaphore>,
 }
 
 impl TokenSigner {
@@ -37,6 +40,7 @@ impl TokenSigner {
             key: settings.secret_key.clone()?,
             lifetimes: TokenLifetimes { max: settings.lifetime_max, renewal: settings.expiry_time },
             credentials: Mutex::default(),
+            searches: Arc::new(Semaphore::new(1)),
         }))
     }
 
@@ -53,7 +57,9 @@ impl TokenSigner {
         hmac: &Secret<Bytes>,
     ) -> Option<String> {
         let (signer, hmac) = (Arc::clone(self), hmac.clone());
+        let permit = Arc::clone(&self.searches).acquire_owned().await.expect("never closed");
         let search = blocking::spawn(move || {
+            let _permit = permit;
             let mut ids = image.delegation_tokens().map(|token| &token.token_id);
             ids.find(|id| signer.hmac(id) == hmac).cloned()
         });

@@ -5,7 +5,11 @@ use protocol::{Secret, Timestamp};
 
 use crate::{
     Mechanism, Nonce, oauthbearer, plain,
-    scram::{Algorithm, Credential, message::nonce_text, server::SentFirst},
+    scram::{
+        Algorithm, Credential,
+        message::{ClientFirst, nonce_text},
+        server::SentFirst,
+    },
 };
 
 /// The most characters of a claimed name that a [`Failure`] keeps for the log.
@@ -19,7 +23,8 @@ pub trait Accounts {
     /// A user's SCRAM credential.
     fn scram_credential(&self, algorithm: Algorithm, name: &str) -> Option<Credential>;
 
-    /// The SCRAM credential and the owner of a delegation token that has not expired.
+    /// The SCRAM credential and the owner of a delegation token that has not expired. It may run
+    /// PBKDF2.
     fn delegation_token(&self, algorithm: Algorithm, id: &str) -> Option<(Credential, Identity)>;
 
     /// Validates a bearer token.
@@ -171,6 +176,20 @@ impl Server {
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         self.mechanism
+    }
+
+    /// Whether [`Self::step`] may take milliseconds for this token, because it calls
+    /// [`Accounts::bearer_token`] or [`Accounts::delegation_token`]. Any other step takes a few hashes.
+    #[must_use]
+    pub fn is_expensive(&self, token: &[u8]) -> bool {
+        match &self.state {
+            State::Started(_) if self.mechanism.scram().is_some() => {
+                ClientFirst::parse(token).is_some_and(|first| first.is_token)
+            }
+            State::Started(_) => self.mechanism == Mechanism::OAuthBearer,
+            State::SentScramFirst(sent) => sent.is_token,
+            State::Ended => false,
+        }
     }
 
     /// Takes the client's next token. After a success or a failure, every token fails.

@@ -26,31 +26,34 @@ impl Login {
         server: Server,
         token: Secret<Bytes>,
     ) -> Option<(Server, ServerStep)> {
-        // PLAIN and SCRAM take a few hashes: no more time than any other small request.
-        if server.mechanism() != Mechanism::OAuthBearer {
+        // A password takes a few hashes: no more time than any other small request.
+        if !server.is_expensive(token.expose()) {
             return step(broker, &self.listener, self.connection.kind, server, &token);
+        }
+        if server.mechanism() != Mechanism::OAuthBearer {
+            return self.expensive_step(broker, server, token).await;
         }
         let jwks = self.listener.jwks.as_ref()?;
         let keys = jwks.keys();
-        let checked = self.verify_signature(broker, server.clone(), token.clone()).await?;
+        let checked = self.expensive_step(broker, server.clone(), token.clone()).await?;
         if matches!(&checked.1, ServerStep::Failure(it, _) if it.reason == Reason::UnknownSigningKey)
         {
             jwks.refresh_for_unknown_key().await;
             if !Arc::ptr_eq(&keys, &jwks.keys()) {
-                return self.verify_signature(broker, server, token).await;
+                return self.expensive_step(broker, server, token).await;
             }
         }
         Some(checked)
     }
 
-    /// Runs an OAUTHBEARER step off the async workers, which serve the connected clients.
-    async fn verify_signature(
+    /// Runs a step off the async workers, which serve the connected clients.
+    async fn expensive_step(
         &self,
         broker: &Arc<Broker>,
         server: Server,
         token: Secret<Bytes>,
     ) -> Option<(Server, ServerStep)> {
-        let permit = self.listener.signature_permit(self.principal().is_some()).await;
+        let permit = self.listener.check_permit(self.principal().is_some()).await;
         let (broker, listener) = (Arc::clone(broker), Arc::clone(&self.listener));
         let kind = self.connection.kind;
         let job = blocking::spawn(move || {

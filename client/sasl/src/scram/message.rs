@@ -8,7 +8,7 @@ const MESSAGE_BYTES_MAX: usize = 4 << 10;
 /// The GS2 header without channel binding or an authorization id.
 pub(super) const PLAIN_HEADER: &str = "n,,";
 
-pub(super) struct ClientFirst<'a> {
+pub(crate) struct ClientFirst<'a> {
     pub(super) header: &'a str,
     pub(super) authorization_id: Option<String>,
     /// The message without its header.
@@ -16,11 +16,11 @@ pub(super) struct ClientFirst<'a> {
     pub(super) name: String,
     pub(super) nonce: &'a str,
     /// Whether the name is the id of a delegation token.
-    pub(super) is_token: bool,
+    pub(crate) is_token: bool,
 }
 
 impl<'a> ClientFirst<'a> {
-    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
         let text = text(bytes)?;
         let (authorization_id, bare) = split_header(text)?;
         let mut attributes = bare.split(',');

@@ -19,7 +19,7 @@ use crate::{Accounts, Failure, Identity, Reason};
 pub(crate) struct SentFirst {
     algorithm: Algorithm,
     name: String,
-    is_token: bool,
+    pub(crate) is_token: bool,
     header: String,
     client_nonce: String,
     /// The client's nonce, followed by the server's.

@@ -34,6 +34,23 @@ fn a_wrong_user_and_a_wrong_password_get_the_same_message() {
     }
 }
 
+#[test]
+fn only_the_steps_of_token_logins_are_expensive() {
+    let tokens = [
+        Login::delegation_token(Algorithm::Sha256, "id", PASSWORD),
+        Login::oauth_bearer("of.tim", &Extensions::new()).unwrap(),
+    ];
+    let passwords = password_logins("tim", PASSWORD).map(|login| (login, false));
+    for (login, is_expensive) in passwords.into_iter().chain(tokens.map(|login| (login, true))) {
+        let mut server = Server::new(login.mechanism(), SERVER_NONCE);
+        let (_, first) = Client::start(&login, &CLIENT_NONCE);
+        assert_eq!(server.is_expensive(first.expose()), is_expensive, "{login:?}");
+        if let ServerStep::Challenge(_) = server.step(first.expose(), &accounts(&["tim"])) {
+            assert_eq!(server.is_expensive(b"any proof"), is_expensive, "{login:?}");
+        }
+    }
+}
+
 /// CVE-2017-12610: a client could authenticate as one user, and act as another.
 #[test]
 fn an_authorization_id_is_empty_or_the_authenticated_name() {
