@@ -109,6 +109,15 @@ impl ClusterImage {
         after.brokers() != self.brokers() || after.configs() != self.configs()
     }
 
+    /// Every reason why the security state prevents a downgrade of `metadata.version` to `level`, so
+    /// that an operator learns of them before deleting anything.
+    fn security_downgrade_blocker(&self, level: i16) -> Option<String> {
+        let quotas = self.quota_downgrade_blocker(level).map(str::to_owned);
+        let reasons =
+            [self.credentials_downgrade_blocker(level), self.acl_downgrade_blocker(level), quotas];
+        reasons.into_iter().flatten().reduce(|all, next| format!("{all} {next}"))
+    }
+
     fn validate_update(&self, update: &FeatureUpdate) -> Result<(), Refusal> {
         let FeatureUpdate { name, level, upgrade_type } = update;
         let invalid = |reason: &str| {
@@ -142,18 +151,8 @@ impl ClusterImage {
                  keeps the old controllers out.",
             );
         }
-        if name == MetadataVersion::FEATURE
-            && let Some(reason) = self.quota_downgrade_blocker(*level)
-        {
-            return invalid(reason);
-        }
         if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.credentials_downgrade_blocker(*level)
-        {
-            return invalid(&reason);
-        }
-        if *name == MetadataVersion::FEATURE
-            && let Some(reason) = self.acl_downgrade_blocker(*level)
+            && let Some(reason) = self.security_downgrade_blocker(*level)
         {
             return invalid(&reason);
         }

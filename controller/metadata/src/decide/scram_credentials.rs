@@ -156,17 +156,17 @@ impl ClusterImage {
         if level >= MetadataVersion::SECURITY.level() {
             return None;
         }
-        match (self.scram_users().len(), self.delegation_tokens().len()) {
-            (0, 0) => None,
-            (0, tokens) => Some(format!(
-                "A lower level cannot store delegation tokens, and the cluster has {tokens}. \
-                 Expire them first, with `ottla token expire`."
-            )),
-            (users, _) => Some(format!(
-                "A lower level cannot store SCRAM users, and the cluster has {users}. Delete them \
-                 first, with `ottla user delete`."
-            )),
-        }
+        let kinds = [
+            (self.scram_users().len(), "SCRAM users", "ottla user delete"),
+            (self.delegation_tokens().len(), "delegation tokens", "ottla token expire"),
+        ];
+        let reasons = kinds.into_iter().filter(|kind| kind.0 > 0).map(|(count, kind, command)| {
+            format!(
+                "A lower level cannot store {kind}, and the cluster has {count}. Delete them \
+                 first, with `{command}`."
+            )
+        });
+        reasons.reduce(|all, next| format!("{all} {next}"))
     }
 }
 
