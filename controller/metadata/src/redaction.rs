@@ -32,6 +32,7 @@ impl ClusterImage {
                 }
             }
         }
+        records.extend(self.redacted_scram_records());
         records.extend(self.acl_records());
         records.extend(self.client_quotas().to_records().map(MetadataRecord::from));
         let next_producer_id = self.next_producer_id();

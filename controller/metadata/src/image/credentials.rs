@@ -85,6 +85,14 @@ impl ClusterImage {
         self.credentials.users.get(name).into_iter().flat_map(|user| user.values())
     }
 
+    /// The records of all SCRAM credentials, without their salts and keys.
+    pub(crate) fn redacted_scram_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.credentials.users.values().flat_map(|user| user.values()).map(|it| {
+            let (name, mechanism, iterations) = (it.name.clone(), it.mechanism, it.iterations);
+            ScramCredentialRecord { name, mechanism, iterations, ..Default::default() }.into()
+        })
+    }
+
     /// A delegation token. It may have expired: the controller deletes those only periodically.
     #[must_use]
     pub fn delegation_token(&self, id: &str) -> Option<&DelegationTokenRecord> {

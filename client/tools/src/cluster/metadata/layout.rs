@@ -9,7 +9,7 @@ use metadata::{
     LeaderRecoveryState, MetadataRecord, ResourceType,
     record::{AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
 };
-use protocol::{BrokerId, TopicId, TopicName, Uuid, quota::QuotaEntity};
+use protocol::{BrokerId, ScramMechanism, TopicId, TopicName, Uuid, quota::QuotaEntity};
 
 use super::tree::Node;
 use crate::output::ids_cell;
@@ -26,12 +26,18 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let (mut group_configs, mut subscriptions) = (BTreeMap::new(), BTreeMap::new());
     let mut acls: BTreeMap<String, Vec<Node>> = BTreeMap::new();
     let mut quotas: BTreeMap<String, Vec<(String, Node)>> = BTreeMap::new();
+    let mut users: BTreeMap<String, Vec<(&str, Node)>> = BTreeMap::new();
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
             MetadataRecord::RegisterBroker(it) => brokers.push((it.broker_id, broker(it))),
             MetadataRecord::Topic(it) => _ = names.insert(it.name, it.topic_id),
             MetadataRecord::Partition(it) => partitions.entry(it.topic_id).or_default().push(it),
+            MetadataRecord::ScramCredential(it) => {
+                let Some(mechanism) = ScramMechanism::from_code(it.mechanism) else { continue };
+                let credential = Node::fields([("iterations", Node::value(it.iterations))]);
+                users.entry(it.name).or_default().push((mechanism.name(), credential));
+            }
             MetadataRecord::Acl(AclRecord(it)) => {
                 acls.entry(it.principal.clone()).or_default().push(Node::value(it.to_string()));
             }
@@ -77,6 +83,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("topics", topics),
         ("topic_ids", Node::list(names.iter().map(|(name, id)| (id, Node::value(name.as_str()))))),
         ("configs", configs),
+        ("users", Node::list(users.into_iter().map(|(name, own)| (name, Node::list(own))))),
         (
             "acls",
             Node::list(

@@ -138,6 +138,7 @@ fn snapshot_has_the_credentials_and_nothing_prints_them() {
     assert_eq!(rebuilt, cluster.image);
 
     let served = cluster.image.redacted_cluster_records(|_| None);
+    assert!(served.iter().any(|record| matches!(record, MetadataRecord::ScramCredential(_))));
     let served = RecordBatch::pack(&served, MetadataVersion::LATEST).records.concat();
     for text in [format!("{rebuilt:?} {batch:?}"), String::from_utf8_lossy(&served).into_owned()] {
         assert!(!text.contains("hunter2") && !text.contains("pepper"), "{text}");
