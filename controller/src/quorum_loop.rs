@@ -233,7 +233,11 @@ impl QuorumLoop {
         let applied = self.published.current();
         let mut draft = Draft::new(ClusterImage::clone(&applied.image));
         if draft.scratch.features().level(MetadataVersion::FEATURE) == 0 {
-            draft.add(&self.bootstrap).expect("the bootstrap records are below the size limit");
+            // The initial users come last, and need the level that the other records finalise.
+            let is_user = |it: &MetadataRecord| matches!(it, MetadataRecord::ScramCredential(_));
+            for records in self.bootstrap.chunk_by(|a, b| is_user(a) == is_user(b)) {
+                draft.add(records).expect("the bootstrap records are below the size limit");
+            }
         }
         let minimum = draft.scratch.init_cluster_min_insync_replicas(&self.settings);
         draft.add(minimum.as_slice()).expect("one config record is below the size limit");
