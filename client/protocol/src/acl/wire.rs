@@ -5,6 +5,7 @@ use crate::api::{
     create_acls::AclCreation,
     delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl},
     describe_acls::{AclDescription, DescribeAclsRequest, DescribeAclsResource},
+    explain_authorization::ExplainedAcl,
 };
 
 /// The code of every filter field that selects any value.
@@ -71,6 +72,7 @@ macro_rules! acl_struct {
 
 acl_struct!(AclCreation, resource_pattern_type);
 acl_struct!(DeleteAclsMatchingAcl, pattern_type, Self::default());
+acl_struct!(ExplainedAcl, pattern_type);
 
 /// Converts to and from a struct that has the fields of a filter.
 macro_rules! filter_struct {

@@ -3,7 +3,6 @@
 //!
 //! The codes are those of [`crate::acl`].
 
-use super::create_acls::AclCreation;
 use crate::ErrorCode;
 
 crate::api! {
@@ -30,6 +29,16 @@ crate::api! {
         is_allowed: bool { 0.. },
         reason: i8 { 0.. },
         /// The principal's ACLs on the resource; first those that apply.
-        acls: Vec<AclCreation> { 0.. },
+        acls: Vec<ExplainedAcl> { 0.. },
+    }
+
+    struct ExplainedAcl {
+        resource_type: i8 { 0.. },
+        resource_name: String { 0.. },
+        pattern_type: i8 { 0.. },
+        principal: String { 0.. },
+        host: String { 0.. },
+        operation: i8 { 0.. },
+        permission_type: i8 { 0.. },
     }
 }

@@ -59,6 +59,9 @@ pub(super) struct Remove {
     operations: Operations,
 }
 
+/// A resource and an operation on it. `None` selects any.
+type Target = (Option<Resource>, Option<Operation>);
+
 impl Remove {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let filters = self.filters()?;
@@ -107,8 +110,7 @@ impl Remove {
         Ok(filters)
     }
 
-    /// The resources with their operations. `None` selects any.
-    fn targets(&self) -> Result<Vec<(Option<Resource>, Option<Operation>)>, Error> {
+    fn targets(&self) -> Result<Vec<Target>, Error> {
         if self.operations.is_empty() {
             return Ok(or_any(&self.resources.all()).into_iter().map(|it| (it, None)).collect());
         }
