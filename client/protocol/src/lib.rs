@@ -37,7 +37,7 @@ pub use primitive::DECODED_BYTES_PER_BYTE_MAX;
 pub use producer_state_entry::ProducerStateEntry;
 pub use reader::{DecodeError, Reader};
 pub use scram_mechanism::ScramMechanism;
-pub use secret::Secret;
+pub use secret::{Secret, debug_config_value};
 pub use sink::{Chunks, Sink};
 pub use transaction_protocol::TransactionProtocol;
 pub use wire::{Context, Wire};

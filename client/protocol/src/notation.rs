@@ -33,6 +33,8 @@
 //! A field that a version lacks is not written, whatever its value. The sender must choose a
 //! version that can express its request.
 //!
+//! `struct Name without Debug { .. }` leaves `Debug` to a manual implementation.
+//!
 //! Kafka messages that are embedded in other bytes are declared with `versioned!` (see
 //! [`Versioned`]).
 //!
@@ -196,9 +198,9 @@ macro_rules! api {
     (
         key $key:ident, versions $versions:expr, advertised $advertised:expr,
         flexible $flexible:tt $(..)?;
-        $( $(#[$meta:meta])* $kind:ident $name:ident { $($fields:tt)* } )*
+        $( $(#[$meta:meta])* $kind:ident $name:ident $(without $not:ident)? { $($fields:tt)* } )*
     ) => {
-        $( $crate::wire_struct! { $(#[$meta])* $name { $($fields)* } } )*
+        $( $crate::wire_struct! { $(#[$meta])* $name $(without $not)? { $($fields)* } } )*
         $( $crate::api! { @$kind $name, $key, $versions, $advertised, $flexible } )*
         $crate::api! { @pair $($kind $name)* }
     };
@@ -264,9 +266,10 @@ macro_rules! versioned {
 macro_rules! stored {
     ($(
         $(#[$meta:meta])*
-        type $type:literal, versions $versions:expr; $name:ident { $($fields:tt)* }
+        type $type:literal, versions $versions:expr;
+        $name:ident $(without $not:ident)? { $($fields:tt)* }
     )*) => {$(
-        $crate::wire_struct! { $(#[$meta])* $name { $($fields)* } }
+        $crate::wire_struct! { $(#[$meta])* $name $(without $not)? { $($fields)* } }
 
         impl $crate::Stored for $name {
             const TYPE: u32 = $type;
@@ -278,8 +281,11 @@ macro_rules! stored {
 /// Declares one struct with its `Default` and [`Wire`] implementations.
 #[macro_export]
 macro_rules! wire_struct {
+    ($(#[$meta:meta])* $name:ident { $($fields:tt)* }) => {
+        $crate::wire_struct! { $(#[$meta])* #[derive(Debug)] $name without Debug { $($fields)* } }
+    };
     (
-        $(#[$meta:meta])* $name:ident {$(
+        $(#[$meta:meta])* $name:ident without Debug {$(
             $(#[$field_meta:meta])*
             $field:ident: $type:ty {
                 $from:literal $(..)? $(..=$to:literal)?
@@ -288,7 +294,7 @@ macro_rules! wire_struct {
         ),* $(,)?}
     ) => {
         $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, PartialEq)]
         #[allow(missing_docs, unreachable_pub)]
         pub struct $name {
             $( $(#[$field_meta])* pub $field: $type, )*

@@ -56,9 +56,28 @@ impl<T: Wire> Wire for Secret<T> {
     }
 }
 
+/// A configuration value for `Debug` output: hidden if its key is named like a secret's. It is for
+/// code that does not have the broker's table of keys.
+#[must_use]
+pub fn debug_config_value<'a>(key: &str, value: &'a dyn fmt::Debug) -> &'a dyn fmt::Debug {
+    const HIDDEN: &Secret<()> = &Secret(());
+    let key = key.to_ascii_lowercase();
+    let is_secret = |word| matches!(word, "password" | "secret" | "jaas" | "key" | "credentials");
+    if key.split(['.', '_', '-']).any(is_secret) { HIDDEN } else { value }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn config_value_is_hidden_by_its_key() {
+        let shown = |key| format!("{:?}", debug_config_value(key, &1));
+        for key in ["listener.name.a.ssl.key.password", "ssl.keystore.key", "SASL.JAAS.CONFIG"] {
+            assert_eq!(shown(key), "[hidden]");
+        }
+        assert_eq!(shown("ssl.keystore.location"), "1");
+    }
 
     #[test]
     fn debug_output_hides_the_value() {

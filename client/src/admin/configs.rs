@@ -72,12 +72,21 @@ impl fmt::Display for ConfigResource {
 /// ];
 /// # let _ = changes;
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     /// The configuration key.
     pub key: String,
     /// The operation on its value.
     pub operation: Operation,
+}
+
+impl fmt::Debug for ConfigChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConfigChange")
+            .field("key", &self.key)
+            .field("operation", protocol::debug_config_value(&self.key, &self.operation))
+            .finish()
+    }
 }
 
 /// An IncrementalAlterConfigs operation.

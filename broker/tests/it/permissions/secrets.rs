@@ -80,7 +80,7 @@ async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
         ["plugin.password", "ssl.key.password", "sasl.jaas.config", "delegation.token.secret.key"]
     {
         let request = requests::set_config(RESOURCE_BROKER, "1", (key, DYNAMIC_VALUE));
-        shown.push(format!("{:?}", admin.call(1, &request).await));
+        shown.push(format!("{request:?} {:?}", admin.call(1, &request).await));
     }
     let configs = admin.call(4, &requests::describe_config(RESOURCE_BROKER, "1")).await;
     assert!(configs.results[0].configs.iter().any(|it| it.name == "plugin.password"));
@@ -98,7 +98,7 @@ async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
 
     // A restart replays the records, and a shutdown has lines of its own.
     let log = node.restart().await.stop().await.log().to_string();
-    assert!(log.contains("TRACE") && log.contains("authentication failed"));
+    assert!(log.contains("DEBUG") && log.contains("authentication failed"));
     shown.push(log);
 
     let texts = [TOKEN_KEY, DYNAMIC_VALUE, SCRAM_PASSWORD, WRONG_PASSWORD].map(str::to_owned);

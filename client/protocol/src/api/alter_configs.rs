@@ -25,7 +25,7 @@ crate::api! {
         configs: Vec<AlterableConfig> { 0.. },
     }
 
-    struct AlterableConfig {
+    struct AlterableConfig without Debug {
         name: String { 0.. },
         value: Option<String> { 0.. },
     }
@@ -34,5 +34,14 @@ crate::api! {
     response AlterConfigsResponse {
         throttle_time_ms: i32 { 0.. },
         responses: Vec<AlterConfigsResourceResponse> { 0.. },
+    }
+}
+
+impl std::fmt::Debug for AlterableConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AlterableConfig")
+            .field("name", &self.name)
+            .field("value", crate::debug_config_value(&self.name, &self.value))
+            .finish()
     }
 }

@@ -33,7 +33,7 @@ crate::api! {
         configs: Vec<AlterableConfig> { 0.. },
     }
 
-    struct AlterableConfig {
+    struct AlterableConfig without Debug {
         name: String { 0.. },
         /// [`SET`], [`DELETE`], [`APPEND`] or [`SUBTRACT`].
         config_operation: i8 { 0.. },
@@ -51,5 +51,15 @@ crate::api! {
         error_message: Option<String> { 0.. },
         resource_type: i8 { 0.. },
         resource_name: String { 0.. },
+    }
+}
+
+impl std::fmt::Debug for AlterableConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AlterableConfig")
+            .field("name", &self.name)
+            .field("config_operation", &self.config_operation)
+            .field("value", crate::debug_config_value(&self.name, &self.value))
+            .finish()
     }
 }

@@ -94,9 +94,23 @@ impl ConfigResource {
 }
 
 /// Dynamic values, by resource and key.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Configs {
     by_resource: BTreeMap<ConfigResource, Overrides>,
+}
+
+/// Shows only the keys of a broker, which accepts any key, and so any password.
+impl std::fmt::Debug for Configs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut map = f.debug_map();
+        for (resource, values) in &self.by_resource {
+            match resource.kind {
+                ResourceType::Broker => map.entry(resource, &values.keys()),
+                _ => map.entry(resource, values),
+            };
+        }
+        map.finish()
+    }
 }
 
 impl Configs {
