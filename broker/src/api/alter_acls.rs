@@ -6,8 +6,9 @@ use ::metadata::{ACLS_PER_REQUEST_MAX, ClusterImage};
 use controller::Controller;
 use protocol::{
     ErrorCode, Request,
+    acl::Acl,
     api::{
-        create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse},
+        create_acls::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse},
         delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse},
     },
 };
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 use crate::{
     api::{Broker, RequestContext, active_controller::decide_or_forward},
     network::ListenerKind,
-    security::{Operation, Resource},
+    security::{Audit, Operation, Resource},
 };
 
 pub(super) const NO_AUTHORIZER: &str = "No Authorizer is configured: set authorizer.class.name.";
@@ -31,11 +32,15 @@ pub(super) async fn create(
         let result = AclCreationResult { error_code, error_message: message(error_code, count) };
         CreateAclsResponse { results: vec![result; count], ..CreateAclsResponse::default() }
     };
-    let decide = async |controller: &Controller, request: CreateAclsRequest| match check(
-        &broker, &context,
-    ) {
-        Ok(()) => controller.create_acls(request).await,
-        Err(error_code) => Ok(failure(error_code)),
+    let decide = async |controller: &Controller, request: CreateAclsRequest| {
+        if let Err(error_code) = check(&broker, &context) {
+            return Ok(failure(error_code));
+        }
+        let creations = request.creations.clone();
+        let response = controller.create_acls(request).await?;
+        let acls = created(creations, &response);
+        Audit::acls_changed(&context.principal, context.client_address, "created", &acls);
+        Ok(response)
     };
     let has_success = |response: &CreateAclsResponse| {
         response.results.iter().any(|result| result.error_code.is_none())
@@ -54,16 +59,30 @@ pub(super) async fn delete(
         let result = DeleteAclsFilterResult { error_code, error_message, ..Default::default() };
         DeleteAclsResponse { filter_results: vec![result; count], ..DeleteAclsResponse::default() }
     };
-    let decide = async |controller: &Controller, request: DeleteAclsRequest| match check(
-        &broker, &context,
-    ) {
-        Ok(()) => controller.delete_acls(request).await,
-        Err(error_code) => Ok(failure(error_code)),
+    let decide = async |controller: &Controller, request: DeleteAclsRequest| {
+        if let Err(error_code) = check(&broker, &context) {
+            return Ok(failure(error_code));
+        }
+        let response = controller.delete_acls(request).await?;
+        let acls = deleted(&response);
+        Audit::acls_changed(&context.principal, context.client_address, "deleted", &acls);
+        Ok(response)
     };
     let has_success = |response: &DeleteAclsResponse| {
         response.filter_results.iter().any(|result| result.error_code.is_none())
     };
     alter(&broker, &context, count, request, decide, has_success).await.unwrap_or_else(failure)
+}
+
+fn created(creations: Vec<AclCreation>, response: &CreateAclsResponse) -> Vec<Acl> {
+    let results = creations.into_iter().zip(&response.results);
+    let created = results.filter(|(_, result)| result.error_code.is_none());
+    created.filter_map(|(creation, _)| Acl::try_from(creation).ok()).collect()
+}
+
+fn deleted(response: &DeleteAclsResponse) -> Vec<Acl> {
+    let matching = response.filter_results.iter().flat_map(|result| &result.matching_acls);
+    matching.filter_map(|acl| Acl::try_from(acl.clone()).ok()).collect()
 }
 
 fn check(broker: &Broker, context: &RequestContext) -> Result<(), ErrorCode> {

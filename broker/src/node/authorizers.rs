@@ -21,6 +21,14 @@ pub(super) fn create(
 ) -> (Arc<Authorizer>, Arc<Authorizer>) {
     let of_broker = Arc::new(Authorizer::for_broker(config.authorizer.clone(), Arc::clone(audit)));
     let Some(controller) = controller.cloned() else { return (Arc::clone(&of_broker), of_broker) };
+    let acls = controller.image().acls().len();
+    if config.authorizer.is_none() && acls > 0 {
+        warn!(
+            acls,
+            "the cluster has ACLs, but this controller allows everything, also in the requests that \
+             brokers forward: authorizer.class.name is not set"
+        );
+    }
     let of_controller = Arc::new(Authorizer::for_controller(
         config.authorizer.clone(),
         Arc::clone(audit),

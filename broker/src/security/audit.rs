@@ -1,6 +1,6 @@
-//! The audit log: one line for each denied operation and each failed login.
+//! The audit log: one line for each denied operation, each failed login and each changed ACL.
 //!
-//! Any client can cause these events, so the lines are rate-limited, and the metrics count them all.
+//! Any client can cause the first two, so their lines are rate-limited, and the metrics count them all.
 //! This module's path is the logger's documented name.
 
 use std::{
@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use protocol::acl::Acl;
 use tokio::time::Instant;
 use tracing::{Level, enabled, info};
 
@@ -24,6 +25,9 @@ const LINES_PER_WINDOW_MAX: u32 = 100;
 
 /// The limit for one source, so that a client in a retry loop does not hide the others.
 const LINES_PER_SOURCE_MAX: u32 = 10;
+
+/// The limit on the lines for one request that changes ACLs.
+const LINES_PER_CHANGE_MAX: usize = 100;
 
 /// The limit on the characters of a text that a client chose.
 const TEXT_CHARS_MAX: usize = 256;
@@ -85,6 +89,27 @@ impl Audit {
             suppressed = (suppressed > 0).then_some(suppressed),
             "authentication failed"
         );
+    }
+
+    /// Logs the ACLs that one request has `created` or `deleted`.
+    pub(crate) fn acls_changed(principal: &Principal, host: IpAddr, change: &str, acls: &[Acl]) {
+        let (logged, left_out) = acls.split_at(acls.len().min(LINES_PER_CHANGE_MAX));
+        for (number, acl) in (1..).zip(logged) {
+            let is_last = number == LINES_PER_CHANGE_MAX;
+            info!(
+                principal = truncated(principal.as_str()),
+                host = %host.to_canonical(),
+                acl_permission = %acl.permission,
+                acl_principal = truncated(&acl.principal),
+                acl_host = truncated(&acl.host),
+                operation = %acl.operation,
+                resource_type = %acl.resource_type,
+                pattern = %acl.pattern_type,
+                resource = truncated(&acl.resource_name),
+                suppressed = (is_last && !left_out.is_empty()).then_some(left_out.len()),
+                "ACL {change}"
+            );
+        }
     }
 }
 

@@ -64,6 +64,10 @@ async fn each_change_is_in_force_when_it_is_acknowledged_and_after_a_restart() {
     assert!(!may_write().await);
     let fields = ["principal=\"User:alice\"", "host=127.0.0.1", "operation=Write", "\"orders\""];
     node.log().wait_for_line(&fields).await;
+    for change in ["ACL created", "ACL deleted"] {
+        let fields = [change, " principal=\"User:admin\"", "acl_host=\"10.0.0.0/8\"", "=Deny"];
+        node.log().wait_for_line(&fields).await;
+    }
 
     let node = node.restart().await;
     let refused = node.connect_as("alice").await.produce(&topic, batch(&["b"])).await;
