@@ -209,6 +209,13 @@ impl ClusterView {
         self.state().progress.restored.get(&controller).copied().unwrap_or_default()
     }
 
+    /// The last index that a controller has purged from its log. A leader postpones a purge while it
+    /// tries to send those entries.
+    #[must_use]
+    pub fn purged_by(&self, controller: BrokerId) -> u64 {
+        self.state().progress.purged.get(&controller).copied().unwrap_or_default()
+    }
+
     /// Whether a broker has published the metadata up to `index`.
     #[must_use]
     pub fn has_published(&self, broker: BrokerId, index: u64) -> bool {
@@ -330,6 +337,9 @@ impl controller::Observer for ViewRecorder {
     }
 
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {
+        if milestone == Milestone::Purged {
+            self.view.state().progress.purged.insert(node, index);
+        }
         self.observer.reached(node, milestone, index);
     }
 

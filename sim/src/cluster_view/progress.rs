@@ -15,6 +15,8 @@ pub(super) struct Progress {
     pub(super) log_ends: BTreeMap<BrokerId, u64>,
     /// The index of the last image that each controller restored.
     pub(super) restored: BTreeMap<BrokerId, u64>,
+    /// The last index that each controller has purged from its log.
+    pub(super) purged: BTreeMap<BrokerId, u64>,
     /// The index of the last image that each broker published.
     pub(super) published: BTreeMap<BrokerId, i64>,
     pub(super) replicas: BTreeMap<ReplicaId, Replica>,

@@ -53,13 +53,14 @@ pub(super) async fn revoked_acl_stays_revoked(world: World) -> Result<()> {
     append_entry(&world, reachable).await?;
     revoke(&world, reachable).await?;
     let revoked_at = world.cast.applied();
-    while world.cast.applied() < revoked_at + 3 * SNAPSHOT_ENTRIES {
+    let others: Vec<_> = world.controllers().filter(|it| it.id() != down.id()).collect();
+    while others.iter().any(|it| world.cast.purged_by(it.id()) <= revoked_at) {
         append_entry(&world, reachable).await?;
     }
+    // A purge is not synced, but the next entry is.
+    append_entry(&world, reachable).await?;
     // A controller keeps recent changes in memory for brokers, also those before its snapshot.
-    for controller in world.controllers().filter(|it| it.id() != down.id()) {
-        controller.kill();
-    }
+    others.into_iter().for_each(Machine::kill);
     world.controllers().for_each(Machine::start);
     expect_revoked(&world, down, CONTROLLER_PORT).await?;
     let has_snapshot = world.cast.restored_by(down.id()) > revoked_at;
