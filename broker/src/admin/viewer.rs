@@ -78,3 +78,24 @@ impl fmt::Debug for Viewer {
         write!(f, "{:?} at {}", self.principal, self.host)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::admin::catalog::SECTIONS;
+
+    /// Anyone can scrape `/metrics`, so a label that names a client's resource needs a rule in
+    /// `shows`. `clientid` is Kafka's name for the replica fetcher's label.
+    #[test]
+    fn every_label_is_filtered_or_known_to_be_public() {
+        let filtered = "topic consumergroup";
+        let public = "clientid commit error follower kind listener mechanism node_id outcome \
+                      partition path phase quota reason request role side state subject throttle \
+                      version";
+        for metric in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
+            for label in metric.labels {
+                let mut known = filtered.split(' ').chain(public.split(' '));
+                assert!(known.any(|it| it == *label), "{}: {label}", metric.name);
+            }
+        }
+    }
+}

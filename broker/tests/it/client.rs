@@ -27,7 +27,7 @@ use tokio::{
 };
 
 /// The response timeout, generous enough for a busy machine.
-const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
+pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// A topic's name and id.
 #[derive(Clone, Debug)]
@@ -115,7 +115,8 @@ impl Client {
             .expect("timed out waiting for a response")
     }
 
-    async fn read_frame(&mut self) -> Option<Bytes> {
+    /// Like [`Self::receive_frame`], without a timeout.
+    pub(crate) async fn read_frame(&mut self) -> Option<Bytes> {
         let length = self.stream.read_i32().await.ok()?;
         let mut content = BytesMut::zeroed(usize::try_from(length).unwrap());
         self.stream.read_exact(&mut content).await.ok()?;

@@ -128,17 +128,22 @@ async fn configuration_from_a_client_reveals_and_loads_nothing() {
     let (reference, url) =
         (format!("${{file:{}:key}}", file.display()), format!("file://{}", file.display()));
     let module = "com.sun.security.auth.module.JndiLoginModule required;";
-    let changes = [
+    // As in Kafka these are stored. Only the static configuration has providers, and the listener
+    // has no TLS, so nothing reads them.
+    let stored = [
+        (RESOURCE_BROKER, "1", "config.providers", "file"),
+        (RESOURCE_BROKER, "1", "config.providers.file.class", provider),
+        (RESOURCE_BROKER, "1", "listener.name.broker.ssl.keystore.location", &url[7..]),
+    ];
+    let refused = [
         (RESOURCE_TOPIC, "t", "retention.ms", reference.as_str()),
         (RESOURCE_BROKER, "1", "log.retention.ms", reference.as_str()),
         (RESOURCE_BROKER, "1", "cordoned.log.dirs", "/no/such/directory"),
-        (RESOURCE_BROKER, "1", "config.providers", "other"),
         (RESOURCE_BROKER, "1", "sasl.oauthbearer.jwks.endpoint.url", url.as_str()),
         (RESOURCE_BROKER, "1", "listener.name.broker.plain.sasl.jaas.config", module),
-        (RESOURCE_BROKER, "1", "listener.name.broker.ssl.keystore.location", &url[7..]),
         (RESOURCE_BROKER_LOGGER, "1", "root", reference.as_str()),
     ];
-    for (kind, name, key, value) in changes {
+    for change @ (kind, name, key, value) in stored.into_iter().chain(refused) {
         let request = requests::set_config(kind, name, (key, value));
         let denied = alice.call(1, &request).await.responses.remove(0);
         let expected = match kind {
@@ -147,10 +152,12 @@ async fn configuration_from_a_client_reveals_and_loads_nothing() {
         };
         assert_eq!((denied.error_code, denied.error_message), (expected, None), "{key}");
 
-        let refused = admin.call(1, &request).await.responses.remove(0);
-        assert!(!refused.error_code.is_none(), "{key} was accepted");
-        assert!(!format!("{refused:?}").contains(CONTENT), "{refused:?}");
+        let result = admin.call(1, &request).await.responses.remove(0);
+        assert_eq!(result.error_code.is_none(), stored.contains(&change), "{key}: {result:?}");
+        assert!(!format!("{result:?}").contains(CONTENT), "{result:?}");
     }
+    let described = admin.call(4, &requests::describe_config(RESOURCE_BROKER, "1")).await;
+    assert!(!format!("{described:?}").contains(CONTENT));
     assert_eq!(node.log().find_line(&[CONTENT]), None);
 }
 

@@ -13,6 +13,7 @@ use protocol::{
         list_offsets::LATEST, sasl_handshake::SaslHandshakeRequest,
     },
 };
+use tokio::time::timeout;
 
 use super::{
     requests,
@@ -22,7 +23,7 @@ use super::{
     world::{self, TOPIC, World},
 };
 use crate::{
-    client::Client,
+    client::{Client, RESPONSE_TIME_MAX},
     security_fixture::{ADMIN, AUTHORIZER, password_of, plain_jaas},
 };
 
@@ -166,7 +167,7 @@ impl Runner<'_> {
         if case.row.key == ApiKey::SaslAuthenticate {
             client.call(1, &SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }).await;
         }
-        let response = exchange(&mut client, case.row, case.version).await;
+        let response = exchange(&mut client, case.row, case.version, &mut self.report).await;
         let errors = response.as_ref().map(|response| response.errors.as_slice());
         let is_right = match case.row.granted {
             Granted::BeforeLogin => errors.is_some_and(<[_]>::is_empty),
@@ -245,7 +246,7 @@ impl Runner<'_> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Client::connect_as(case.port, user).await),
         };
-        let response = exchange(client, row, case.version).await;
+        let response = exchange(client, row, case.version, &mut self.report).await;
         if response.is_none() {
             self.connections.remove(&(case.port, rights));
         }
@@ -272,8 +273,17 @@ fn is_granted(row: &Row, response: &Response) -> bool {
     response.errors.iter().all(is_tolerated)
 }
 
-async fn exchange(client: &mut Client, row: &Row, version: i16) -> Option<Response> {
+/// Returns `None` if the connection closes, or stays silent, which is a mismatch.
+async fn exchange(
+    client: &mut Client,
+    row: &Row,
+    version: i16,
+    report: &mut Report,
+) -> Option<Response> {
     client.send_frame(&(row.encode)(version)).await;
-    let frame = client.receive_frame().await?;
+    let frame = timeout(RESPONSE_TIME_MAX, client.read_frame()).await.unwrap_or_else(|_| {
+        report.mismatches.push(format!("{} v{version} ({}): silence", row.key.name(), row.case));
+        None
+    })?;
     Some(Response { errors: (row.errors)(frame.clone(), version), frame })
 }
