@@ -8,9 +8,12 @@ use rustls::{
     pki_types::{CertificateDer, ServerName, UnixTime},
     server::ParsedCertificate,
 };
-use x509_parser::{extensions::GeneralName, time::ASN1Time};
+use x509_parser::{extensions::GeneralName, public_key::PublicKey, time::ASN1Time};
 
 use crate::distinguished_name::rfc2253;
+
+/// The size of the shortest RSA modulus that rustls accepts. Java accepts 1024 bits.
+const RSA_MODULUS_BYTES_MIN: usize = 2048 / 8;
 
 /// A parsed X.509 certificate.
 #[derive(Clone, PartialEq, Eq)]
@@ -25,6 +28,7 @@ pub struct Certificate {
     not_before: i64,
     not_after: i64,
     version: u32,
+    has_short_key: bool,
     is_ca: bool,
     may_sign_certificates: bool,
     is_for_servers: bool,
@@ -57,6 +61,10 @@ impl Certificate {
             not_before: parsed.validity().not_before.timestamp(),
             not_after: parsed.validity().not_after.timestamp(),
             version: parsed.version().0.saturating_add(1),
+            has_short_key: matches!(
+                parsed.public_key().parsed(),
+                Ok(PublicKey::RSA(key)) if key.modulus.len() < RSA_MODULUS_BYTES_MIN
+            ),
             is_ca: parsed.is_ca(),
             may_sign_certificates: usage.is_none_or(|usage| usage.value.key_cert_sign()),
             is_for_servers: purposes.is_none_or(|purposes| purposes.server_auth),
@@ -166,6 +174,28 @@ impl Certificate {
                  openssl req -x509 takes as -addext basicConstraints=critical,CA:FALSE"
             ));
         }
+        self.check_key()?;
+        self.check_purpose(role)
+    }
+
+    /// Checks that rustls accepts the certificate between a peer's own and a trusted one.
+    pub(crate) fn check_intermediate(&self, role: Role, now: UnixTime) -> Result<(), String> {
+        self.check_dates_at(now)?;
+        self.check_key()?;
+        self.check_purpose(role)
+    }
+
+    fn check_key(&self) -> Result<(), String> {
+        if !self.has_short_key {
+            return Ok(());
+        }
+        Err(format!(
+            "{self} has an RSA key below 2048 bits, which Java accepts and rustls does not; \
+             reissue it with a new key (openssl: -newkey rsa:2048; keytool: -keysize 2048)"
+        ))
+    }
+
+    fn check_purpose(&self, role: Role) -> Result<(), String> {
         let (is_allowed, purpose) = match role {
             Role::Server => (self.is_for_servers, "serverAuth"),
             Role::Client => (self.is_for_clients, "clientAuth"),

@@ -105,7 +105,7 @@ impl Trust {
         });
         match verified {
             Ok(()) => Ok(peer),
-            Err(error) => Err(self.explain(&peer, issuers, &error, now)),
+            Err(error) => Err(self.explain(&peer, issuers, role, &error, now)),
         }
     }
 
@@ -113,6 +113,7 @@ impl Trust {
         &self,
         peer: &Certificate,
         issuers: &[CertificateDer<'_>],
+        role: Role,
         error: &rustls::Error,
         now: UnixTime,
     ) -> String {
@@ -135,8 +136,9 @@ impl Trust {
                  store, and any intermediate certificate to the key store"
             ),
             CertificateError::BadSignature => format!(
-                "{peer} has no valid signature of the trusted {issuer:?}; the CA has another key \
-                 of the same name, or an RSA key below 2048 bits"
+                "{peer} has no valid signature of the trusted {issuer:?}; it comes from another \
+                 CA of that name, or from a CA whose RSA key is below 2048 bits, which rustls does \
+                 not accept; reissue it from a trusted CA with a longer key"
             ),
             CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => format!(
@@ -146,8 +148,13 @@ impl Trust {
             other => issuers
                 .iter()
                 .filter_map(|issuer| Certificate::parse(issuer))
-                .find_map(|issuer| issuer.check_dates_at(now).err())
-                .unwrap_or_else(|| format!("{peer} is refused: {other}")),
+                .find_map(|issuer| issuer.check_intermediate(role, now).err())
+                .unwrap_or_else(|| {
+                    format!(
+                        "{peer} is refused: {other}; rustls is stricter than Java, so reissue it \
+                         with only subjectAltName, keyUsage and extendedKeyUsage as extensions"
+                    )
+                }),
         }
     }
 }

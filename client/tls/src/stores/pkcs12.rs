@@ -1,6 +1,6 @@
 //! PKCS12 stores, and encrypted PKCS#8 keys, which use the same encryption schemes.
 
-use p12_keystore::{Pkcs12Archive, error::Error as Pkcs12Error};
+use p12_keystore::{Pkcs12Archive, Pkcs12Limits, error::Error as Pkcs12Error};
 use rustls::pki_types::PrivateKeyDer;
 
 use super::{StoreError, parse};
@@ -19,9 +19,15 @@ pub(super) struct Store {
     pub(super) trusted: Vec<Certificate>,
 }
 
+/// Like Java, this refuses scrypt: an inline key from AlterConfigs could make it allocate 1 GiB.
+fn open(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, Pkcs12Error> {
+    let limits = Pkcs12Limits::default().allow_scrypt(false);
+    Pkcs12Archive::from_pkcs12_with_limits(bytes, password, &limits)
+}
+
 /// Reads a store whose keys have the store's password, as keytool and openssl write it.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
-    let archive = Pkcs12Archive::from_pkcs12(bytes, password).map_err(|error| match error {
+    let archive = open(bytes, password).map_err(|error| match error {
         Pkcs12Error::MacError(_) => StoreError::StorePassword,
         Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => {
             StoreError::content("can't be decrypted; its keys must have the password of the store")
@@ -61,7 +67,7 @@ pub(super) fn decrypt_pkcs8(
     };
     let safes = data_with(&data_with(&typed(SHROUDED_KEY_BAG, encrypted)));
     let store = der::encode(der::SEQUENCE, &[&der::encode(der::INTEGER, &[&[3]]), &safes]);
-    let archive = Pkcs12Archive::from_pkcs12(&store, password).map_err(|error| match error {
+    let archive = open(&store, password).map_err(|error| match error {
         Pkcs12Error::UnsupportedEncryptionScheme | Pkcs12Error::InvalidParameters => {
             StoreError::content(
                 "holds a private key whose encryption is not supported; convert it with openssl \
