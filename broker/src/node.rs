@@ -264,7 +264,7 @@ impl Node {
             warn!("{warning}");
         }
         // No client may meet a store that the dynamic configuration has replaced.
-        broker.tls.reload().await;
+        broker.tls.apply_at_start().await?;
         for acceptor in acceptors {
             let running = serve(acceptor, broker);
             self.acceptors.broker_listeners.push(tokio::spawn(running));

@@ -4,6 +4,7 @@
 //! a directory or the cluster, and none connects to an address that the configuration lacks.
 #![allow(clippy::disallowed_methods)] // The checks inspect the real machine, and are not simulated.
 
+mod certificates;
 mod clock;
 mod controllers;
 mod directory;
@@ -129,6 +130,7 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     }
     findings.extend(directories.iter().filter_map(|dir| dir.as_ref().err().cloned()));
     findings.extend(clock::check(last_write, environment, &skews));
+    findings.extend(Box::pin(certificates::check(config)).await);
     findings.extend(listeners.into_iter().chain(controllers));
     findings
 }

@@ -27,6 +27,7 @@ const ALLOW_SAN_CHANGES: &str = "ssl.allow.san.changes";
 const STORE_DIRS: &str = "ottla.ssl.dynamic.store.dirs";
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 const LOCATIONS: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
+const TRUST_SOURCES: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
 
 /// A key that names a store's file, and a key that holds the store inline. Setting one of a pair
 /// cancels an inherited value of the other.
@@ -230,12 +231,7 @@ impl TlsListener {
     /// # Errors
     /// One line that names the key. It depends on no file.
     pub(crate) fn settings(&self, dynamic: &Overrides) -> Result<tls::Settings, String> {
-        let prefix = self.prefix();
-        let mut changes = layer(dynamic, &prefix);
-        changes.retain(|key, value| self.values.get(key) != Some(&*value));
-        if self.dynamic_values == DynamicValues::Ignored {
-            changes.clear();
-        }
+        let (prefix, changes) = (self.prefix(), self.changes(dynamic));
         for (key, value) in &changes {
             if !TLS_STORE_KEYS.contains(key) {
                 return Err(format!("{prefix}{key} can't be changed dynamically"));
@@ -257,8 +253,34 @@ impl TlsListener {
         }
         let mut values = self.values.clone();
         overlay(&mut values, changes);
-        tls::Settings::from_lookup(|key| values.get(key).map(|value| value.expose().clone()))
-            .map_err(|error| self.explain(&error))
+        let settings =
+            tls::Settings::from_lookup(|key| values.get(key).map(|value| value.expose().clone()))
+                .map_err(|error| self.explain(&error))?;
+        let is_set =
+            |key: &&str| self.values.get(*key).is_some_and(|it| !it.expose().trim().is_empty());
+        match TRUST_SOURCES.into_iter().find(is_set) {
+            Some(key) if !settings.has_trust_store() => Err(format!(
+                "{prefix}{key} can't be emptied dynamically, because the listener would then \
+                 trust every CA of this system"
+            )),
+            _ => Ok(settings),
+        }
+    }
+
+    /// The key by which a dynamic configuration replaces the static trust store, if it does.
+    pub(crate) fn dynamic_trust_key(&self, dynamic: &Overrides) -> Option<String> {
+        let changes = self.changes(dynamic);
+        let key = TRUST_SOURCES.into_iter().find(|key| changes.contains_key(key))?;
+        (self.dynamic_values == DynamicValues::Applied).then(|| format!("{}{key}", self.prefix()))
+    }
+
+    /// The dynamic values that are meant for this listener, and differ from its static ones.
+    fn changes(&self, dynamic: &Overrides) -> Values {
+        let mut changes = layer(dynamic, &self.prefix());
+        changes.retain(|key, value| {
+            self.dynamic_values != DynamicValues::Ignored && self.values.get(key) != Some(&*value)
+        });
+        changes
     }
 
     /// Whether a path that arrived over the network may be opened (CVE-2024-31141, CVE-2025-27817).

@@ -148,6 +148,26 @@ impl NodeTls {
         }
     }
 
+    /// Applies the dynamic configuration before the broker's listeners accept connections.
+    ///
+    /// # Errors
+    /// A dynamic trust store can't be used. The static one may hold a CA that it has withdrawn.
+    pub(crate) async fn apply_at_start(self: &Arc<Self>) -> Result<(), ConfigError> {
+        self.reload().await;
+        let dynamic = self.dynamic.load_full();
+        for own in self.all() {
+            if let Some(reason) = own.reload_failure()
+                && let Some(key) = own.config.dynamic_trust_key(dynamic.expose())
+            {
+                return Err(ConfigError::Rule(format!(
+                    "this broker's dynamic {key} can't be applied: {reason}; restore the stores, \
+                     or delete the dynamic value through a controller"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     async fn with_stores<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,

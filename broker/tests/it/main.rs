@@ -15,6 +15,7 @@ mod node_log;
 mod records;
 mod scram_users;
 mod security_fixture;
+mod tls_fixture;
 
 mod acls;
 mod admin_port;
@@ -73,6 +74,8 @@ mod start_faults;
 mod synced_acks;
 mod telemetry;
 mod throttles;
+mod tls_listeners;
+mod tls_reload;
 mod topics;
 mod transactional_client;
 mod transactions;

@@ -24,7 +24,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{client::Client, node_log::NodeLog};
+use crate::{client::Client, node_log::NodeLog, tls_fixture};
 
 /// The limit for a node's start on a busy machine.
 const START_TIME_MAX: Duration = Duration::from_secs(30);
@@ -46,6 +46,8 @@ pub(crate) struct Host {
     env_vars: Vec<(String, String)>,
     /// The PLAIN user as whom [`TestNode::connect`] logs in.
     login: Option<&'static str>,
+    /// The TLS with which [`TestNode::connect`] connects.
+    connector: Option<tls::Connector>,
     log: NodeLog,
 }
 
@@ -61,6 +63,7 @@ impl Host {
             has_config_file: false,
             env_vars: Vec::new(),
             login: None,
+            connector: None,
             log: NodeLog::default(),
         }
     }
@@ -91,6 +94,11 @@ impl Host {
     /// Makes [`TestNode::connect`] log in as a user of the security fixture.
     pub(crate) fn set_login(&mut self, user: &'static str) {
         self.login = Some(user);
+    }
+
+    /// Makes [`TestNode::connect`] use TLS.
+    pub(crate) fn set_connector(&mut self, connector: tls::Connector) {
+        self.connector = Some(connector);
     }
 
     /// Replaces the disk for the next start.
@@ -249,6 +257,9 @@ impl TestNode {
     }
 
     pub(crate) async fn connect(&self) -> Client {
+        if let Some(connector) = &self.host().connector {
+            return tls_fixture::connect(connector, self.host().broker_port()).await.unwrap();
+        }
         match self.host().login {
             Some(user) => self.connect_as(user).await,
             None => Client::connect(self.host().broker_port()).await,

@@ -19,5 +19,5 @@ pub(super) fn write(node: &NodeTls, page: &mut Exposition) {
     write(&catalog::TLS_HANDSHAKES, |it| it.handshakes.get());
     write(&catalog::TLS_FAILED_HANDSHAKES, |it| it.failed_handshakes.get());
     write(&catalog::TLS_RELOADS, |it| it.reloads.get());
-    write(&catalog::TLS_RELOAD_FAILING, |it| it.is_reload_failing().into());
+    write(&catalog::TLS_RELOAD_FAILING, |it| it.reload_failure().is_some().into());
 }

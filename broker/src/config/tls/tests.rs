@@ -100,6 +100,12 @@ fn dynamic_location_stays_in_the_allowed_directories() {
 }
 
 #[test]
+fn dynamic_value_cannot_fall_back_on_the_systems_roots() {
+    let emptied = dynamic("listener.name.a.ssl.truststore.location", " ");
+    assert!(listener(&[], "A").settings(&emptied).unwrap_err().contains("can't be emptied"));
+}
+
+#[test]
 fn controller_listener_takes_only_its_static_values() {
     let (listener, key) =
         (listener(&[], "CONTROLLER"), "listener.name.controller.ssl.keystore.location");

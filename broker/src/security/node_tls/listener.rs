@@ -184,8 +184,15 @@ impl ListenerTls {
         Ok(loaded)
     }
 
-    pub(crate) fn is_reload_failing(&self) -> bool {
-        self.failure.load().is_some()
+    /// The reason why the last reload left the previous stores in use.
+    pub(crate) fn reload_failure(&self) -> Option<Arc<String>> {
+        self.failure.load_full()
+    }
+
+    /// The defects for which some peers would refuse the certificate in use.
+    #[cfg(feature = "cli")]
+    pub(crate) fn defects(&self) -> Vec<String> {
+        self.current.load().defects(&self.config)
     }
 
     /// The expiry of the certificates in use, by role and subject, in seconds since the Unix epoch.
@@ -203,7 +210,8 @@ fn log_certificates(config: &TlsListener, loaded: &Loaded, event: &str) {
         trusted = loaded.stores.trusted_certificates().len(),
         "{event}"
     );
-    for warning in loaded.warnings(config) {
+    let dates = loaded.stores.own_certificates().filter_map(|own| own.check_dates().err());
+    for warning in dates.chain(loaded.defects(config)) {
         warn!(listener, "some peers will refuse this listener's certificate: {warning}");
     }
 }

@@ -61,18 +61,16 @@ impl Loaded {
         Ok(Self { settings, fingerprint, stores, acceptor, connector })
     }
 
-    /// The defects for which some clients would refuse the listener's certificate.
-    pub(super) fn warnings(&self, config: &TlsListener) -> Vec<String> {
-        let mut warnings: Vec<_> =
-            self.stores.own_certificates().filter_map(|own| own.check_dates().err()).collect();
-        if config.is_served {
-            warnings.extend(self.stores.check_as_server().err());
-            let host = config.advertised_host.as_ref();
-            let host = host.filter(|_| !config.is_for_nodes || self.settings.verifies_host_names());
-            let own = self.stores.own_certificates().next();
-            warnings.extend(own.zip(host).and_then(|(own, host)| own.check_host(host).err()));
+    /// The defects, apart from its dates, for which some clients would refuse the certificate.
+    pub(super) fn defects(&self, config: &TlsListener) -> Vec<String> {
+        if !config.is_served {
+            return Vec::new();
         }
-        warnings
+        let host = config.advertised_host.as_ref();
+        let host = host.filter(|_| !config.is_for_nodes || self.settings.verifies_host_names());
+        let own = self.stores.own_certificates().next();
+        let wrong_host = own.zip(host).and_then(|(own, host)| own.check_host(host).err());
+        self.stores.check_as_server().err().into_iter().chain(wrong_host).collect()
     }
 
     /// Checks that these stores may replace `current` on a running node. The subject is the node's
