@@ -293,3 +293,42 @@ groups:
             That is beyond the default of transaction.max.timeout.ms, so its markers probably wait for an
             unavailable partition. `ottla txn list` shows it.
           runbook: docs/transactions.md
+
+  - name: ottla-certificates
+    rules:
+      - alert: OttlaCertificateExpiresSoon
+        expr: ottla_tls_certificate_expiry_timestamp_seconds{job="ottla"} - time() < 14 * 86400
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Certificate {{ $labels.subject }} of listener {{ $labels.listener }} on node {{ $labels.instance }} has
+            less than 14 days left
+          description: "Renew it, and replace the store's file. The node reloads it without a restart."
+          runbook: docs/tls.md#renewing-certificates
+
+      - alert: OttlaCertificateExpiring
+        expr: ottla_tls_certificate_expiry_timestamp_seconds{job="ottla"} - time() < 2 * 86400
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Certificate {{ $labels.subject }} of listener {{ $labels.listener }} on node {{ $labels.instance }} has
+            less than 2 days left
+          description: >-
+            After its expiry, no client or node can open a connection. Renew it, and replace the store's file.
+          runbook: docs/tls.md#renewing-certificates
+
+      - alert: OttlaTlsReloadFailing
+        expr: ottla_tls_reload_failing{job="ottla"} > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} refuses the changed stores of listener {{ $labels.listener }}"
+          description: >-
+            The previous stores stay in use, and a restart may fail. The node's log gives the reason, in the line
+            "TLS stores not reloaded".
+          runbook: docs/tls.md#renewing-certificates

@@ -163,3 +163,26 @@ tests:
           - { labels: '{alertname="OttlaOpenFilesNearLimit"}', value: 1 }
           - { labels: '{alertname="OttlaHangingTransactions"}', value: 1 }
           - { labels: '{alertname="OttlaTransactionStuck"}', value: 1 }
+
+  - name: a certificate warns at 14 days and is critical at 2, and a refused renewal warns
+    interval: 15s
+    input_series:
+      # The tests start at the Unix epoch. These are 15 days, 13 days and 1 day.
+      - series: 'ottla_tls_certificate_expiry_timestamp_seconds{job="ottla", cluster="c", instance="n1", listener="A", role="own", subject="CN=a"}'
+        values: 1296000x80
+      - series: 'ottla_tls_certificate_expiry_timestamp_seconds{job="ottla", cluster="c", instance="n2", listener="A", role="own", subject="CN=a"}'
+        values: 1123200x80
+      - series: 'ottla_tls_certificate_expiry_timestamp_seconds{job="ottla", cluster="c", instance="n3", listener="A", role="issuer", subject="CN=ca"}'
+        values: 86400x80
+      - series: 'ottla_tls_reload_failing{job="ottla", cluster="c", instance="n1", listener="A"}'
+        values: 0x80
+      - series: 'ottla_tls_reload_failing{job="ottla", cluster="c", instance="n2", listener="A"}'
+        values: 1x80
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing", listener="A"})
+        exp_samples:
+          - { labels: '{alertname="OttlaCertificateExpiresSoon", instance="n2"}', value: 1 }
+          - { labels: '{alertname="OttlaCertificateExpiresSoon", instance="n3"}', value: 1 }
+          - { labels: '{alertname="OttlaCertificateExpiring", instance="n3"}', value: 1 }
+          - { labels: '{alertname="OttlaTlsReloadFailing", instance="n2"}', value: 1 }
