@@ -158,7 +158,7 @@ pub(super) async fn start_controller(
             num_partitions: config.num_partitions,
             default_replication_factor: config.default_replication_factor,
             delete_topic_enable: config.delete_topic_enable,
-            static_config: config.static_overrides.clone(),
+            static_config: config.public_overrides(),
             broker_key: config::broker_key,
         },
         broker_heartbeat_interval: config.broker_heartbeat_interval,

@@ -91,7 +91,7 @@ impl Nodes {
             rack: config.rack.clone(),
             log_dirs: config.log_dirs.clone(),
             metadata_log_dir: config.metadata_log_dir.clone(),
-            static_config: config.static_overrides.clone(),
+            static_config: config.public_overrides(),
             is_local: self.local.is_empty() || self.local.contains(&config.node_id.0),
         }
     }

@@ -106,10 +106,12 @@ async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
     let texts = texts.chain([format!("dave:{SCRAM_PASSWORD}")]);
     let keys = [salted, hmac, credential.stored_key, credential.server_key];
     let secrets = texts.map(|text| Secret::new(Bytes::from(text))).chain(keys);
+    let mut leaks = Vec::new();
     for spelling in secrets.flat_map(|secret| spellings(secret.expose())) {
-        if let Some(text) = shown.iter().find(|text| text.contains(&spelling)) {
-            let line = text.lines().find(|line| line.contains(&spelling)).unwrap();
-            panic!("{spelling} is in {line:.600}");
+        for (before, _) in shown.iter().filter_map(|text| text.split_once(&spelling)) {
+            let context = &before.as_bytes()[before.len().saturating_sub(300)..];
+            leaks.push(format!("{spelling} follows {}", String::from_utf8_lossy(context)));
         }
     }
+    assert!(leaks.is_empty(), "{}", leaks.join("\n"));
 }
