@@ -19,6 +19,7 @@ use tracing::{Level, enabled, level_filters::LevelFilter, warn};
 
 use crate::{
     api::{Broker, RequestContext, config_alteration::failure},
+    network::ListenerKind,
     runtime::log_levels::{LEVEL_NAMES, LogLevels, ROOT, level_name},
     security::{Operation, Resource},
 };
@@ -63,8 +64,13 @@ pub(super) fn alter(
     for id in resources.iter().filter_map(|resource| resource.resource_name.parse().ok()) {
         *counts.entry(id).or_default() += 1;
     }
+    // Kafka's controllers require ClusterAction from a client that connects to them.
+    let operation = match (context.connection.kind, &context.misdirected) {
+        (ListenerKind::Controller, None) => Operation::ClusterAction,
+        _ => Operation::AlterConfigs,
+    };
     let respond = |resource: &AlterConfigsResource| {
-        if !context.allows(broker, Operation::AlterConfigs, Resource::Cluster) {
+        if !context.allows(broker, operation, Resource::Cluster) {
             let id = (resource.resource_type, resource.resource_name.as_str());
             return failure(id, ErrorCode::ClusterAuthorizationFailed);
         }

@@ -35,6 +35,11 @@ const AUTHORIZATION_ERRORS: [ErrorCode; 5] = [
     ErrorCode::DelegationTokenAuthorizationFailed,
 ];
 
+/// The APIs that only Kafka's controller advertises. Its Fetch is Raft's, and it has no handler for
+/// the other two.
+const ON_KAFKAS_CONTROLLER: [ApiKey; 3] =
+    [ApiKey::Fetch, ApiKey::DescribeDelegationToken, ApiKey::DescribeUserScramCredentials];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Server {
     Ottla,
@@ -97,7 +102,9 @@ pub(super) async fn run(server: Server, ports: [u16; 2]) -> Report {
             let Some(api) = api.filter(|_| row.listener.is_none_or(|own| own == listener)) else {
                 continue;
             };
-            if server == Server::Ottla || !row.differs_from_kafka {
+            let differs = row.differs_from_kafka
+                || (listener == Listener::Controller && ON_KAFKAS_CONTROLLER.contains(&row.key));
+            if server == Server::Ottla || !differs {
                 let versions = row.versions.clone();
                 let versions =
                     versions.filter(|it| (api.min_version..=api.max_version).contains(it));

@@ -206,6 +206,11 @@ pub(super) fn incremental_alter_configs(world: &World) -> Vec<Row> {
     });
     let mut rows = Vec::from(rows);
     let loggers = requests::set_config(RESOURCE_BROKER_LOGGER, "1", ("no.such.logger", "INFO"));
-    rows.push(row(LOGGERS, loggers).needs(AlterConfigs, Cluster).may_fail());
+    for (case, right, listener) in [
+        (LOGGERS, AlterConfigs, Listener::Broker),
+        ("of broker-loggers, on a controller listener", ClusterAction, Listener::Controller),
+    ] {
+        rows.push(row(case, loggers.clone()).needs(right, Cluster).on(listener).may_fail());
+    }
     rows
 }
