@@ -175,6 +175,8 @@ async fn the_timer_keeps_keys_through_an_outage_and_drops_withdrawn_ones() {
     provider.publish(jwks(&[]));
     let is_refused = async || (present(&node, &token).await.error_code == REFUSED).then_some(());
     wait_for("the withdrawn key is refused", is_refused).await;
+    // A drop would block this thread, which the provider needs to finish a running fetch.
+    node.kill().await;
 }
 
 #[tokio::test]
