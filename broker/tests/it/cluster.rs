@@ -145,7 +145,7 @@ pub(crate) async fn create_on(
 }
 
 /// Looks up a topic by name in the node's metadata.
-async fn find_topic(node: &TestNode, name: &str) -> Option<Topic> {
+pub(crate) async fn find_topic(node: &TestNode, name: &str) -> Option<Topic> {
     let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
     let request = MetadataRequest {
         topics: Some(vec![topic]),

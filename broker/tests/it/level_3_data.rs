@@ -27,7 +27,7 @@ use crate::{
 
 const ARCHIVE: &str = "tests/fixtures/cluster-level-3.tar.gz";
 
-/// Node N of the data set had this port plus N, and its controller ten more.
+/// Node N of a data set had this port plus N, and its controller ten more.
 const STORED_PORTS: u16 = 32_100;
 
 /// The leader epochs of the second quorum generation start here.
@@ -49,7 +49,7 @@ impl Net for MovedPorts {
 
 #[tokio::test]
 async fn level_3_data_is_read_back_and_its_reassignment_completes() {
-    let mut hosts = restored_hosts();
+    let mut hosts = restored_hosts(ARCHIVE);
     // The reassignment waits for broker 3, and the quorum does not.
     let third = hosts.pop().unwrap();
     let mut nodes = cluster::start(hosts).await;
@@ -75,7 +75,8 @@ async fn level_3_data_is_read_back_and_its_reassignment_completes() {
     assert_metadata(&nodes[2]).await;
 }
 
-fn restored_hosts() -> Vec<Host> {
+/// Three hosts with the directories of a data set.
+pub(crate) fn restored_hosts(archive: &str) -> Vec<Host> {
     let mut hosts = cluster::three_hosts(&[]);
     let ports = (STORED_PORTS + 1..).zip(&hosts).flat_map(|(stored, host)| {
         [(stored, host.broker_port()), (stored + 10, host.controller_port())]
@@ -83,7 +84,7 @@ fn restored_hosts() -> Vec<Host> {
     let net = Arc::new(MovedPorts(ports.collect()));
     for (id, host) in (1..).zip(&mut hosts) {
         let mut tar = Command::new("tar");
-        tar.args(["-xzf", ARCHIVE, "--strip-components=1", "-C"]);
+        tar.args(["-xzf", archive, "--strip-components=1", "-C"]);
         tar.arg(host.log_dir().parent().unwrap()).arg(format!("node-{id}"));
         assert!(tar.status().unwrap().success(), "{tar:?}");
         let net = Arc::clone(&net);

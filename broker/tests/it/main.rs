@@ -44,6 +44,7 @@ mod group_configs;
 mod groups;
 mod health;
 mod level_3_data;
+mod level_4_data;
 mod list_offsets;
 mod listener_changes;
 mod log_dir_moves;
