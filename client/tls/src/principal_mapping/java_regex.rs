@@ -4,6 +4,8 @@
 //! dialects read differently is translated, or is an error. Matching takes linear time, so a
 //! subject can't make a rule backtrack.
 
+use std::ops::Range;
+
 use regex::bytes::{Regex, RegexBuilder};
 
 /// The size limit of a compiled pattern.
@@ -15,24 +17,29 @@ const POSIX_CLASSES: [&str; 13] = [
     "Cntrl", "XDigit", "Space",
 ];
 
+/// The characters beyond ASCII that end a line, which `.` does not match.
+const LINE_ENDS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
+
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
     anywhere: Regex,
     whole: Regex,
+    /// Whether the pattern has `(?i)`. Java folds only ASCII letters, as the `regex` crate does on
+    /// bytes, so such a pattern is ASCII and runs on one byte for each character.
+    folds_case: bool,
 }
 
 impl Pattern {
     pub(super) fn compile(java: &str) -> Result<Self, String> {
-        let translated = translate(java)
+        let folds_case = java.contains("(?i");
+        let translated = translate(java, folds_case)
             .map_err(|construct| format!("uses {construct}, which is not supported"))?;
-        // Java folds the case of ASCII letters only, as this crate does without Unicode.
-        let is_unicode = !java.contains("(?i");
         let compile = |text: &str| {
-            RegexBuilder::new(text).unicode(is_unicode).size_limit(COMPILED_BYTES_MAX).build()
+            RegexBuilder::new(text).unicode(!folds_case).size_limit(COMPILED_BYTES_MAX).build()
         };
         // Compiled alone first, so that unbalanced parentheses can't escape the anchors.
         let compiled = compile(&translated).and_then(|anywhere| {
-            Ok(Self { anywhere, whole: compile(&format!(r"\A(?:{translated})\z"))? })
+            Ok(Self { anywhere, whole: compile(&format!(r"\A(?:{translated})\z"))?, folds_case })
         });
         compiled.map_err(|error| {
             let error = error.to_string();
@@ -40,40 +47,58 @@ impl Pattern {
         })
     }
 
-    pub(super) fn matches(&self, text: &str) -> bool {
-        self.whole.is_match(text.as_bytes())
+    /// The bytes on which the pattern runs.
+    fn haystack(&self, text: &str) -> Vec<u8> {
+        let byte = |c: char| match u8::try_from(c) {
+            Ok(ascii @ ..0x80) => ascii,
+            _ if LINE_ENDS.contains(&c) => 0x85,
+            _ => 0x80,
+        };
+        if self.folds_case { text.chars().map(byte).collect() } else { text.into() }
     }
 
-    /// Replaces every match. As in Java, an empty match may directly follow another match. `None`
-    /// if a group ends inside a character.
+    pub(super) fn matches(&self, text: &str) -> bool {
+        self.whole.is_match(&self.haystack(text))
+    }
+
+    /// Replaces every match. As in Java, an empty match may directly follow another match.
     pub(super) fn replace_all(&self, text: &str, replacement: &Replacement) -> Option<String> {
+        let haystack = self.haystack(text);
+        // The position in `text` of each position in the haystack.
+        let positions: Vec<usize> =
+            (0..=text.len()).filter(|&at| !self.folds_case || text.is_char_boundary(at)).collect();
+        let slice = |range: Range<usize>| {
+            text.get(*positions.get(range.start)?..*positions.get(range.end)?)
+        };
         let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
-        while from <= text.len()
-            && let Some(groups) = self.anywhere.captures_at(text.as_bytes(), from)
+        while from <= haystack.len()
+            && let Some(groups) = self.anywhere.captures_at(&haystack, from)
         {
             let found = groups.get(0)?.range();
-            replaced.push_str(text.get(copied..found.start)?);
+            replaced.push_str(slice(copied..found.start)?);
             for part in &replacement.0 {
                 match *part {
                     Part::Literal(c) => replaced.push(c),
                     Part::Group(index) => {
-                        replaced
-                            .push_str(text.get(groups.get(index).map_or(0..0, |it| it.range()))?);
+                        replaced.push_str(slice(groups.get(index).map_or(0..0, |it| it.range()))?);
                     }
                 }
             }
             copied = found.end;
-            from = match found.is_empty() {
-                true => copied + text.get(copied..)?.chars().next().map_or(1, char::len_utf8),
-                false => copied,
-            };
+            from = copied + usize::from(found.is_empty());
+            while positions.get(from).is_some_and(|&at| !text.is_char_boundary(at)) {
+                from += 1;
+            }
         }
-        Some(replaced + text.get(copied..)?)
+        Some(replaced + slice(copied..haystack.len())?)
     }
 }
 
 /// Rewrites a pattern in the syntax of the `regex` crate. The error names a construct.
-fn translate(java: &str) -> Result<String, &'static str> {
+fn translate(java: &str, folds_case: bool) -> Result<String, &'static str> {
+    if folds_case && (!java.is_ascii() || java.contains(r"\x") || java.contains(r"\u")) {
+        return Err("(?i) with a character code or a character beyond ASCII");
+    }
     let (mut out, mut rest) = (String::new(), java);
     let mut class_depth = 0_usize;
     while let Some(c) = take_char(&mut rest) {
@@ -94,11 +119,16 @@ fn translate(java: &str) -> Result<String, &'static str> {
                 out.push(c);
             }
             '-' if class_depth > 0 && rest.starts_with('-') => return Err("-- inside a class"),
+            '&' if class_depth > 0 && rest.starts_with('&') => return Err("&& inside a class"),
             '~' => push_literal(c, &mut out),
             _ if class_depth > 0 => out.push(c),
-            '.' => out.push_str(r"(?u-i:[^\n\r\x{85}\x{2028}\x{2029}])"),
+            '.' if folds_case => out.push_str(r"[^\n\r\x85]"),
+            '.' => out.push_str(r"[^\n\r\x{85}\x{2028}\x{2029}]"),
             '*' | '+' | '?' | '}' if rest.starts_with('+') => {
                 return Err("a possessive quantifier");
+            }
+            '*' | '+' | '?' | '}' if ["*", "{", "??"].iter().any(|it| rest.starts_with(it)) => {
+                return Err("a quantifier after a quantifier");
             }
             '(' if ["?=", "?!", "?<=", "?<!"].iter().any(|it| rest.starts_with(it)) => {
                 return Err("look-around");
@@ -128,7 +158,9 @@ fn translate_escape(rest: &mut &str, out: &mut String) -> Result<(), &'static st
             out.push_str(&class(&name.to_ascii_lowercase()));
             *rest = after;
         }
-        'b' | 'B' => out.push_str(&format!(r"(?-u:\{c})")),
+        // Its meaning beyond ASCII depends on the version of Java.
+        'b' | 'B' => return Err("a word boundary"),
+        'Q' if rest.starts_with(r"\E") => return Err("an empty quotation"),
         'Q' => {
             let (quoted, after) = rest.split_once(r"\E").unwrap_or((*rest, ""));
             quoted.chars().for_each(|c| push_literal(c, out));
@@ -177,7 +209,7 @@ impl Replacement {
 }
 
 /// Parses the text after a `$`. A number takes as many digits as still name a group. If even the
-/// first names none, Kafka keeps the `$` as a literal.
+/// first names none, Kafka either fails the login or gives all subjects the same literal `$1`.
 fn take_reference(rest: &mut &str, regex: &Regex) -> Option<Part> {
     if let Some((name, after)) = rest.strip_prefix('{').and_then(|it| it.split_once('}')) {
         *rest = after;
@@ -188,11 +220,7 @@ fn take_reference(rest: &mut &str, regex: &Regex) -> Option<Part> {
         let index: usize = rest[..length].parse().ok()?;
         (index < regex.captures_len()).then_some((index, length))
     });
-    match groups.last() {
-        Some((index, length)) => {
-            *rest = &rest[length..];
-            Some(Part::Group(index))
-        }
-        None => (digits > 0).then_some(Part::Literal('$')),
-    }
+    let (index, length) = groups.last()?;
+    *rest = &rest[length..];
+    Some(Part::Group(index))
 }

@@ -36,6 +36,12 @@ fn rule_that_would_differ_from_kafkas_is_refused() {
         ("RULE:a*+a/x/", "possessive"),
         ("RULE:(?s).*/x/", "flag"),
         (r"RULE:\p{L}/x/", "Unicode class"),
+        (r"RULE:.*\b/x/", "word boundary"),
+        ("RULE:[a&&]/x/", "&& inside"),
+        ("RULE:.+{2}/x/", "after a quantifier"),
+        ("RULE:(?i)é/x/", "beyond ASCII"),
+        ("RULE:CN=.*/$1/", "names no group"),
+        ("RULE:CN=(.*)/$2/", "names no group"),
         ("RULE:a/$/", "names no group"),
         ("RULE:a/${user}/", "names no group"),
     ] {
