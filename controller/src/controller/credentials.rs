@@ -83,7 +83,7 @@ impl Controller {
     pub fn initial_users(&self) -> Option<Arc<ClusterImage>> {
         let has_metadata = self.image().features().level(MetadataVersion::FEATURE) > 0;
         let is_needed = !has_metadata
-            || bug!(LeaderlessControllerAcceptsInitialUsers) && self.leader().is_none();
+            || bug!(LeaderlessControllerAcceptsInitialUsers) && self.quorum.leader().is_none();
         is_needed.then(|| self.initial_users.clone())
     }
 }

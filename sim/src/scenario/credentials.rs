@@ -48,7 +48,7 @@ pub(super) fn scram_between_brokers() -> ClusterSpec {
 }
 
 /// A controller is down and a broker is isolated during the changes, and both learn of them from a
-/// snapshot. Then one controller restarts without a quorum, and finally the cluster loses power.
+/// snapshot. Then each controller restarts without a quorum, and finally the cluster loses power.
 pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()> {
     world.start().await?;
     let admin = Admin::new(world.client().await?);
@@ -78,11 +78,15 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
     admin.set_scram_credential(&NewScramCredential::new("bob", MECHANISM, "second")).await?;
     world.trace.note(format_args!("the credentials are revoked"));
     let revoked_at = world.cast.applied();
-    while world.cast.applied() < revoked_at + 3 * SNAPSHOT_ENTRIES {
+    let others: Vec<_> = world.controllers().filter(|it| it.id() != down.id()).collect();
+    while others.iter().any(|it| world.cast.purged_by(it.id()) <= revoked_at) {
         admin.create_delegation_token(&NewDelegationToken::default()).await?;
+        sleep(RETRY_BACKOFF).await;
     }
+    // A purge is not synced, but the next entry is.
+    admin.create_delegation_token(&NewDelegationToken::default()).await?;
     // A controller keeps recent changes in memory for brokers, also those before its snapshot.
-    world.controllers().filter(|it| it.id() != down.id()).for_each(Machine::kill);
+    others.into_iter().for_each(Machine::kill);
     world.controllers().for_each(Machine::start);
     drop(isolation);
     let current = Sasl::scram_sha_256("bob", "second");
@@ -90,9 +94,11 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
     let has_snapshot = world.cast.restored_by(down.id()) > revoked_at;
     ensure!(has_snapshot, "controller {} caught up without a snapshot", down.id());
 
-    world.controllers().for_each(Machine::kill);
-    down.start();
-    expect_refused(&world, down, CONTROLLER_PORT, &revoked).await?;
+    for controller in world.controllers() {
+        world.controllers().for_each(Machine::kill);
+        controller.start();
+        expect_refused(&world, controller, CONTROLLER_PORT, &revoked).await?;
+    }
 
     world.lose_power();
     for machine in world.machines() {
