@@ -201,6 +201,12 @@ def client_of_new_user(container, bootstrap, authority):
     return client
 
 
+def expect_no_warning_about_settings(container):
+    lines = [line for line in container.log.read_text().splitlines() if " WARN " in line]
+    warnings = [line for line in lines if "OTTLA_" in line or "will refuse" in line]
+    assert not warnings, warnings
+
+
 def secure_compose_cluster_serves_a_user_across_restarts(root, cleanup):
     engine, secrets = Engine(root, cleanup), root / "secrets"
     hosts = ["ottla-1", "ottla-2", "ottla-3", "localhost", "127.0.0.1"]
@@ -238,7 +244,7 @@ def secure_compose_cluster_serves_a_user_across_restarts(root, cleanup):
     client.expect_acknowledged()
     client.bootstrap = "ottla-2:9092"
     client.expect_acknowledged()
-    assert "OTTLA_" not in containers["ottla-1"].log.read_text(), "a variable caused a warning"
+    expect_no_warning_about_settings(containers["ottla-1"])
 
 
 class StatefulSet:
@@ -413,6 +419,7 @@ def secure_chart_takes_over_volumes_and_survives_an_upgrade(root, cleanup):
                 shutil.rmtree(pods.claim(ordinal))
             pods.start()
     client.expect_acknowledged()
+    expect_no_warning_about_settings(pods.pods[0])
 
 
 enter_private_namespaces()

@@ -23,7 +23,9 @@ data:
     process.roles=broker
     listeners={{ replace "HOST" "" $listeners }}
     {{- end }}
-    advertised.listeners={{ replace "HOST" (printf "%s-%d.%s" $name $id (include "ottla.domain" $)) $listeners }}
+    {{- $host := printf "%s-%d.%s" $name $id (include "ottla.domain" $) }}
+    {{- /* A node checks its certificate against each advertised host, by default the pod's short name. */}}
+    advertised.listeners={{ replace "HOST" $host $listeners }}{{ if and $isSecure (lt $id $controllers) }},CONTROLLER://{{ $host }}:9093{{ end }}
     {{- $shared | nindent 4 }}
   {{- end }}
   {{- if $isSecure }}
