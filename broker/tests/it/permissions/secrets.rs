@@ -2,6 +2,7 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use client::{Sasl, Scram};
 use protocol::{
     Secret,
     api::{
@@ -16,6 +17,7 @@ use protocol::{
     },
 };
 use sasl::scram::{Algorithm, Credential, salted_password};
+use tls::generate::Authority;
 
 use super::{
     admin_port::get,
@@ -24,6 +26,7 @@ use super::{
 };
 use crate::{
     client::Client,
+    node::{Host, free_port},
     operators::open_admin_port,
     security_fixture::{ADMIN, NODE, password_of},
 };
@@ -45,12 +48,34 @@ fn spellings(secret: &[u8]) -> [String; 4] {
     ]
 }
 
+/// Adds a TLS listener with an inline private key. Returns a line of that key.
+fn add_tls_listener(host: &mut Host) -> String {
+    let authority = Authority::new("test").unwrap();
+    let issued = authority.issue("CN=node", &["127.0.0.1"]).unwrap();
+    let (broker, controller) = (host.broker_port(), host.controller_port());
+    for setting in [
+        format!(
+            "listeners=BROKER://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller},\
+             SSL://127.0.0.1:{}",
+            free_port()
+        ),
+        "listener.security.protocol.map=BROKER:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT,SSL:SSL"
+            .to_owned(),
+        "ssl.keystore.type=PEM".to_owned(),
+        format!("ssl.keystore.certificate.chain={}", issued.certificate_pem),
+        format!("listener.name.ssl.ssl.keystore.key={}", issued.key_pem.expose()),
+    ] {
+        host.set(&setting);
+    }
+    issued.key_pem.expose().lines().nth(1).unwrap().to_owned()
+}
+
 /// CVE-2026-33558.
 #[tokio::test]
 async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
     let mut host = host(&[&format!("delegation.token.secret.key={TOKEN_KEY}")]);
     host.log().trace_everything();
-    let port = open_admin_port(&mut host);
+    let (port, private_key) = (open_admin_port(&mut host), add_tls_listener(&mut host));
     let node = host.start().await;
     let (mut admin, mut shown) = (node.connect().await, Vec::new());
 
@@ -71,14 +96,33 @@ async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
     succeed(&mut admin, 0, &new!(AlterUserScramCredentialsRequest { upsertions: vec![upsertion] }))
         .await;
     let token = new!(CreateDelegationTokenRequest { max_lifetime_ms: -1 });
-    let hmac = succeed(&mut admin, 3, &token).await.hmac;
+    let token = succeed(&mut admin, 3, &token).await;
+    shown.push(format!("{token:?}"));
+    let hmac = token.hmac;
+    for (login, is_valid) in [
+        (Sasl::scram_sha_256("dave", SCRAM_PASSWORD), true),
+        (Sasl::scram_sha_256("dave", WRONG_PASSWORD), false),
+        (
+            Sasl::delegation_token(Scram::Sha256, token.token_id, STANDARD.encode(hmac.expose())),
+            true,
+        ),
+    ] {
+        let connected = node.cluster_with(login.clone()).await;
+        assert_eq!(connected.is_ok(), is_valid, "{connected:?}");
+        shown.push(format!("{login:?} {connected:?}"));
+    }
     let renewal = RenewDelegationTokenRequest { hmac: hmac.clone(), renew_period_ms: 60_000 };
     shown.push(format!("{:?}", node.connect_as("alice").await.call(2, &renewal).await));
 
     // The first is stored, as Kafka stores any unknown key. The others are refused, or hidden.
-    for key in
-        ["plugin.password", "ssl.key.password", "sasl.jaas.config", "delegation.token.secret.key"]
-    {
+    for key in [
+        "plugin.password",
+        "ssl.key.password",
+        "listener.name.ssl.ssl.key.password",
+        "listener.name.ssl.ssl.keystore.key",
+        "sasl.jaas.config",
+        "delegation.token.secret.key",
+    ] {
         let request = requests::set_config(RESOURCE_BROKER, "1", (key, DYNAMIC_VALUE));
         shown.push(format!("{request:?} {:?}", admin.call(1, &request).await));
     }
@@ -103,7 +147,7 @@ async fn no_secret_is_in_descriptions_errors_or_the_trace_log() {
 
     let texts = [TOKEN_KEY, DYNAMIC_VALUE, SCRAM_PASSWORD, WRONG_PASSWORD].map(str::to_owned);
     let texts = texts.into_iter().chain([ADMIN, NODE, "alice", "bob"].map(password_of));
-    let texts = texts.chain([format!("dave:{SCRAM_PASSWORD}")]);
+    let texts = texts.chain([format!("dave:{SCRAM_PASSWORD}"), private_key]);
     let keys = [salted, hmac, credential.stored_key, credential.server_key];
     let secrets = texts.map(|text| Secret::new(Bytes::from(text))).chain(keys);
     let mut leaks = Vec::new();
