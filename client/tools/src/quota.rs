@@ -51,9 +51,9 @@ impl Quota {
 /// Adds a tip to the errors of a cluster that is too old for quotas.
 fn with_upgrade_tip(error: Error) -> Error {
     match &error {
-        Error::Client(client::Error::UnsupportedVersion { .. }) => {
-            error.with_tip("this broker's release has no quotas: upgrade it first")
-        }
+        Error::Client(client::Error::UnsupportedVersion { .. }) => error.with_tip(
+            "this broker has no quotas: upgrade all nodes, then run `ottla cluster upgrade`",
+        ),
         Error::Client(cause) if cause.code() == Some(ErrorCode::UnsupportedVersion) => {
             error.with_tip("`ottla cluster upgrade` raises metadata.version")
         }
