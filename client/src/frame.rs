@@ -93,6 +93,11 @@ impl FrameReader {
         self.size_have == 0
     }
 
+    /// The bytes of the current frame's size that have arrived.
+    pub(crate) fn received_size(&self) -> &[u8] {
+        &self.size_bytes[..self.size_have]
+    }
+
     /// The next frame's body, or `None` if the stream ended between frames.
     ///
     /// Cancel-safe: a dropped call is continued by the next one.

@@ -7,6 +7,7 @@ use client::{
     Security, Tls,
 };
 use tls::generate::Authority;
+use tokio::time::timeout;
 
 use crate::{
     cluster::wait_for,
@@ -14,11 +15,14 @@ use crate::{
     security_fixture::{ADMIN, password_of, plain_jaas, start_secured},
 };
 
-/// Connects with retries that would outlast the test, so only a final error returns.
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// Connects with endless retries, so only a final error returns.
 async fn connect(security: Security, host: &str, port: u16) -> Result<Cluster, Error> {
     let options = ClusterOptions { retry_for: Duration::MAX, ..ClusterOptions::default() };
     let bootstrap = vec![Endpoint { host: host.to_owned(), port }];
-    Cluster::connect(Env::system().with_security(security), bootstrap, options).await
+    let connecting = Cluster::connect(Env::system().with_security(security), bootstrap, options);
+    timeout(CONNECT_TIME_MAX, connecting).await.expect("the error is being retried")
 }
 
 /// A node with one listener of each protocol, and their ports in the order of Kafka's ids. SSL

@@ -17,7 +17,8 @@ use tokio::{
 };
 
 use super::{
-    CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream, throttle::Throttle,
+    CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream, mismatch,
+    throttle::Throttle,
 };
 use crate::frame::{FrameReader, write_frame};
 
@@ -63,7 +64,7 @@ where
         let frame = match frames.next(stream).await {
             Ok(Some(frame)) => frame,
             Ok(None) => return Disconnect::ByPeer,
-            Err(error) => return error.into(),
+            Err(error) => return mismatch::of_frame(error, frames.received_size()),
         };
         let received = match CorrelationId::decode(&mut Reader::new(frame.clone()), CLASSIC) {
             Ok(received) => received,

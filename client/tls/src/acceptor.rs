@@ -29,6 +29,10 @@ const HANDSHAKE_RECORD: u8 = 0x16;
 /// connection, and the client might never see the alert.
 const LINGER: Duration = Duration::from_millis(250);
 
+/// The start of a TLS alert, from which Ottla's client learns the reason. With a fourth byte, Java's
+/// would take it for the size of a response, and allocate 352 MB.
+const KAFKA_REFUSAL: &[u8] = &[0x15, 0x03, 0x03];
+
 const HTTP_REFUSAL: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 32\r\n\r\n\
       This port uses TLS: use https.\r\n";
@@ -114,8 +118,7 @@ impl Acceptor {
     {
         let first = io.read_u8().await.map_err(|_| HandshakeError::Unused)?;
         if first != HANDSHAKE_RECORD {
-            // A Kafka client would take any reply for the size of a response.
-            linger(io, if first.is_ascii_uppercase() { HTTP_REFUSAL } else { b"" }).await;
+            linger(io, if first.is_ascii_uppercase() { HTTP_REFUSAL } else { KAFKA_REFUSAL }).await;
             return Err(HandshakeError::Plaintext);
         }
         let handshake = async {

@@ -161,3 +161,19 @@ async fn unanswered_renewal_ends_at_the_deadline_of_the_waiting_request() {
     let error = connection.call(&numbered(1)).await.unwrap_err();
     assert!(matches!(reason(error), Disconnect::TimedOut { api: ApiKey::Metadata, .. }));
 }
+
+#[tokio::test(start_paused = true)]
+async fn tls_alert_of_kafka_or_ottla_is_a_protocol_mismatch() {
+    let alert = [0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x50];
+    for (reply, is_alert) in [(&alert[..], true), (&alert[..3], true), (&[0, 0, 0][..], false)] {
+        let ((stream, mut broker), options) = (pair(), options());
+        let (opened, ()) = tokio::join!(Connection::handshake(stream, "broker", &options), async {
+            broker.receive().await;
+            broker.stream.write_all(reply).await.unwrap();
+            broker.stream.shutdown().await.unwrap();
+        });
+        let error = opened.unwrap_err();
+        assert_eq!(matches!(error, Error::ProtocolMismatch { .. }), is_alert, "{error}");
+        assert_eq!(error.is_retriable(), !is_alert);
+    }
+}

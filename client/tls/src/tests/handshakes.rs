@@ -195,7 +195,8 @@ async fn versions_and_suites_restrict_the_handshake() {
 
 #[tokio::test]
 async fn plaintext_and_silence_are_told_apart() {
-    for (sent, reply) in [(&b""[..], ""), (b"\0\0\0\x0a", ""), (b"GET / HTTP/1.1\r\n\r\n", "https")]
+    for (sent, reply) in
+        [(&b""[..], ""), (b"\0\0\0\x0a", "\x15\x03\x03"), (b"GET / HTTP/1.1\r\n\r\n", "https")]
     {
         let (mut near, far) = duplex(1024);
         near.write_all(sent).await.unwrap();
