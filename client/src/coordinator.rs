@@ -199,7 +199,9 @@ impl Coordinator {
             error_message: response.error_message,
             ..Found::default()
         });
-        Error::check(found.error_code, &self.key, found.error_message.as_deref())?;
+        // An Ottla broker's message may only repeat the code.
+        let message = found.error_message.filter(|text| *text != found.error_code.to_string());
+        Error::check(found.error_code, &self.key, message.as_deref())?;
         let port = u16::try_from(found.port).ok().filter(|_| !found.host.is_empty());
         Ok((found.node_id, port.map(|port| Endpoint { host: found.host, port })))
     }

@@ -37,6 +37,12 @@ fn tip(error: &client::Error) -> Option<String> {
         (client::Error::Authentication { .. }, _) => {
             "check the credentials in --command-config; the broker's log has the reason"
         }
+        // Write on any topic would do, but Kafka's error code names the cluster.
+        (client::Error::Answer { subject, .. }, Some(ErrorCode::ClusterAuthorizationFailed))
+            if &**subject == "InitProducerId" =>
+        {
+            "this user lacks Write on the topic; `ottla acl` explains and grants it"
+        }
         (_, Some(code)) => {
             let resource = match code {
                 ErrorCode::TopicAuthorizationFailed => "the topic",
@@ -99,6 +105,9 @@ mod tests {
         assert!(is_refusal(&denied));
         let advised = answered(ErrorCode::GroupAuthorizationFailed).with_tip("its own");
         assert_eq!(explain(advised).tip(), Some("its own"));
+        let (subject, code) = ("InitProducerId".into(), ErrorCode::ClusterAuthorizationFailed);
+        let producer = explain(client::Error::Answer { subject, code, message: None }.into());
+        assert!(producer.tip().unwrap().contains("Write on the topic"));
         let other = explain(answered(ErrorCode::NotController));
         assert!(other.tip().is_none() && !is_refusal(&other));
     }
