@@ -252,7 +252,11 @@ impl Settings {
                 if let Ok(resolved) = providers.resolve(text) {
                     Setting::parse(def, assignment.clone(), resolved)?;
                 }
-                "per-listener settings are not supported yet".to_owned()
+                let is_security_key = def.name.starts_with("ssl.") || is_sasl_key(def.name);
+                match def.effect {
+                    Effect::Ignored(reason) if is_security_key => reason.to_owned(),
+                    _ => "per-listener settings are not supported yet".to_owned(),
+                }
             }
             Some(KeyKind::ProviderSetting) => {
                 "no file, directory or environment provider in config.providers reads it".to_owned()

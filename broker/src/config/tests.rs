@@ -245,6 +245,11 @@ fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
              uses TLS",
         ),
         (
+            "listener.name.plaintext.sasl.kerberos.service.name=kafka",
+            "listener.name.plaintext.sasl.kerberos.service.name has no effect: Kerberos is not \
+             supported (--set)",
+        ),
+        (
             "listener.name.plaintext.num.network.threads=2",
             "listener.name.plaintext.num.network.threads has no effect: per-listener settings are \
              not supported yet (--set)",
@@ -484,6 +489,8 @@ fn keys_are_unique_with_valid_defaults_and_docs() {
     // Kafka defines the rates of the replication throttles apart from its other keys.
     seen.retain(|name| !name.ends_with(".replication.throttled.rate"));
     seen.remove("replica.alter.log.dirs.io.max.bytes.per.second");
+    // Kafka's authorizer reads these itself.
+    assert!(seen.remove("super.users") && seen.remove("allow.everyone.if.no.acl.found"));
     let kafka_key_count = seen.iter().filter(|name| !name.starts_with("ottla.")).count();
     assert_eq!(kafka_key_count, 379 + 2, "the keys of Apache Kafka 4.4.0, and two that it dropped");
 }

@@ -95,11 +95,13 @@ fn provider_errors_name_the_cause_but_not_the_value() {
 
 #[test]
 fn unused_parameters_and_unresolved_keys_without_effect_warn() {
-    let sets = ["config.providers.file.param.allowed.path=/", "ssl.key.password=${vault:a:b}"];
+    let sets = ["config.providers.file.param.allowed.path=/", "num.io.threads=${vault:a:b}"];
     let warnings = load(&files(), &sets).unwrap().warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
     assert!(warnings[0].starts_with("config.providers.file.param.allowed.path has no effect"));
-    assert!(warnings[1].starts_with("ssl.key.password=${vault:a:b} (--set) is ignored"));
+    assert!(warnings[1].starts_with("num.io.threads=${vault:a:b} (--set) is ignored"));
+    // A key that has an effect must be resolved.
+    assert!(load(&files(), &["ssl.key.password=${vault:a:b}"]).is_err());
 }
 
 #[test]
