@@ -19,7 +19,10 @@ use protocol::{
     api::{sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest},
 };
 use sasl::{Client, ClientStep};
-use tokio::{sync::oneshot, time::Instant};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until},
+};
 
 use super::{Connection, ConnectionState, Outgoing, PendingRequest};
 use crate::{
@@ -51,7 +54,16 @@ pub(super) struct Session {
     /// The version of SaslAuthenticate.
     version: i16,
     /// `None` if the session does not end.
-    renew_at: Mutex<Option<Instant>>,
+    renewal: Mutex<Option<Renewal>>,
+}
+
+/// The times of a session's next login.
+#[derive(Clone, Copy, Debug)]
+struct Renewal {
+    /// No request is sent from here on, until the session is renewed.
+    due_at: Instant,
+    /// The earliest start. It is later than `due_at` only in a very short session.
+    allowed_at: Instant,
 }
 
 impl Connection {
@@ -65,10 +77,10 @@ impl Connection {
             login,
             client_id: self.shared.options.client_id.clone(),
             version: self.version_of::<SaslAuthenticateRequest>()?,
-            renew_at: Mutex::default(),
+            renewal: Mutex::default(),
         };
         session.authenticate(state, &mut Queued(self)).await?;
-        if session.renew_at().is_some() {
+        if session.renewal().is_some() {
             state.session.get_or_init(|| session);
         }
         Ok(())
@@ -84,7 +96,7 @@ impl Connection {
 
 impl Session {
     pub(super) fn is_due(&self) -> bool {
-        self.renew_at().is_some_and(|at| Instant::now() >= at)
+        self.renewal().is_some_and(|renewal| Instant::now() >= renewal.due_at)
     }
 
     /// Runs one whole exchange.
@@ -93,6 +105,10 @@ impl Session {
         state: &ConnectionState,
         exchange: &mut dyn Exchange,
     ) -> Result<(), Error> {
+        let allowed_at = self.renewal().map(|renewal| renewal.allowed_at);
+        if let Some(allowed_at) = allowed_at.filter(|at| Instant::now() < *at) {
+            sleep_until(allowed_at).await;
+        }
         let Login { sasl, entropy, net } = &self.login;
         let (address, mechanism) = (&state.address, sasl.mechanism());
         let refused = |code, reason| Error::Authentication {
@@ -136,7 +152,7 @@ impl Session {
             match step.map_err(|error| refused(None, error.to_string()))? {
                 ClientStep::Send(next) => auth_bytes = next,
                 ClientStep::Done => {
-                    *self.renew_at() = renewal_time(sent_at, response.session_lifetime_ms);
+                    *self.renewal() = Renewal::of(sent_at, response.session_lifetime_ms);
                     return Ok(());
                 }
             }
@@ -165,16 +181,21 @@ impl Session {
             .map_err(|source| state.malformed::<R::Response>(version, source))
     }
 
-    fn renew_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.renew_at.lock().unwrap_or_else(PoisonError::into_inner)
+    fn renewal(&self) -> MutexGuard<'_, Option<Renewal>> {
+        self.renewal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The last fifth of a session is left for requests that are on their way. The lifetime counts from
-/// the sending of the last token, which is before the broker has started its own count.
-fn renewal_time(sent_at: Instant, lifetime_ms: i64) -> Option<Instant> {
-    let lifetime = Duration::from_millis(u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0)?);
-    Some(after(sent_at, (lifetime / 5 * 4).max(RENEWAL_INTERVAL_MIN)))
+impl Renewal {
+    /// The last fifth of a session is left for requests that are on their way. The lifetime counts from
+    /// the sending of the last token, which is before the broker has started its own count.
+    fn of(sent_at: Instant, lifetime_ms: i64) -> Option<Self> {
+        let lifetime = Duration::from_millis(u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0)?);
+        Some(Self {
+            due_at: after(sent_at, lifetime / 5 * 4),
+            allowed_at: sent_at + RENEWAL_INTERVAL_MIN,
+        })
+    }
 }
 
 fn no_sasl(state: &ConnectionState) -> Error {

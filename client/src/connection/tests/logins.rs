@@ -51,11 +51,15 @@ impl Broker {
 
     /// Answers a SaslAuthenticate request with a session of ten seconds, and returns its token.
     async fn answer_token(&mut self, error_code: ErrorCode) -> Bytes {
+        self.answer_token_with(error_code, 10_000).await
+    }
+
+    async fn answer_token_with(&mut self, error_code: ErrorCode, lifetime_ms: i64) -> Bytes {
         let (header, request) = self.request::<SaslAuthenticateRequest>().await;
         let response = SaslAuthenticateResponse {
             error_code,
             error_message: Some("wrong\npassword".to_owned()),
-            session_lifetime_ms: 10_000,
+            session_lifetime_ms: lifetime_ms,
             ..Default::default()
         };
         self.respond(header.correlation_id, 2, &response).await;
@@ -152,6 +156,25 @@ async fn refused_renewal_closes_the_connection_and_sends_no_request() {
     assert!(error.is_retriable());
     assert!(matches!(reason(error), Disconnect::Reauthentication(_)));
     assert!(broker.frames.next(&mut broker.stream).await.unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_after_a_very_short_session_waits_until_a_renewal_is_allowed() {
+    let started_at = Instant::now();
+    let (opened, mut broker) = open(Sasl::plain("alice", "secret"), async |broker| {
+        broker.offer_sasl().await;
+        broker.answer_handshake(ErrorCode::None).await;
+        broker.answer_token_with(ErrorCode::None, 300).await;
+    })
+    .await;
+    let connection = opened.unwrap();
+    sleep(Duration::from_millis(400)).await;
+    let response = connection.send(&numbered(1)).await.unwrap();
+    broker.accept_login().await;
+    assert!(started_at.elapsed() >= Duration::from_secs(1));
+    let request = broker.metadata().await;
+    broker.respond_with_number(request).await;
+    assert_eq!(response.response().await.unwrap().throttle_time_ms, 1);
 }
 
 #[tokio::test(start_paused = true)]
