@@ -8,7 +8,7 @@ use protocol::{
 
 use crate::Error;
 
-/// Adds a tip to a security or authorization error that has none.
+/// Adds a tip to a security, authorization or quota error that has none.
 pub(crate) fn explain(error: Error) -> Error {
     let Error::Client(cause) = &error else { return error };
     match tip(cause) {
@@ -30,12 +30,17 @@ fn tip(error: &client::Error) -> Option<String> {
         (_, Some(ErrorCode::UnsupportedSaslMechanism)) => {
             "set sasl.mechanism in --command-config to one that the listener accepts"
         }
+        // The client or the identity provider has ended the login.
+        (client::Error::Authentication { .. }, None) => "check the sasl.* keys in --command-config",
         (client::Error::Authentication { mechanism, .. }, _) if mechanism.starts_with("SCRAM") => {
             "check the user name and password in --command-config; each SCRAM mechanism has its own \
              credential, and a delegation token expires"
         }
         (client::Error::Authentication { .. }, _) => {
             "check the credentials in --command-config; the broker's log has the reason"
+        }
+        (_, Some(ErrorCode::ThrottlingQuotaExceeded)) => {
+            "try again later, or wait with a longer --timeout; `ottla quota explain` shows the limit"
         }
         // Write on any topic would do, but Kafka's error code names the cluster.
         (client::Error::Answer { subject, .. }, Some(ErrorCode::ClusterAuthorizationFailed))
