@@ -157,6 +157,6 @@ fn request_and_response_follow_the_api_version() {
     assert_eq!(send(1, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 1));
     assert_eq!(send(2, 1, SAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
     assert_eq!(send(2, 1, UNSAFE_DOWNGRADE, false), (1, ErrorCode::None, 0));
-    assert_eq!(send(2, 3, UPGRADE, false), (0, ErrorCode::None, 0));
+    assert_eq!(send(2, MetadataVersion::LATEST.level(), UPGRADE, false), (0, ErrorCode::None, 0));
     assert_eq!(send(2, 1, 4, false), (0, ErrorCode::InvalidUpdateVersion, 0));
 }
