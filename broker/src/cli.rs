@@ -19,7 +19,7 @@ mod recover;
 mod start;
 mod systemd;
 
-use std::{fmt, future, io};
+use std::{fmt, future, io, process::ExitCode};
 
 use clap::{Parser, Subcommand};
 use client::env::{Entropy as _, SystemEntropy};
@@ -120,6 +120,10 @@ impl Cli {
             // Openraft warns several times a second while a voter is down. The controller logs that
             // once.
             Command::Start(_) => "info,openraft=error",
+            // Faults are expected, and the run's own log has each failed request.
+            Command::Tool(ref tool) if matches!(**tool, tools::Command::Verify(_)) => {
+                "warn,client=error"
+            }
             _ => "warn",
         };
         self.log.as_deref().unwrap_or(default)
@@ -140,12 +144,31 @@ impl Cli {
     /// Runs the command to completion.
     ///
     /// # Errors
+    /// The reason why the command failed. A verdict of `verify` other than valid is an error too.
+    pub async fn run(self, process: Process) -> Result<(), Error> {
+        Ok(self.dispatch(process).await??)
+    }
+
+    /// Like [`Cli::run`], but returns the process's exit code. `verify` has its own codes for its
+    /// verdicts, which are results rather than errors.
+    ///
+    /// # Errors
     /// The reason why the command failed.
-    pub async fn run(self, mut process: Process) -> Result<(), Error> {
+    pub async fn run_to_exit_code(self, process: Process) -> Result<ExitCode, Error> {
+        match self.dispatch(process).await? {
+            Ok(()) => Ok(Exit::Done.into()),
+            Err(tools::Error::Invalid) => Ok(exit::INVALID.into()),
+            Err(tools::Error::Inconclusive) => Ok(exit::INCONCLUSIVE.into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The inner result is that of a client command.
+    async fn dispatch(self, mut process: Process) -> Result<Result<(), tools::Error>, Error> {
         if !matches!(self.command, Command::Dev(_)) {
             process.stop_at_once = Box::pin(future::pending());
         }
-        match self.command {
+        let result = match self.command {
             Command::Start(start) => Box::pin(start.run(process)).await,
             Command::Dev(dev) => Box::pin(dev.run(process, self.log)).await,
             Command::Format(format) => format.run(process),
@@ -155,8 +178,9 @@ impl Cli {
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
             Command::ManPages(pages) => pages.run(process),
-            Command::Tool(tool) => Ok(tool.run(process.into_tool_context()).await?),
-        }
+            Command::Tool(tool) => return Ok(tool.run(process.into_tool_context()).await),
+        };
+        result.map(Ok)
     }
 }
 

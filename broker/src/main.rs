@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     let cli = parse_command_line();
     let logging = Logging::new(&cli);
     match logging.install().and_then(|()| run(cli, &logging)) {
-        Ok(()) => Exit::Done.into(),
+        Ok(code) => code,
         Err(error) => {
             logging.report(&error);
             error.exit().into()
@@ -75,7 +75,7 @@ fn parse_command_line() -> Cli {
     parsed.unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
-fn run(cli: Cli, logging: &Logging) -> Result<(), Error> {
+fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
     // With transparent huge pages always on, a node that uses 20 MB would occupy 60 MB.
     #[cfg(target_os = "linux")]
     let _best_effort = rustix::thread::disable_transparent_huge_pages(true);
@@ -110,7 +110,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<(), Error> {
         warnings: Box::new(anstream::stderr()),
     };
     runtime.spawn(logging.clone().run());
-    let result = runtime.block_on(cli.run(process));
+    let result = runtime.block_on(cli.run_to_exit_code(process));
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     quorum.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     logging.flush();

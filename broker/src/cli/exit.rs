@@ -9,11 +9,17 @@ Exit codes:
   1    the cluster or the machine failed, or the cluster rejected the request
   2    the command line or a configuration is invalid
   3    the named topic, group, broker or key does not exist
+  4    verify: the history is invalid
+  5    verify: the history is inconclusive
   130  interrupted by a signal
 
 Environment:
   OTTLA_BOOTSTRAP  bootstrap brokers, unless --bootstrap is given
   NO_COLOR         disables colours, even on a terminal";
+
+/// The verdicts of `verify`. They are no variants of [`Exit`], which users match exhaustively.
+pub(super) const INVALID: u8 = 4;
+pub(super) const INCONCLUSIVE: u8 = 5;
 
 /// An exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +68,8 @@ mod tests {
             .skip(1)
             .map_while(|line| line.split_whitespace().next()?.parse().ok())
             .collect();
-        assert_eq!(documented, all.map(Exit::code));
+        let mut codes = [&all.map(Exit::code)[..], &[INVALID, INCONCLUSIVE]].concat();
+        codes.sort_unstable();
+        assert_eq!(documented, codes);
     }
 }

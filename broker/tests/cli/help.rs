@@ -63,6 +63,7 @@ fn every_command_shows_examples() {
         "cluster backup",
         "cluster recovery",
         "probe",
+        "verify",
         "completions",
         "man-pages",
     ] {

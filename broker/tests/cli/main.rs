@@ -41,5 +41,6 @@ mod recover;
 mod topics;
 mod transactions;
 mod users;
+mod verify;
 mod versions;
 mod wiped_controller;

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 use crate::{
     Context, Error, acl, cluster, config, consume, group, perf, probe, produce, quota, token,
-    topic, txn, user,
+    topic, txn, user, verify,
 };
 
 /// A parsed client command.
@@ -39,6 +39,8 @@ pub enum Command {
     Cluster(cluster::Cluster),
     /// Check on its admin port that a node is alive, is ready, or can be stopped.
     Probe(probe::Probe),
+    /// Test a cluster for lost, duplicated and reordered writes, or check a Jepsen history.
+    Verify(Box<verify::Verify>),
 }
 
 impl Command {
@@ -71,6 +73,7 @@ impl Command {
             Self::Produce(produce) => Box::pin(produce.run(context)).await,
             Self::Consume(consume) => Box::pin(consume.run(context)).await,
             Self::Perf(perf) => Box::pin(perf.run(context)).await,
+            Self::Verify(verify) => Box::pin(verify.run(context)).await,
         }
     }
 }

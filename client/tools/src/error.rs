@@ -27,6 +27,12 @@ pub enum Error {
     /// A signal stopped the command before it finished.
     #[error("interrupted")]
     Interrupted,
+    /// `verify` has found an anomaly, and has printed its verdict.
+    #[error("the history is invalid")]
+    Invalid,
+    /// `verify` has found too little evidence, and has printed its verdict.
+    #[error("the history is inconclusive")]
+    Inconclusive,
     /// An error with a suggested fix.
     #[error("{error}")]
     Advised {

@@ -33,6 +33,7 @@ mod token;
 mod topic;
 mod txn;
 mod user;
+mod verify;
 mod wait;
 
 pub use cluster::read_backup;

@@ -1,0 +1,257 @@
+//! An in-memory cluster for the tests of the workloads, with one optional defect.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use tokio::time::{Instant, sleep};
+
+use super::{Client, Consumed, Failure, Reply, Request, Session, Settings, Severity};
+use crate::{context::lock, names::PARTITIONS, workload::CONFIG_BASE};
+
+/// A defect strikes once in this many opportunities.
+const PERIOD: u64 = 13;
+
+/// How far the described configurations lag behind.
+const CONFIG_LAG: Duration = Duration::from_millis(60);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Defect {
+    #[default]
+    None,
+    /// A request takes effect, but its response is lost. No anomaly.
+    LostResponse,
+    /// A request takes effect, but the client hangs. No anomaly.
+    Hang,
+    LostRecord,
+    /// An abort commits.
+    IgnoredAbort,
+    /// A commit succeeds without its offsets.
+    LostTransactionOffsets,
+    /// The group's position jumps ahead.
+    SkippingGroup,
+    LostOffset,
+    LostConfig,
+    /// Every send fails.
+    ReadOnly,
+    /// Every send lacks a permission.
+    Unauthorized,
+    /// Polls from the beginning of the last partition return nothing.
+    StuckPartition,
+}
+
+type Partition = (String, i32);
+
+#[derive(Default)]
+struct State {
+    defect: Defect,
+    opportunities: u64,
+    logs: BTreeMap<Partition, Vec<Entry>>,
+    /// The session that has each transactional id.
+    producers: BTreeMap<String, u64>,
+    /// A group has one active member at a time, until that closes.
+    owners: BTreeMap<String, u64>,
+    positions: BTreeMap<Partition, usize>,
+    offsets: BTreeMap<String, i64>,
+    configs: Vec<(Instant, String, &'static str, String)>,
+    sessions: u64,
+}
+
+struct Entry {
+    value: String,
+    status: Status,
+}
+
+#[derive(Clone, PartialEq)]
+enum Status {
+    Open(String),
+    Visible,
+    Hidden,
+}
+
+impl State {
+    fn strikes(&mut self, defect: Defect) -> bool {
+        self.opportunities += u64::from(self.defect == defect);
+        self.defect == defect && self.opportunities.is_multiple_of(PERIOD)
+    }
+
+    fn end_transaction(&mut self, id: &str, status: &Status) {
+        let open = Status::Open(id.to_owned());
+        for entry in self.logs.values_mut().flatten().filter(|entry| entry.status == open) {
+            entry.status = status.clone();
+        }
+    }
+}
+
+pub(crate) struct FakeClient(Arc<Mutex<State>>);
+
+impl FakeClient {
+    pub(crate) fn new(defect: Defect) -> Self {
+        Self(Arc::new(Mutex::new(State { defect, ..State::default() })))
+    }
+}
+
+impl Client for FakeClient {
+    fn session(&self) -> Box<dyn Session> {
+        let mut state = lock(&self.0);
+        state.sessions += 1;
+        Box::new(FakeSession { id: state.sessions, state: self.0.clone(), ..Default::default() })
+    }
+}
+
+#[derive(Default)]
+struct FakeSession {
+    id: u64,
+    state: Arc<Mutex<State>>,
+    settings: Settings,
+    positions: BTreeMap<i32, usize>,
+}
+
+impl Session for FakeSession {
+    fn call(&mut self, request: Request) -> BoxFuture<'_, Result<Reply, Failure>> {
+        Box::pin(async move {
+            sleep(Duration::from_millis(1)).await;
+            let is_write = matches!(
+                request,
+                Request::Send { .. }
+                    | Request::Commit
+                    | Request::CommitOffset { .. }
+                    | Request::AlterConfig { .. }
+            );
+            let shared = self.state.clone();
+            let result = self.perform(&mut lock(&shared), request);
+            let is_lost = is_write && lock(&shared).strikes(Defect::LostResponse);
+            let hangs = is_write && lock(&shared).strikes(Defect::Hang);
+            sleep(Duration::from_millis(if hangs { 60_000 } else { 1 })).await;
+            if is_lost { Err(Failure::indeterminate("lost")) } else { result }
+        })
+    }
+}
+
+impl FakeSession {
+    fn perform(&mut self, state: &mut State, request: Request) -> Result<Reply, Failure> {
+        let mut reply = Reply::default();
+        let transaction = self.settings.transactional_id.clone();
+        if !matches!(request, Request::Close)
+            && transaction.as_ref().is_some_and(|id| state.producers[id] != self.id)
+        {
+            return Err(Failure::indeterminate("fenced"));
+        }
+        match request {
+            Request::Open(settings) => {
+                if let Some(id) = &settings.transactional_id {
+                    state.end_transaction(id, &Status::Hidden);
+                    state.producers.insert(id.clone(), self.id);
+                }
+                self.settings = settings;
+            }
+            Request::Close => {
+                state.owners.retain(|_, owner| *owner != self.id);
+                // Stands in for the transaction timeout.
+                if let Some(id) = transaction.filter(|id| state.producers[id] == self.id) {
+                    state.end_transaction(&id, &Status::Hidden);
+                }
+            }
+            Request::Assign { partitions } => {
+                let kept: BTreeSet<_> = partitions.iter().map(|it| it.partition).collect();
+                self.positions.retain(|partition, _| kept.contains(partition));
+                let starts = partitions.iter().filter_map(|it| Some((it.partition, it.offset?)));
+                self.positions.extend(starts.map(|(at, offset)| (at, offset.try_into().unwrap())));
+            }
+            Request::Send { .. } if state.defect == Defect::ReadOnly => {
+                return Err(Failure::definite("not enough replicas"));
+            }
+            Request::Send { .. } if state.defect == Defect::Unauthorized => {
+                return Err(Failure { severity: Severity::Refused, ..Failure::definite("denied") });
+            }
+            Request::Send { partition, value } => {
+                let status = match transaction {
+                    Some(id) => Status::Open(id),
+                    None if state.strikes(Defect::LostRecord) => Status::Hidden,
+                    None => Status::Visible,
+                };
+                let log = state.logs.entry(self.partition(partition)).or_default();
+                reply.offset = Some(log.len().try_into().unwrap());
+                log.push(Entry { value, status });
+            }
+            Request::Poll { .. } => reply.records = self.poll(state),
+            Request::CommitPositions => self.commit_positions(state),
+            Request::Begin => {}
+            Request::Commit => {
+                state.end_transaction(&transaction.unwrap(), &Status::Visible);
+                if !state.strikes(Defect::LostTransactionOffsets) {
+                    self.commit_positions(state);
+                }
+                self.positions.clear();
+            }
+            Request::Abort => {
+                let is_ignored = state.defect == Defect::IgnoredAbort;
+                let status = if is_ignored { Status::Visible } else { Status::Hidden };
+                state.end_transaction(&transaction.unwrap(), &status);
+                self.positions.clear();
+            }
+            Request::CommitOffset { group, offset } => {
+                if !state.strikes(Defect::LostOffset) {
+                    state.offsets.insert(group, offset);
+                }
+            }
+            Request::FetchOffset { group } => reply.offset = state.offsets.get(&group).copied(),
+            Request::AlterConfig { topic, key, value } => {
+                if !state.strikes(Defect::LostConfig) {
+                    state.configs.push((Instant::now(), topic, key, value));
+                }
+            }
+            Request::DescribeConfigs { topic, keys } => {
+                let initial = keys.iter().map(|key| ((*key).to_owned(), CONFIG_BASE.to_string()));
+                reply.configs = initial.collect();
+                for (at, of, key, value) in &state.configs {
+                    if *of == topic && at.elapsed() >= CONFIG_LAG {
+                        reply.configs.insert((*key).to_owned(), value.clone());
+                    }
+                }
+            }
+        }
+        Ok(reply)
+    }
+
+    fn partition(&self, index: i32) -> Partition {
+        (self.settings.topic.clone(), index)
+    }
+
+    fn poll(&mut self, state: &mut State) -> Vec<Consumed> {
+        if let Some(group) = &self.settings.group {
+            if *state.owners.entry(group.clone()).or_insert(self.id) != self.id {
+                return Vec::new();
+            }
+            for index in 0..PARTITIONS {
+                let committed = state.positions.get(&self.partition(index)).copied().unwrap_or(0);
+                let position = self.positions.entry(index).or_insert(committed);
+                *position += usize::from(state.strikes(Defect::SkippingGroup));
+            }
+        }
+        let mut records = Vec::new();
+        for (&partition, position) in &mut self.positions {
+            let is_stuck = state.defect == Defect::StuckPartition && partition == PARTITIONS - 1;
+            let log = state.logs.get(&(self.settings.topic.clone(), partition));
+            while let Some(entry) = log.filter(|_| !is_stuck).and_then(|log| log.get(*position))
+                && !matches!(entry.status, Status::Open(_))
+            {
+                if entry.status == Status::Visible {
+                    let (offset, value) = ((*position).try_into().unwrap(), entry.value.clone());
+                    records.push(Consumed { partition, offset, value });
+                }
+                *position += 1;
+            }
+        }
+        records
+    }
+
+    fn commit_positions(&self, state: &mut State) {
+        for (index, position) in &self.positions {
+            state.positions.insert(self.partition(*index), *position);
+        }
+    }
+}
