@@ -8,6 +8,7 @@ mod parser;
 #[cfg(test)]
 mod tests;
 
+use parser::Dialect;
 pub use parser::EdnError;
 
 /// An EDN value.
@@ -79,7 +80,12 @@ impl Edn {
     ///
     /// If the text is not a single valid value, or nests deeper than 64 levels.
     pub fn parse(text: &str) -> Result<Self, EdnError> {
-        parser::parse(text)
+        parser::parse(text, Dialect::Edn)
+    }
+
+    /// Parses one value as Clojure prints it, which is not always valid EDN.
+    pub(crate) fn parse_clojure(text: &str) -> Result<Self, EdnError> {
+        parser::parse(text, Dialect::Clojure)
     }
 
     /// Creates a keyword from a constant name.

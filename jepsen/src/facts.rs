@@ -1,6 +1,7 @@
 //! Indexes derived from a history, shared by all checkers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::history::History;
 use crate::op::{Key, Kind, Offset, Op, Value};
@@ -17,52 +18,57 @@ pub struct Facts<'h> {
 #[derive(Debug, Default)]
 pub struct Partition<'h> {
     order: VersionOrder,
-    writer_of: BTreeMap<Value, &'h Op>,
-    readers_of: BTreeMap<Value, Vec<&'h Op>>,
+    /// Sorted by value. Lists take a fraction of the memory of maps.
+    writers: Vec<(Value, &'h Op)>,
+    /// Every polled record, sorted by value and then in history order.
+    reads: Vec<(Value, Offset)>,
+    /// The operation of each of `reads`.
+    readers: Vec<&'h Op>,
 }
-
-type Logs = BTreeMap<Key, BTreeMap<Offset, BTreeSet<Value>>>;
 
 impl<'h> Facts<'h> {
     /// Builds the indexes for a history.
     #[must_use]
     pub fn of(history: &'h History) -> Self {
         let mut facts = Self { history, partitions: BTreeMap::new() };
+        let mut reads = BTreeMap::<Key, Vec<_>>::new();
         for op in history.outcomes() {
             for (key, value, _) in op.sends() {
-                facts.partitions.entry(key).or_default().writer_of.insert(value, op);
+                facts.partitions.entry(key).or_default().writers.push((value, op));
             }
             for (key, record) in op.reads() {
-                let partition = facts.partitions.entry(key).or_default();
-                partition.readers_of.entry(record.value).or_default().push(op);
+                reads.entry(key).or_default().push(((record.value, record.offset), op));
             }
         }
-        for (key, log) in facts.logs() {
-            facts.partitions.entry(key).or_default().order = VersionOrder::new(log);
+        for (key, mut reads) in reads {
+            reads.sort_by_key(|((value, _), _)| *value);
+            let partition = facts.partitions.entry(key).or_default();
+            (partition.reads, partition.readers) = reads.into_iter().unzip();
+        }
+        for partition in facts.partitions.values_mut() {
+            partition.writers.sort_unstable_by_key(|(value, _)| *value);
+            partition.writers.shrink_to_fit();
+        }
+        // Polled records must be correct even if the poll's transaction aborts, so all polls count.
+        let mut sent = facts.committed_sends();
+        for (key, partition) in &mut facts.partitions {
+            let mut log = sent.remove(key).unwrap_or_default();
+            let distinct = partition.reads.chunk_by(|a, b| a == b);
+            log.extend(distinct.map(|same| (same[0].1, same[0].0)));
+            partition.order = VersionOrder::new(log);
         }
         facts
     }
 
-    /// The logs observed by the sends that must have committed, and by all polls. Polled records
-    /// must be correct even if the poll's transaction aborts.
-    fn logs(&self) -> Logs {
-        let mut logs = Logs::new();
-        let mut observe = |key, offset, value| {
-            logs.entry(key).or_default().entry(offset).or_default().insert(value);
-        };
-        for op in self.history.outcomes() {
-            if self.must_have_committed(op) {
-                for (key, value, offset) in op.sends() {
-                    if let Some(offset) = offset {
-                        observe(key, offset, value);
-                    }
-                }
-            }
-            for (key, record) in op.reads() {
-                observe(key, record.offset, record.value);
+    /// The offsets and values of the sends that must have committed.
+    fn committed_sends(&self) -> BTreeMap<Key, Vec<(Offset, Value)>> {
+        let mut sent = BTreeMap::<Key, Vec<_>>::new();
+        for op in self.history.outcomes().filter(|op| self.must_have_committed(op)) {
+            for (key, value, offset) in op.sends() {
+                sent.entry(key).or_default().extend(offset.map(|offset| (offset, value)));
             }
         }
-        logs
+        sent
     }
 
     #[must_use]
@@ -103,18 +109,29 @@ impl<'h> Partition<'h> {
     /// The outcome of the operation that sent a value.
     #[must_use]
     pub fn writer_of(&self, value: Value) -> Option<&'h Op> {
-        self.writer_of.get(&value).copied()
+        let found = self.writers.binary_search_by_key(&value, |(value, _)| *value);
+        found.ok().map(|at| self.writers[at].1)
     }
 
     /// Every value that an operation tried to send, with that operation's outcome.
     pub fn writers(&self) -> impl Iterator<Item = (Value, &'h Op)> {
-        self.writer_of.iter().map(|(value, op)| (*value, *op))
+        self.writers.iter().copied()
     }
 
     /// Every operation that polled a value, whatever its outcome.
     #[must_use]
     pub fn readers_of(&self, value: Value) -> &[&'h Op] {
-        self.readers_of.get(&value).map_or(&[], Vec::as_slice)
+        &self.readers[self.reads_of(value)]
+    }
+
+    /// The first operation that polled a value at an offset.
+    pub(crate) fn reader_at(&self, value: Value, offset: Offset) -> Option<&'h Op> {
+        self.reads_of(value).find(|&at| self.reads[at].1 == offset).map(|at| self.readers[at])
+    }
+
+    fn reads_of(&self, value: Value) -> Range<usize> {
+        let start = self.reads.partition_point(|read| read.0 < value);
+        start..start + self.reads[start..].partition_point(|read| read.0 == value)
     }
 
     /// The first ok operation that polled a value.
@@ -131,10 +148,7 @@ impl<'h> Partition<'h> {
 
     /// Every value that an ok poll returned.
     pub fn values_read(&self) -> impl Iterator<Item = Value> {
-        let has_ok_reader = |readers: &Vec<&Op>| readers.iter().any(|op| op.is_ok());
-        self.readers_of
-            .iter()
-            .filter(move |(_, readers)| has_ok_reader(readers))
-            .map(|(value, _)| *value)
+        let values = self.reads.chunk_by(|a, b| a.0 == b.0).map(|same| same[0].0);
+        values.filter(|value| self.is_read(*value))
     }
 }

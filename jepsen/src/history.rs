@@ -1,7 +1,7 @@
 //! A history: the invocations and completions of a test, in real-time order.
 //!
 //! A `History` is well-formed by construction, so checkers need not validate it. `text` has the
-//! file formats.
+//! file formats, and `read` accepts their variants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -11,17 +11,31 @@ use crate::op::{Key, Kind, Mop, Op, Process, Value};
 
 mod decode;
 mod encode;
+mod read;
+mod split;
 mod text;
+mod utf16;
 
 pub use decode::DecodeError;
+pub use read::ReadError;
 
 /// A well-formed history: indexes are dense, each process runs one operation at a time, completions
 /// match their invocations, and no value is sent twice to a key.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct History {
     ops: Vec<Op>,
-    /// By index: each invocation's completion, and each completion's invocation.
-    partners: Vec<Option<usize>>,
+    /// By index: each invocation's completion, and each completion's invocation. An entry without
+    /// a partner has its own index.
+    partners: Vec<usize>,
+    /// By index: the line of each entry. Empty unless the history was read from a file.
+    lines: Vec<usize>,
+}
+
+/// The layout of a history's file does not matter.
+impl PartialEq for History {
+    fn eq(&self, other: &Self) -> bool {
+        self.ops == other.ops
+    }
 }
 
 /// The reason that a history is malformed.
@@ -55,7 +69,7 @@ impl History {
     ///
     /// If the operations are not well-formed: see [`HistoryError`].
     pub fn new(ops: Vec<Op>) -> Result<Self, HistoryError> {
-        let mut partners = vec![None; ops.len()];
+        let mut partners = Vec::from_iter(0..ops.len());
         let mut open: BTreeMap<Process, usize> = BTreeMap::new();
         let mut sent = BTreeSet::new();
         for (place, op) in ops.iter().enumerate() {
@@ -80,11 +94,11 @@ impl History {
                 if !completes(&ops[invocation], op) {
                     return Err(HistoryError::Mismatch { index, invocation });
                 }
-                partners[invocation] = Some(index);
-                partners[index] = Some(invocation);
+                partners[invocation] = index;
+                partners[index] = invocation;
             }
         }
-        Ok(Self { ops, partners })
+        Ok(Self { ops, partners, lines: Vec::new() })
     }
 
     #[must_use]
@@ -100,21 +114,20 @@ impl History {
     /// The outcome of every client operation: its completion, or its invocation if it never
     /// completed. The latter is indeterminate, like [`Kind::Info`].
     pub fn outcomes(&self) -> impl Iterator<Item = &Op> {
-        self.client_ops().filter(|op| op.kind != Kind::Invoke || self.partners[op.index].is_none())
+        self.client_ops().filter(|op| op.kind != Kind::Invoke || self.partner(op).is_none())
     }
 
     /// The invocation of an operation, given its invocation or completion.
     #[must_use]
     pub fn invocation_of(&self, op: &Op) -> &Op {
-        let invocation = if op.kind == Kind::Invoke { None } else { self.partners[op.index] };
-        &self.ops[invocation.unwrap_or(op.index)]
+        &self.ops[op.index.min(self.partners[op.index])]
     }
 
     /// The completion of an operation, if any, given its invocation or completion.
     #[must_use]
     pub fn completion_of(&self, op: &Op) -> Option<&Op> {
         match op.kind {
-            Kind::Invoke => self.partners[op.index].map(|index| &self.ops[index]),
+            Kind::Invoke => self.partner(op),
             _ => Some(&self.ops[op.index]),
         }
     }
@@ -124,6 +137,28 @@ impl History {
     pub fn into_ops(self) -> Vec<Op> {
         self.ops
     }
+
+    /// The line on which an entry begins, if the history came from [`History::read`].
+    #[must_use]
+    pub fn line_of(&self, op: &Op) -> Option<usize> {
+        self.lines.get(op.index).copied()
+    }
+
+    fn partner(&self, op: &Op) -> Option<&Op> {
+        let partner = self.partners[op.index];
+        (partner != op.index).then(|| &self.ops[partner])
+    }
+}
+
+/// The number of entries by which a list of operations should grow before the next push.
+///
+/// Growth may copy the list, which then is resident twice, while unused capacity is not resident
+/// at all. One large step therefore covers the sizes at which a copy would dominate peak memory.
+pub(crate) fn growth(ops: &Vec<Op>) -> usize {
+    const STEP_FROM: usize = 1 << 19;
+    const STEP_TO: usize = 1 << 22;
+    let is_due = ops.len() == ops.capacity() && (STEP_FROM..STEP_TO).contains(&ops.len());
+    if is_due { STEP_TO - ops.len() } else { 1 }
 }
 
 /// Whether `completion` matches `invocation`.

@@ -6,8 +6,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::check::{Guarantee, INCONCLUSIVE};
 use crate::edn::{Edn, Name};
-use crate::history::{History, HistoryError};
+use crate::history::{History, HistoryError, growth};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process};
 
 /// A worker of the test, numbered from 0.
@@ -61,6 +62,35 @@ impl Pending {
             panic!("expected a latest-offsets operation, got {}", self.op.action.name())
         };
         offsets.insert(key, Some(latest));
+    }
+
+    /// Records the value that a read of a register returned; `None` if the register is unset.
+    ///
+    /// # Panics
+    ///
+    /// If the operation is not an [`Action::register`].
+    pub fn observed(&mut self, value: Option<i64>) {
+        self.set_register_value(value.map_or(Edn::Nil, Edn::Int));
+    }
+
+    /// Records whether the creation or deletion of a topic changed anything. It did not if the
+    /// response was `TOPIC_ALREADY_EXISTS` or `UNKNOWN_TOPIC_OR_PARTITION`.
+    ///
+    /// # Panics
+    ///
+    /// If the operation is not an [`Action::register`].
+    pub fn applied(&mut self, applied: bool) {
+        self.set_register_value(Edn::Bool(applied));
+    }
+
+    fn set_register_value(&mut self, result: Edn) {
+        if let Action::Other { value: Edn::Vector(pair), .. } = &mut self.op.action
+            && let [_, value] = &mut pair[..]
+        {
+            *value = result;
+        } else {
+            panic!("expected an operation on a register, got {}", self.op.action.name())
+        }
     }
 
     /// Records a rebalance that changed the assignment of these keys.
@@ -156,6 +186,19 @@ impl Recorder {
         self.push(time, Kind::Info, Process::Nemesis, Action::Other { f, value });
     }
 
+    /// Records that the test did not finish, as after an interruption or incomplete final reads.
+    /// [`check`](crate::check) then never finds the history valid.
+    pub fn inconclusive(&mut self, time: i64, reason: &str) {
+        self.nemesis(time, INCONCLUSIVE, Edn::String(reason.to_owned()));
+    }
+
+    /// Declares that one consumer group consumes these keys with a guarantee, which
+    /// [`check`](crate::check) then verifies.
+    pub fn guarantee(&mut self, time: i64, guarantee: Guarantee, keys: &[Key]) {
+        let keys = keys.iter().map(|key| Edn::Int(key.0)).collect();
+        self.nemesis(time, guarantee.name(), Edn::Vector(keys));
+    }
+
     /// Returns the history. Operations that are still open become indeterminate.
     ///
     /// # Errors
@@ -170,6 +213,7 @@ impl Recorder {
 
     fn push(&mut self, time: i64, kind: Kind, process: Process, action: Action) -> usize {
         let index = self.ops.len();
+        self.ops.reserve(growth(&self.ops));
         self.ops.push(Op::new(index, time, kind, process, action));
         index
     }
@@ -183,6 +227,7 @@ impl Recorder {
         }
         self.open.remove(&thread);
         (op.index, op.time, op.kind) = (self.ops.len(), time, kind);
+        self.ops.reserve(growth(&self.ops));
         self.ops.push(op);
         if kind == Kind::Info {
             self.retire(thread);
@@ -193,6 +238,7 @@ impl Recorder {
         let Some(invocation) = self.open.remove(&thread) else { return };
         let mut op = self.ops[invocation].clone();
         (op.index, op.time, op.kind) = (self.ops.len(), time, Kind::Info);
+        self.ops.reserve(growth(&self.ops));
         self.ops.push(op);
         self.retire(thread);
     }

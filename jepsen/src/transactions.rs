@@ -7,7 +7,7 @@
 mod atomicity;
 mod cycles;
 mod facts;
-mod graph;
+pub(crate) mod graph;
 mod history;
 mod offsets;
 mod pipeline;

@@ -1,6 +1,7 @@
 //! The version order of one key: its log as observed by the clients.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use crate::op::{Offset, Value};
 
@@ -10,12 +11,17 @@ use crate::op::{Offset, Value};
 /// records and compaction leave them.
 #[derive(Debug, Default)]
 pub struct VersionOrder {
-    log: BTreeMap<Offset, BTreeSet<Value>>,
+    /// The distinct observations, sorted.
+    entries: Vec<(Offset, Value)>,
     /// The offset of each index.
     offsets: Vec<Offset>,
     /// One value per index: the greatest, if there are several.
     by_index: Vec<Value>,
-    appearances: BTreeMap<Value, Appearance>,
+    /// Sorted by value.
+    by_value: Vec<(Value, Appearance)>,
+    /// The maps take several times the memory of the lists, so the checkers never build them.
+    log: OnceLock<BTreeMap<Offset, BTreeSet<Value>>>,
+    appearances: OnceLock<BTreeMap<Value, Appearance>>,
 }
 
 /// The indexes at which a value appears in the log.
@@ -28,26 +34,63 @@ pub struct Appearance {
 }
 
 impl VersionOrder {
-    /// Builds the version order of a log.
-    pub(crate) fn new(log: BTreeMap<Offset, BTreeSet<Value>>) -> Self {
-        let mut order = Self { offsets: log.keys().copied().collect(), ..Self::default() };
-        for (index, values) in log.values().enumerate() {
-            order.by_index.push(*values.last().expect("every offset in the log has a value"));
-            for value in values {
-                let new = Appearance { first_index: index, last_index: index, count: 0 };
-                let appearance = order.appearances.entry(*value).or_insert(new);
-                appearance.last_index = index;
-                appearance.count += 1;
-            }
+    /// Builds the version order from observations in any order.
+    pub(crate) fn new(mut entries: Vec<(Offset, Value)>) -> Self {
+        entries.sort_unstable();
+        entries.dedup();
+        entries.shrink_to_fit();
+        let mut offsets = Vec::with_capacity(entries.len());
+        let mut by_index = Vec::with_capacity(entries.len());
+        let mut by_value = Vec::with_capacity(entries.len());
+        for (index, same) in entries.chunk_by(|a, b| a.0 == b.0).enumerate() {
+            let (offset, greatest) = same[same.len() - 1];
+            offsets.push(offset);
+            by_index.push(greatest);
+            let once = Appearance { first_index: index, last_index: index, count: 1 };
+            by_value.extend(same.iter().map(|&(_, value)| (value, once)));
         }
-        order.log = log;
-        order
+        by_value.sort_unstable_by_key(|(value, appearance)| (*value, appearance.first_index));
+        by_value.dedup_by(|(value, later), (kept_value, kept)| {
+            let is_repeated = value == kept_value;
+            if is_repeated {
+                kept.last_index = later.last_index;
+                kept.count += 1;
+            }
+            is_repeated
+        });
+        Self { entries, offsets, by_index, by_value, ..Self::default() }
     }
 
     /// The values at every offset, in order.
     #[must_use]
     pub fn log(&self) -> &BTreeMap<Offset, BTreeSet<Value>> {
-        &self.log
+        let entry = |same: &[(Offset, Value)]| (same[0].0, same.iter().map(|at| at.1).collect());
+        self.log.get_or_init(|| self.by_offset().map(entry).collect())
+    }
+
+    /// Every offset with each of its values, in order.
+    pub(crate) fn entries(&self) -> &[(Offset, Value)] {
+        &self.entries
+    }
+
+    /// The entries of each index.
+    pub(crate) fn by_offset(&self) -> impl Iterator<Item = &[(Offset, Value)]> {
+        self.entries.chunk_by(|a, b| a.0 == b.0)
+    }
+
+    /// The appearances of every value, sorted by value.
+    pub(crate) fn by_value(&self) -> &[(Value, Appearance)] {
+        &self.by_value
+    }
+
+    pub(crate) fn appearance(&self, value: Value) -> Option<Appearance> {
+        let found = self.by_value.binary_search_by_key(&value, |(value, _)| *value);
+        found.ok().map(|at| self.by_value[at].1)
+    }
+
+    /// The first offset at which a value was observed.
+    pub(crate) fn first_offset(&self, value: Value) -> Option<Offset> {
+        self.offset_at(self.appearance(value)?.first_index)
     }
 
     /// One value per index.
@@ -65,7 +108,7 @@ impl VersionOrder {
     /// The appearances of every value.
     #[must_use]
     pub fn appearances(&self) -> &BTreeMap<Value, Appearance> {
-        &self.appearances
+        self.appearances.get_or_init(|| self.by_value.iter().copied().collect())
     }
 
     /// The index of a value: that of `seen_at` if the value is there, or else of its last
@@ -73,11 +116,11 @@ impl VersionOrder {
     /// which are a separate anomaly.
     #[must_use]
     pub fn index_of(&self, value: Value, seen_at: Option<Offset>) -> Option<usize> {
-        let seen_at = seen_at
-            .filter(|offset| self.log.get(offset).is_some_and(|values| values.contains(&value)));
+        let seen_at =
+            seen_at.filter(|&offset| self.entries.binary_search(&(offset, value)).is_ok());
         match seen_at {
             Some(offset) => self.offsets.binary_search(&offset).ok(),
-            None => self.appearances.get(&value).map(|appearance| appearance.last_index),
+            None => self.appearance(value).map(|appearance| appearance.last_index),
         }
     }
 }
@@ -89,13 +132,15 @@ mod tests {
     /// The log of Jepsen's own examples: `[nil #{a} #{a b c} nil #{c} #{c d} #{d}]`.
     fn example() -> VersionOrder {
         let log = [(1, vec![1]), (2, vec![1, 2, 3]), (4, vec![3]), (5, vec![3, 4]), (6, vec![4])];
-        let values = |values: Vec<i64>| values.into_iter().map(Value).collect();
-        VersionOrder::new(log.into_iter().map(|(at, v)| (Offset(at), values(v))).collect())
+        let entries = |(at, values): (i64, Vec<i64>)| {
+            values.into_iter().map(move |value| (Offset(at), Value(value)))
+        };
+        VersionOrder::new(log.into_iter().flat_map(entries).collect())
     }
 
     #[test]
     fn an_empty_log_has_no_order() {
-        let order = VersionOrder::new(BTreeMap::new());
+        let order = VersionOrder::new(Vec::new());
         assert!(order.by_index().is_empty() && order.appearances().is_empty());
         assert_eq!(order.index_of(Value(1), Some(Offset(0))), None);
     }

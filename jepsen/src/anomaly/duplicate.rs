@@ -23,18 +23,16 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<Duplicate<'h>> {
     let mut found = Vec::new();
     for (key, partition) in facts.partitions() {
         let order = partition.order();
-        let repeated = order.appearances().iter().filter(|(_, appearance)| appearance.count > 1);
+        let repeated = order.by_value().iter().filter(|(_, appearance)| appearance.count > 1);
         let mut offsets: BTreeMap<Value, Vec<Offset>> = repeated
             .map(|(value, appearance)| (*value, Vec::with_capacity(appearance.count)))
             .collect();
         if offsets.is_empty() {
             continue;
         }
-        for (offset, values) in order.log() {
-            for value in values {
-                if let Some(offsets) = offsets.get_mut(value) {
-                    offsets.push(*offset);
-                }
+        for (offset, value) in order.entries() {
+            if let Some(offsets) = offsets.get_mut(value) {
+                offsets.push(*offset);
             }
         }
         found.extend(offsets.into_iter().map(|(value, offsets)| Duplicate {

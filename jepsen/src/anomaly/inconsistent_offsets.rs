@@ -27,10 +27,11 @@ pub struct Witness<'h> {
 pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<InconsistentOffset<'h>> {
     let mut found = Vec::new();
     for (key, partition) in facts.partitions() {
-        for (index, (&offset, values)) in partition.order().log().iter().enumerate() {
-            if values.len() > 1 {
-                let witness = |value: &Value| witness(partition, key, *value, offset);
-                let values = values.iter().map(witness).collect();
+        for (index, entries) in partition.order().by_offset().enumerate() {
+            if let [(offset, _), _, ..] = *entries {
+                let witness =
+                    |&(_, value): &(Offset, Value)| witness(partition, key, value, offset);
+                let values = entries.iter().map(witness).collect();
                 found.push(InconsistentOffset { key, offset, index, values });
             }
         }
@@ -40,12 +41,7 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<InconsistentOffset<'h>> {
 
 fn witness<'h>(partition: &Partition<'h>, key: Key, value: Value, offset: Offset) -> Witness<'h> {
     let sent_value = |op: &&Op| op.sends().any(|send| send == (key, value, Some(offset)));
-    let polled_value = |op: &&&Op| {
-        op.reads().any(|(polled_key, record)| {
-            (polled_key, record.value, record.offset) == (key, value, offset)
-        })
-    };
-    let reader = || partition.readers_of(value).iter().find(polled_value).copied();
+    let reader = || partition.reader_at(value, offset);
     let op = partition.writer_of(value).filter(sent_value).or_else(reader);
     Witness { value, op: op.expect("every value in the log was sent or polled") }
 }

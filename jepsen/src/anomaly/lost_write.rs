@@ -30,18 +30,19 @@ pub(super) fn find<'h>(facts: &Facts<'h>) -> Vec<LostWrite<'h>> {
 }
 
 fn find_in_key<'h>(facts: &Facts<'h>, key: Key, partition: &Partition<'h>) -> Vec<LostWrite<'h>> {
-    let appearances = partition.order().appearances();
+    let order = partition.order();
     let first_index =
-        |value| appearances.get(&value).map(|appearance| (appearance.first_index, value));
+        |value| order.appearance(value).map(|appearance| (appearance.first_index, value));
     let Some((max_read_index, greatest)) = partition.values_read().filter_map(first_index).max()
     else {
         return Vec::new();
     };
     let Some(max_read) = partition.ok_reader_of(greatest) else { return Vec::new() };
-    let mut lost: Vec<_> = appearances
+    let mut lost: Vec<_> = order
+        .by_value()
         .iter()
         .filter(|(value, appearance)| {
-            appearance.last_index <= max_read_index && !partition.is_read(**value)
+            appearance.last_index <= max_read_index && !partition.is_read(*value)
         })
         .filter_map(|(value, appearance)| {
             let writer = partition.writer_of(*value)?;

@@ -183,8 +183,7 @@ impl<'h> Pass<'_, 'h> {
 
     /// The first offset at which a value was observed.
     fn first_offset(&self, key: Key, value: Value) -> Option<Offset> {
-        let order = self.facts.partition(key)?.order();
-        order.offset_at(order.appearances().get(&value)?.first_index)
+        self.facts.partition(key)?.order().first_offset(value)
     }
 }
 

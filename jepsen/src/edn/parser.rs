@@ -14,8 +14,17 @@ pub struct EdnError {
     pub what: &'static str,
 }
 
-pub(super) fn parse(text: &str) -> Result<Edn, EdnError> {
-    let mut parser = Parser { text, at: 0 };
+/// The accepted syntax.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    Edn,
+    /// Also what Clojure prints for exceptions and other objects: hexadecimal numbers, ratios,
+    /// regular expressions, vars and namespaced maps. Tokens that are not EDN become strings.
+    Clojure,
+}
+
+pub(super) fn parse(text: &str, dialect: Dialect) -> Result<Edn, EdnError> {
+    let mut parser = Parser { text, at: 0, dialect };
     let value = parser.value(0)?;
     parser.skip_space(0)?;
     if parser.at < text.len() {
@@ -27,9 +36,16 @@ pub(super) fn parse(text: &str) -> Result<Edn, EdnError> {
 struct Parser<'a> {
     text: &'a str,
     at: usize,
+    dialect: Dialect,
 }
 
 impl<'a> Parser<'a> {
+    /// The result for a token that is not EDN.
+    fn foreign(&self, token: &str, error: EdnError) -> Result<Edn, EdnError> {
+        let is_accepted = self.dialect == Dialect::Clojure && !token.is_empty();
+        if is_accepted { Ok(Edn::String(token.to_owned())) } else { Err(error) }
+    }
+
     fn error(&self, what: &'static str) -> EdnError {
         EdnError { at: self.at, what }
     }
@@ -130,14 +146,28 @@ impl<'a> Parser<'a> {
                 _ => Err(self.error("unknown symbolic value")),
             };
         }
+        if self.dialect == Dialect::Clojure {
+            match self.peek() {
+                Some('"') => return self.string(),
+                Some('\'') => return Ok(Edn::String(self.token().to_owned())),
+                Some(':') => {
+                    self.token();
+                    return self.value(depth + 1);
+                }
+                _ => {}
+            }
+        }
         let tag = Name::new(self.token()).ok_or_else(|| self.error("invalid tag"))?;
         Ok(Edn::Tagged(tag, Box::new(self.value(depth + 1)?)))
     }
 
     fn keyword(&mut self) -> Result<Edn, EdnError> {
         self.next();
-        let name = Name::new(self.token()).ok_or_else(|| self.error("invalid keyword"))?;
-        Ok(Edn::Keyword(name))
+        let token = self.token();
+        match Name::new(token) {
+            Some(name) => Ok(Edn::Keyword(name)),
+            None => self.foreign(token, self.error("invalid keyword")),
+        }
     }
 
     /// Parses a character literal: a single character, a name, or a `\u` escape.
@@ -184,6 +214,7 @@ impl<'a> Parser<'a> {
                 self.at += if hex.is_some() { 4 } else { 0 };
                 hex.ok_or_else(|| self.error("invalid unicode escape"))
             }
+            Some(char) if self.dialect == Dialect::Clojure => Ok(char),
             _ => Err(self.error("unknown escape sequence")),
         }
     }
@@ -192,7 +223,7 @@ impl<'a> Parser<'a> {
     fn atom(&mut self) -> Result<Edn, EdnError> {
         let start = self.at;
         let token = self.token();
-        let invalid = |what| Err(EdnError { at: start, what });
+        let invalid = |what| self.foreign(token, EdnError { at: start, what });
         match token {
             "nil" => return Ok(Edn::Nil),
             "true" => return Ok(Edn::Bool(true)),

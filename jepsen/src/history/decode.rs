@@ -102,13 +102,13 @@ fn other(op: &Edn) -> Result<Action, DecodeError> {
 
 fn keys(edn: &Edn, field: &'static str) -> Result<Vec<Key>, DecodeError> {
     let key = |edn: &Edn| edn.as_int().map(Key);
-    let keys = edn.as_elements().and_then(|keys| keys.iter().map(key).collect());
+    let keys = edn.as_elements().and_then(|keys| each(keys, key));
     keys.ok_or_else(|| invalid_field(field, "a vector of keys"))
 }
 
 fn mops(edn: &Edn, is_allowed: impl Fn(&Mop) -> bool) -> Result<Vec<Mop>, DecodeError> {
     let one = |edn: &Edn| mop(edn).filter(&is_allowed);
-    let mops = edn.as_elements().and_then(|mops| mops.iter().map(one).collect());
+    let mops = edn.as_elements().and_then(|mops| each(mops, one));
     mops.ok_or_else(|| invalid_field(":value", "a vector of valid micro-operations for this :f"))
 }
 
@@ -138,7 +138,7 @@ fn polled(edn: &Edn) -> Option<Polled> {
         let [offset, value] = pair.as_elements()? else { return None };
         Some(Record { offset: Offset(offset.as_int()?), value: Value(value.as_int()?) })
     };
-    by_key(edn, |records| records.as_elements()?.iter().map(record).collect())
+    by_key(edn, |records| each(records.as_elements()?, record))
 }
 
 fn latest_offsets(edn: &Edn) -> Result<BTreeMap<Key, Option<Offset>>, DecodeError> {
@@ -147,6 +147,15 @@ fn latest_offsets(edn: &Edn) -> Result<BTreeMap<Key, Option<Offset>>, DecodeErro
         known => known.as_int().map(|offset| Some(Offset(offset))),
     };
     by_key(edn, offset).ok_or_else(|| invalid_field(":value", "a map of keys to offsets"))
+}
+
+/// Decodes every element. Unlike `collect`, it leaves no spare capacity in a history's many lists.
+fn each<T>(elements: &[Edn], decode: impl Fn(&Edn) -> Option<T>) -> Option<Vec<T>> {
+    let mut decoded = Vec::with_capacity(elements.len());
+    for element in elements {
+        decoded.push(decode(element)?);
+    }
+    Some(decoded)
 }
 
 /// Decodes a map indexed by key. `None` if a key is repeated.

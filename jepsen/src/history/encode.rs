@@ -44,7 +44,7 @@ impl fmt::Display for Op {
 }
 
 impl Kind {
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Invoke => "invoke",
             Self::Ok => "ok",
@@ -71,7 +71,7 @@ impl Action {
         }
     }
 
-    fn value(&self) -> Edn {
+    pub(crate) fn value(&self) -> Edn {
         match self {
             Self::Subscribe(keys) | Self::Assign { keys, .. } => self::keys(keys),
             Self::Send(mops) | Self::Poll(mops) | Self::Txn(mops) => {

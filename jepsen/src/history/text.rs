@@ -4,6 +4,7 @@
 //! (errors, nemesis operations) lose those types in a JSON round trip.
 
 use std::fmt::Write as _;
+use std::io;
 
 use serde_json::{Map, Number, Value as Json};
 
@@ -55,6 +56,18 @@ impl History {
         self.to_lines(|op| op.to_edn().to_string())
     }
 
+    /// Writes the text of [`History::to_edn`] without holding it in memory.
+    ///
+    /// # Errors
+    ///
+    /// If the writer fails.
+    pub fn write_edn(&self, writer: impl io::Write) -> io::Result<()> {
+        use io::Write as _;
+        let mut writer = io::BufWriter::new(writer);
+        self.ops().iter().try_for_each(|op| writeln!(writer, "{op}"))?;
+        writer.flush()
+    }
+
     /// The history as JSON lines.
     #[must_use]
     pub fn to_json(&self) -> String {
@@ -92,7 +105,7 @@ fn entry_of((key, value): &(Edn, Edn)) -> (String, Json) {
     (key, json_of(value))
 }
 
-fn edn_of(json: Json) -> Result<Edn, String> {
+pub(super) fn edn_of(json: Json) -> Result<Edn, String> {
     Ok(match json {
         Json::Null => Edn::Nil,
         Json::Bool(bool) => Edn::Bool(bool),

@@ -6,7 +6,7 @@ use crate::brief::list;
 use crate::op::{Key, Offset, Process, Record, Value};
 
 /// The position of an event in its history.
-pub(super) type EventIndex = usize;
+pub(crate) type EventIndex = usize;
 
 /// Names one transaction of a history. A transactional id runs many transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
