@@ -2,6 +2,7 @@
 //! histories with planted anomalies.
 #![allow(clippy::unwrap_used)] // Tests may panic on a missing value.
 
+mod check;
 mod definitions;
 mod extensions;
 mod formats;
