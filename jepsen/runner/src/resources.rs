@@ -39,9 +39,8 @@ pub(crate) struct Resources {
 
 /// Fills in the replication factor and the topic configurations that the user has not chosen.
 pub(crate) fn complete_options(options: &mut Options, broker_count: usize) {
-    let replicas = *options
-        .replication_factor
-        .get_or_insert_with(|| broker_count.try_into().unwrap_or(3).min(3));
+    let fitting = i16::try_from(broker_count).map_or(3, |count| count.min(3));
+    let replicas = *options.replication_factor.get_or_insert(fitting);
     let min_isr = ("min.insync.replicas", if replicas >= 3 { "2" } else { "1" });
     for (key, value) in KEEP_ALL_RECORDS.into_iter().chain([min_isr]) {
         options.topic_configs.entry(key.to_owned()).or_insert_with(|| value.to_owned());

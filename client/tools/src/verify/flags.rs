@@ -131,7 +131,8 @@ fn workload(name: String) -> Result<Workload, &'static str> {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().ok().filter(|seconds| (0.001..=SECONDS_MAX).contains(seconds));
+    let seconds =
+        text.parse::<f64>().ok().filter(|seconds| (0.001..=SECONDS_MAX).contains(seconds));
     let expected = || format!("expected a number of seconds from 0.001 to {SECONDS_MAX}");
     seconds.map(Duration::from_secs_f64).ok_or_else(expected)
 }
