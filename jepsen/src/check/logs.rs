@@ -2,8 +2,8 @@
 
 use super::Workloads;
 use crate::anomaly::{Anomaly, Finding, LostWrite, NonlinearizableLog};
-use crate::facts::Facts;
-use crate::op::{Key, Offset, Op, Value};
+use crate::facts::{Facts, Partition};
+use crate::op::{Key, Kind, Offset, Op, Value};
 use crate::report::{AnomalyKind, Findings, Shown};
 
 pub(super) fn check(facts: &Facts<'_>, workloads: &Workloads, findings: &mut Findings<'_>) {
@@ -25,6 +25,41 @@ pub(super) fn check(facts: &Facts<'_>, workloads: &Workloads, findings: &mut Fin
                 }
                 _ => findings.add(kind, shown, describe),
             }
+        }
+    }
+    for (key, partition) in facts.partitions() {
+        for same in partition.order().by_offset().filter(|same| same.len() > 1) {
+            check_replaced(facts, key, partition, same, findings);
+        }
+    }
+}
+
+/// Jepsen counts no value as lost that any poll returned. It is lost all the same if it has only
+/// this offset, and a later poll found another value there.
+fn check_replaced(
+    facts: &Facts<'_>,
+    key: Key,
+    partition: &Partition<'_>,
+    same_offset: &[(Offset, Value)],
+    findings: &mut Findings<'_>,
+) {
+    let last_read = |&(offset, value): &(Offset, Value)| {
+        partition.order().appearance(value).filter(|appearance| appearance.count == 1)?;
+        Some((offset, value, *partition.readers_of(value).iter().rfind(|op| op.is_ok())?))
+    };
+    let reads: Vec<_> = same_offset.iter().filter_map(last_read).collect();
+    let Some(&(_, other, later)) = reads.iter().max_by_key(|(_, _, op)| op.index) else { return };
+    for &(offset, value, reader) in &reads {
+        if reader.index < facts.history().invocation_of(later).index
+            && let Some(writer) = partition.writer_of(value).filter(|op| op.kind != Kind::Fail)
+        {
+            let shown = Shown { ops: &[writer, reader, later], focus: Some((key, offset)) };
+            findings.add(AnomalyKind::LostWrite, shown, || {
+                format!(
+                    "key {key}: value {value} was polled at offset {offset}, but a later poll \
+                     returned value {other} there"
+                )
+            });
         }
     }
 }

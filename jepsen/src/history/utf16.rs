@@ -11,8 +11,8 @@ pub(super) fn decoded<'r>(mut reader: impl BufRead + 'r) -> io::Result<Box<dyn B
         [0xef, 0xbb, 0xbf] => (3, None),
         [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
         [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
-        [1.., 0, ..] => (0, Some(u16::from_le_bytes)),
-        [0, 1.., ..] => (0, Some(u16::from_be_bytes)),
+        [1..=0xff, 0, ..] => (0, Some(u16::from_le_bytes)),
+        [0, 1..=0xff, ..] => (0, Some(u16::from_be_bytes)),
         _ => (0, None),
     };
     let bytes = Cursor::new(head.split_off(mark)).chain(reader);

@@ -173,7 +173,7 @@ impl<'c, 'h> Search<'c, 'h> {
     /// The open calls that have not taken effect, each with its bit.
     fn waiting(&self, done: u128) -> impl Iterator<Item = (u128, Effect)> {
         let slots = self.open.iter().enumerate();
-        let open = slots.filter_map(|(slot, call)| Some((1 << slot, call.as_ref()?.effect)));
+        let open = slots.filter_map(|(slot, call)| Some((1_u128 << slot, call.as_ref()?.effect)));
         open.filter(move |(bit, _)| done & bit == 0)
     }
 
@@ -251,7 +251,8 @@ impl<'c, 'h> Search<'c, 'h> {
             let dropped = if is_useful { in_all.unwrap_or(0) } else { pending.count };
             for each in self.configurations.iter_mut().filter(|_| dropped > 0) {
                 let start = each.used.partition_point(|id| *id < pending.id);
-                each.used.drain(start..start + dropped.min(uses(each, pending)));
+                let end = start + dropped.min(uses(each, pending));
+                each.used.drain(start..end);
             }
             pending.count -= dropped;
             pending.count > 0

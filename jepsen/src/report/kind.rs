@@ -36,7 +36,7 @@ macro_rules! kinds {
 
 kinds! {
     LostWrite, "lost-write",
-        "A record was written, but consumers read past its offset and never saw it.";
+        "A record was written, but consumers that reached its offset did not find it.";
     Unseen, "unseen", "An acknowledged record was never polled, not even by the final reads.";
     InconsistentOffsets, "inconsistent-offsets", "One offset of a partition held two records.";
     Duplicate, "duplicate", "A record that was sent once is at two offsets.";

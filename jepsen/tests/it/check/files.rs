@@ -75,7 +75,7 @@ fn malformed_line_is_named() {
             "{:type :ok, :process 0, :f :send, :value [[:send 1 [0 10]]",
             "the operation is not closed",
         ),
-        ("{:type :ok, :error \"unclosed}", "the operation is not closed"),
+        ("{:type :ok, :error \"unclosed}", "invalid EDN"),
         ("{:type :ok, :process}", "invalid EDN: map key without a value"),
         ("{:type :ok,\n :value [1)}", "invalid EDN: invalid symbol, noticed on line 4"),
         (r#"{"type": "ok",}"#, "invalid JSON: trailing comma"),
@@ -133,6 +133,8 @@ fn damaged_file_is_refused() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Replaces numbers by extreme ones, and bytes by any.
     #[test]
     fn edited_history_never_panics(

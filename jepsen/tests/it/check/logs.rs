@@ -18,6 +18,21 @@ fn every_anomaly_of_a_log_has_a_kind() {
 }
 
 #[test]
+fn polled_record_is_lost_if_another_replaces_it() {
+    let report = report(&serial(&format!(
+        "{LOG}
+         1 ok send [[:send 1 13]] -> [[:send 1 [2 13]]]
+         2 ok poll [[:poll]] -> [[:poll {{1 [[0 10] [1 11] [2 13]]}}]]"
+    )));
+    let lost = &report.errors[&AnomalyKind::LostWrite];
+    assert_eq!(lost.count, 1);
+    assert_eq!(
+        lost.examples[0].description,
+        "key 1: value 12 was polled at offset 2, but a later poll returned value 13 there"
+    );
+}
+
+#[test]
 fn only_a_subscriber_may_skip_between_polls() {
     let skipping = |process: u8, f: &str| {
         format!(

@@ -34,7 +34,7 @@ invalid: 41 operations in 82 ms, 1 fault
 workload            ok    failed indeterminate
 assign              41         0             0
 
-lost-write: 1 in assign. A record was written, but consumers read past its offset and never saw it.
+lost-write: 1 in assign. A record was written, but consumers that reached its offset did not find it.
   key 1: value 120 was written at offset 20 and never polled, but a poll returned offset 21
     #42 (line 43) process 0 ok :send [[:send 1 [20 120]]]
     #82 (line 83) process 1 ok :poll [[:poll {1 [... [17 117] [18 118] [19 119] [21 121] [22 122] [23 123] ...]}]]

@@ -26,8 +26,8 @@ fn each_bug_is_found_in_its_workloads_only() {
     let found = |bug, kind| {
         let report = check(&model::history(1, 2400, Some(bug)), &CheckOptions::default());
         assert_eq!(report.validity(), Validity::Invalid);
-        let all = report.errors.values().flat_map(|found| &found.workloads);
-        assert!(all.into_iter().all(|each| report.errors[&kind].workloads.contains(each)));
+        let mut all = report.errors.values().flat_map(|found| &found.workloads);
+        assert!(all.all(|each| report.errors[&kind].workloads.contains(each)));
         Vec::from_iter(report.errors[&kind].workloads.iter().copied())
     };
     let logs = [Workload::Assign, Workload::Subscribe, Workload::Transactions];
