@@ -34,6 +34,11 @@ impl Kafka {
         Ok(Self { class_path: maven::class_path(context, &pom, &jars)? })
     }
 
+    /// The Kafka that another process has prepared.
+    pub(crate) fn with_class_path(class_path: String) -> Self {
+        Self { class_path }
+    }
+
     pub(crate) fn class_path(&self) -> &str {
         &self.class_path
     }

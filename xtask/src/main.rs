@@ -16,11 +16,13 @@ mod dist;
 mod fix;
 mod go;
 mod import;
+mod jepsen;
 mod kafka;
 mod layers;
 mod libclang;
 mod lint;
 mod maven;
+mod namespace;
 mod node;
 mod npm;
 mod permissions;
@@ -41,6 +43,7 @@ mod step_log;
 mod test;
 mod tidy;
 mod toolchain;
+mod upgrade;
 
 use anyhow::{Result, bail};
 use std::process::ExitCode;
@@ -71,9 +74,12 @@ cargo xtask COMMAND
       [--history FILE]     write the clients' history in Jepsen's format; for one seed
   sim list                 list the scenarios
   sim bugs                 enable each planted bug in turn, and report how soon it is detected
+  jepsen [--time SECONDS] [--nemesis FAULT,..] [--kafka] [OPTION..]
+                           check a real three-node cluster under faults; `jepsen --help` lists the
+                           faults and the options
   soak [--minutes N] [--seed N] [--ottla FILE] [--base-port PORT]
-                           run real clients against a three-node cluster while killing its nodes
-                           at random; by default for ten minutes, with a fresh release build
+                           `jepsen` with kills and disk stalls; by default for ten minutes, with a
+                           fresh release build
   dist [--ottla FILE]      build the tarball and the Debian package into target/dist, from a release
                            build or from FILE
   notices                  print the licences of the crates in the binary, as the packages have them
@@ -102,6 +108,8 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode> {
         "test" => test::run(rest),
         "bench" => bench::run(rest),
         "sim" => sim::run(rest),
+        "jepsen" => jepsen::command(rest),
+        jepsen::RUN_COMMAND => jepsen::run::run(rest),
         "soak" => soak::run(rest),
         "dist" => dist::run(rest),
         "notices" => dist::print_notices(rest),

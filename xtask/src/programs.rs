@@ -17,10 +17,19 @@ pub(crate) fn unpack_debian(
     if installed(program) {
         return Ok(program.into());
     }
-    let directory = context.project.target.join("programs").join(package);
-    let path = directory.join("usr/bin").join(program);
-    if path.is_file() {
-        return Ok(path);
+    let file = format!("usr/bin/{program}");
+    Ok(unpack_debian_packages(context, &[package], &file)?.join(file))
+}
+
+/// Unpacks packages into one directory, unless it has `file` already, and returns the directory.
+pub(crate) fn unpack_debian_packages(
+    context: &mut StepContext<'_>,
+    packages: &[&str],
+    file: &str,
+) -> Result<PathBuf> {
+    let directory = context.project.target.join("programs").join(packages[0]);
+    if directory.join(file).is_file() {
+        return Ok(directory);
     }
     require(&["apt-get", "dpkg-deb"])?;
     std::fs::create_dir_all(&directory)
@@ -29,8 +38,9 @@ pub(crate) fn unpack_debian(
         context.build(Command::new("apt-get").args(["update", "--quiet"]))?;
     }
     let mut download = Command::new("apt-get");
-    if context.build(download.current_dir(&directory).args(["download", package])).is_err() {
-        bail!(Missing(format!("{program} is missing, and `apt-get download {package}` failed")));
+    if context.build(download.current_dir(&directory).arg("download").args(packages)).is_err() {
+        let packages = packages.join(" ");
+        bail!(Missing(format!("{file} is missing, and `apt-get download {packages}` failed")));
     }
     for entry in std::fs::read_dir(&directory).context("listing the download")? {
         let archive = entry?.path();
@@ -40,7 +50,7 @@ pub(crate) fn unpack_debian(
             std::fs::remove_file(&archive).context("removing the download")?;
         }
     }
-    Ok(path)
+    Ok(directory)
 }
 
 /// A program of a Debian package that needs other packages. Only CI installs it: a test must not

@@ -11,10 +11,11 @@ use std::time::Duration;
 pub(crate) const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
 /// Renamed steps with their released names, which still select them.
-const FORMER_NAMES: [(&str, &str); 3] = [
+const FORMER_NAMES: [(&str, &str); 4] = [
     ("simulation: planted bugs", "simulation: museum"),
     ("client: ottla commands", "client: ottla itself"),
     ("client: tour", "client: the README's tour"),
+    ("jepsen: slice", "kill -9 in a cluster"),
 ];
 
 /// How much `cargo xtask test` runs. Each level includes the ones before it.

@@ -4,12 +4,13 @@
 use crate::clients::transactions;
 use crate::containers;
 use crate::dist::check as install;
+use crate::jepsen::steps as jepsen;
 use crate::project::Project;
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{applications, clients, layers, lint, purity, released_api, sim, soak, tidy};
+use crate::{applications, clients, layers, lint, purity, released_api, sim, tidy, upgrade};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::path::PathBuf;
@@ -54,8 +55,11 @@ const STEPS: &[Step] = &[
     Step { name: "console: Chromium", level: Full, run: crate::console::pages },
     Step { name: "console: 10,000 partitions", level: Full, run: crate::console::many_partitions },
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
-    Step { name: "kill -9 in a cluster", level: Standard, run: soak::check },
-    Step { name: "rolling upgrade from 69bfdfb", level: Full, run: soak::rolling_upgrade },
+    Step { name: "jepsen: slice", level: Standard, run: jepsen::slice },
+    Step { name: "jepsen: all faults", level: Full, run: jepsen::all_faults },
+    Step { name: "jepsen: lost writes", level: Full, run: jepsen::lost_writes },
+    Step { name: "jepsen: Kafka's lost writes", level: Full, run: jepsen::lost_writes_of_kafka },
+    Step { name: "rolling upgrade from 69bfdfb", level: Full, run: upgrade::rolling_upgrade },
     Step { name: "rolling restart with probes", level: Full, run: crate::rolling_restart::check },
     Step { name: "balancing runbooks", level: Full, run: crate::balancing::runbooks },
     Step { name: "security: real clients", level: Full, run: clients::security::real_clients },

@@ -44,6 +44,11 @@ impl Toolchain {
         Ok(Self { project: project.clone(), environment })
     }
 
+    /// A toolchain for a command that builds no Rust code.
+    pub(crate) fn unprepared(project: &Project) -> Self {
+        Self { project: project.clone(), environment: Vec::new() }
+    }
+
     /// `cargo SUBCOMMAND` in the given mode. Each mode has its own target directory, because a
     /// change of `RUSTFLAGS` rebuilds everything.
     pub(crate) fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {

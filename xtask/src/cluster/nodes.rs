@@ -4,7 +4,6 @@
 use super::NODES;
 use crate::node::listed_brokers;
 use anyhow::{Context, Result, bail};
-use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -23,15 +22,25 @@ pub(crate) struct Nodes {
     /// The id of the nodes' parent process.
     parent: u32,
     /// The topic whose ISRs show whether the nodes are healthy.
-    topic: &'static str,
+    topic: String,
 }
 
 impl Nodes {
     /// The nodes that listen on consecutive ports from `first_port` on, and are children of `parent`.
-    pub(crate) fn new(ottla: &Path, first_port: u16, parent: u32, topic: &'static str) -> Self {
+    pub(crate) fn new(ottla: &Path, first_port: u16, parent: u32, topic: &str) -> Self {
         let ports: Vec<u16> = (first_port..first_port + NODES).collect();
         let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        Self { ottla: ottla.to_owned(), bootstrap: addresses.join(","), ports, parent, topic }
+        Self {
+            ottla: ottla.to_owned(),
+            bootstrap: addresses.join(","),
+            ports,
+            parent,
+            topic: topic.to_owned(),
+        }
+    }
+
+    pub(crate) fn topic(&self) -> &str {
+        &self.topic
     }
 
     pub(crate) fn bootstrap(&self) -> &str {
@@ -75,13 +84,6 @@ impl Nodes {
             .find_map(|line| line.strip_prefix("controller ")?.split(' ').next()?.parse().ok())
     }
 
-    /// How often a node was fenced, according to the cluster's recent events.
-    pub(crate) fn times_fenced(&self, node: u16) -> Result<usize> {
-        let events = self.query(&["cluster", "events", "--limit", "1000", "--output", "json"]);
-        let events = events.context("`ottla cluster events` failed")?;
-        count_fenced(&events, node)
-    }
-
     /// Whether all nodes serve clients and all replicas are in the ISR.
     pub(crate) fn are_healthy(&self) -> bool {
         // A node that was just killed is still in the ISR. It serves again only after it was
@@ -89,7 +91,7 @@ impl Nodes {
         if self.ports.iter().any(|port| listed_brokers(*port) == 0) {
             return false;
         }
-        let described = self.query(&["topic", "describe", self.topic]);
+        let described = self.query(&["topic", "describe", &self.topic]);
         described.is_some_and(|table| are_in_sync(&table, usize::from(NODES)))
     }
 
@@ -124,13 +126,6 @@ impl Nodes {
     }
 }
 
-/// Counts the fencings of a node in the JSON output of `ottla cluster events`.
-fn count_fenced(events: &str, node: u16) -> Result<usize> {
-    let events: Vec<Value> =
-        serde_json::from_str(events).context("parsing the cluster's events")?;
-    Ok(events.iter().filter(|it| it["event"] == "broker-fenced" && it["broker"] == node).count())
-}
-
 /// Finds the child of `parent` that has the node's id on its command line, in the output of `ps`.
 fn find_process(list: &str, parent: u32, node: u16) -> Option<u32> {
     let id = format!("node.id={node}");
@@ -156,14 +151,7 @@ fn are_in_sync(table: &str, replicas: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{are_in_sync, count_fenced, find_process};
-
-    #[test]
-    fn counts_only_the_fencings_of_the_given_node() {
-        let events = r#"[{"event":"broker-fenced","broker":1},{"event":"broker-unfenced","broker":1},
-                         {"event":"broker-fenced","broker":2}]"#;
-        assert_eq!(count_fenced(events, 1).unwrap(), 1);
-    }
+    use super::{are_in_sync, find_process};
 
     #[test]
     fn finds_a_node_among_the_children_of_its_cluster() {

@@ -2,8 +2,9 @@
 //! nothing may write one until every node is upgraded and the level is raised.
 
 use super::commands::{expect_refusal, expect_refusal_with_input, expect_success};
-use super::{Clients, PHASE_TIMEOUT, POLL_INTERVAL, RECOVERY_TIMEOUT, Soak, TOPIC, await_progress};
+use super::{PHASE_TIMEOUT, POLL_INTERVAL, RECOVERY_TIMEOUT, Setup, await_progress};
 use crate::cluster::Nodes;
+use crate::jepsen::verify::Verify;
 use anyhow::{Result, ensure};
 use std::time::Instant;
 
@@ -18,8 +19,8 @@ const SET_QUOTA: [&str; 5] = ["quota", "set", "--user", "alice", "producer_byte_
 /// The advice in every refusal for the level.
 const REMEDY: &str = "ottla cluster upgrade";
 
-fn reassign(replicas: &str) -> [&str; 8] {
-    ["topic", "reassign", TOPIC, "--partition", "0", "--replicas", replicas, "--wait"]
+fn reassign<'a>(nodes: &'a Nodes, replicas: &'a str) -> [&'a str; 8] {
+    ["topic", "reassign", nodes.topic(), "--partition", "0", "--replicas", replicas, "--wait"]
 }
 
 /// Checks that the level can be neither raised nor used while a released node runs.
@@ -30,7 +31,7 @@ pub(super) fn check_unsupported(nodes: &Nodes) -> Result<()> {
 }
 
 fn check_disabled(nodes: &Nodes) -> Result<()> {
-    expect_refusal(nodes, &reassign("2,3"), REMEDY)?;
+    expect_refusal(nodes, &reassign(nodes, "2,3"), REMEDY)?;
     check_security_disabled(nodes)?;
     expect_refusal(nodes, &CONFIGURE_GROUP, REMEDY)
 }
@@ -41,7 +42,7 @@ fn check_security_disabled(nodes: &Nodes) -> Result<()> {
 }
 
 /// Raises the level from 3 to 4, and stores a user and a quota.
-pub(super) fn raise_and_add_user(nodes: &Nodes, clients: &mut Clients) -> Result<()> {
+pub(super) fn raise_and_add_user(nodes: &Nodes, clients: &mut Verify) -> Result<()> {
     check_security_disabled(nodes)?;
     expect_success(nodes, &RAISE_TO_4, "")?;
     expect_success(nodes, &SET_USER, "password")?;
@@ -53,14 +54,14 @@ pub(super) fn raise_and_add_user(nodes: &Nodes, clients: &mut Clients) -> Result
 
 /// Raises the level once every node is upgraded. Broker 1 then gives up a partition, copies the log
 /// that both builds have written, and leads it, so that the clients' last reads come from the copy.
-pub(super) fn raise_and_reassign(soak: &Soak, nodes: &Nodes, clients: &mut Clients) -> Result<()> {
+pub(super) fn raise_and_reassign(setup: &Setup, nodes: &Nodes, clients: &mut Verify) -> Result<()> {
     check_disabled(nodes)?;
     expect_success(nodes, &RAISE, "")?;
     expect_success(nodes, &CONFIGURE_GROUP, "")?;
-    let log = soak.file("node-1").join(format!("{TOPIC}-0"));
+    let log = setup.file("node-1").join(format!("{}-0", nodes.topic()));
     ensure!(log.is_dir(), "{} is missing before the reassignment", log.display());
 
-    expect_success(nodes, &reassign("2,3"), "")?;
+    expect_success(nodes, &reassign(nodes, "2,3"), "")?;
     let deadline = Instant::now() + PHASE_TIMEOUT;
     while log.exists() {
         ensure!(Instant::now() < deadline, "{} remains after its removal", log.display());
@@ -68,8 +69,8 @@ pub(super) fn raise_and_reassign(soak: &Soak, nodes: &Nodes, clients: &mut Clien
     }
     await_progress(clients)?;
 
-    expect_success(nodes, &reassign("1,2,3"), "")?;
+    expect_success(nodes, &reassign(nodes, "1,2,3"), "")?;
     nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
-    expect_success(nodes, &["topic", "elect", TOPIC], "")?;
+    expect_success(nodes, &["topic", "elect", nodes.topic()], "")?;
     await_progress(clients)
 }

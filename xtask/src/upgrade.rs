@@ -1,19 +1,19 @@
-//! A rolling upgrade from the released commit to this build, under the soak's producers and
-//! consumers. No acknowledged record may be lost, duplicated or reordered. Transactions and
+//! A rolling upgrade from the released commit to this build, under the workloads of
+//! `ottla verify`. No acknowledged record may be lost, duplicated or reordered. Transactions and
 //! `metadata.version` 3 and 4 must be refused until the upgrade is finalized, and work afterwards.
 
 mod commands;
 mod metadata_version;
 mod transactions;
 
-use super::client::Clients;
-use super::verdict::Verdict;
-use super::{PARTITIONS, RECOVERY_TIMEOUT, Soak, TOPIC, clients_python};
 use crate::cluster::{self, CONTROLLER_PORT_OFFSET, NODES, Nodes};
+use crate::jepsen::verify::{self, Verify};
 use crate::node::{stop, wait_for_brokers};
 use crate::step::{Outcome, StepContext};
 use crate::{clients, released};
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -24,51 +24,74 @@ const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 const RECORDS_PER_PHASE: u64 = 2000;
 const PHASE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The released build has no transactions. The time and the operations are upper bounds.
+const WORKLOADS: &str =
+    "--workload assign,subscribe,offsets,configs --rate 400 --time 3600 --operations 1500000";
+
+/// The timeout for all replicas to rejoin the ISR.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
+
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The parameters of the upgrade.
+struct Setup {
+    /// The binary of this build.
+    ottla: PathBuf,
+    /// The first node's port.
+    port: u16,
+    /// The directory for data, logs and the history.
+    directory: PathBuf,
+}
+
+impl Setup {
+    fn file(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
+    fn empty_directory(&self) -> Result<()> {
+        if self.directory.exists() {
+            std::fs::remove_dir_all(&self.directory).context("emptying the directory")?;
+        }
+        std::fs::create_dir_all(&self.directory).context("creating the directory")
+    }
+}
+
 pub(crate) fn rolling_upgrade(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let python = match clients_python(context.project) {
-        Ok(python) => python,
-        Err(error) => return Outcome::skip_if_missing(error),
-    };
     let released = match released::binary(context)? {
         Ok(binary) => binary,
         Err(reason) => return Ok(Outcome::Skipped(reason)),
     };
-    let soak = Soak {
+    let setup = Setup {
         ottla: clients::ottla(context)?,
         port: cluster::free_ports()?,
-        python,
-        programs: context.project.clients().join("soak"),
         directory: context.project.target.join("clusters/upgrade"),
-        // No node is killed at random.
-        seed: 0,
-        duration: Duration::ZERO,
     };
-    let verdict = upgrade(context, &soak, &released).with_context(|| soak.files_hint())?;
-    context.log.note(&verdict.to_string())?;
-    ensure!(verdict.is_valid(), "the history has anomalies; {}", soak.files_hint());
-    Ok(Outcome::Passed(format!("{NODES} nodes, {} records", verdict.acknowledged)))
+    let hint = format!("data, logs and the history are in {}", setup.directory.display());
+    let verdict = upgrade(context, &setup, &released).with_context(|| hint.clone())?;
+    ensure!(verdict["verdict"] == "valid", "the history is {}; {hint}", verdict["verdict"]);
+    Ok(Outcome::Passed(format!("{NODES} nodes, {} records", verdict["acknowledged"])))
 }
 
-fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Result<Verdict> {
-    soak.empty_directory()?;
+fn upgrade(context: &mut StepContext<'_>, setup: &Setup, released: &Path) -> Result<Value> {
+    setup.empty_directory()?;
     let mut processes = Vec::new();
     for id in 1..=NODES {
-        let config = write_config(soak, id)?;
+        let config = write_config(setup, id)?;
         let mut format = Command::new(released);
         context
             .build(format.args(["format", "--cluster-id", CLUSTER_ID, "--config"]).arg(config))?;
-        processes.push(Process::start(soak, released, id, "released")?);
+        processes.push(Process::start(setup, released, id, "released")?);
     }
-    for (port, process) in (soak.port..).zip(&mut processes) {
+    for (port, process) in (setup.port..).zip(&mut processes) {
         wait_for_brokers(&mut process.0, port, NODES.into())?;
     }
-    let nodes = Nodes::new(&soak.ottla, soak.port, std::process::id(), TOPIC);
-    nodes.create_topic(TOPIC, PARTITIONS)?;
+    let nodes_of = |topic: &str| Nodes::new(&setup.ottla, setup.port, std::process::id(), topic);
+    let mut workloads = nodes_of("").command(&["verify"]);
+    workloads.args(WORKLOADS.split(' ')).stderr(context.log.output()?);
+    let client = verify::third_party_client(context)?;
+    let mut clients = Verify::start(workloads, &setup.file("verify"), client.as_deref())?;
+    let nodes = nodes_of(clients.topics().first().context("the workloads have no topic")?);
     transactions::create_topic(&nodes)?;
-    let mut clients = Clients::start(soak, nodes.bootstrap())?;
-    clients.wait_for_progress()?;
     await_progress(&mut clients).context("before the upgrade")?;
 
     // The active controller is second: it first leads an upgraded follower, and then a released
@@ -83,8 +106,8 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
         let process = &mut processes[usize::from(id - 1)];
         stop(&mut process.0).with_context(|| format!("stopping node {id}"))?;
         await_progress(&mut clients).with_context(|| format!("while node {id} is stopped"))?;
-        *process = Process::start(soak, &soak.ottla, id, "upgraded")?;
-        wait_for_brokers(&mut process.0, soak.port + id - 1, NODES.into())
+        *process = Process::start(setup, &setup.ottla, id, "upgraded")?;
+        wait_for_brokers(&mut process.0, setup.port + id - 1, NODES.into())
             .and_then(|()| nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running()))
             .and_then(|()| await_progress(&mut clients))
             .with_context(|| format!("after the upgrade of node {id}"))?;
@@ -94,14 +117,14 @@ fn upgrade(context: &mut StepContext<'_>, soak: &Soak, released: &Path) -> Resul
     transactions::enable_and_check(&nodes).context("after the upgrade")?;
     context.log.note("transactions enabled: one committed, one aborted")?;
     await_progress(&mut clients).context("with transactions enabled")?;
-    metadata_version::raise_and_reassign(soak, &nodes, &mut clients).context("at level 3")?;
+    metadata_version::raise_and_reassign(setup, &nodes, &mut clients).context("at level 3")?;
     context.log.note("metadata.version 3: a replica was removed, copied again and made leader")?;
     metadata_version::raise_and_add_user(&nodes, &mut clients).context("at level 4")?;
     context.log.note("metadata.version 4: a user and a quota were stored")?;
-    Verdict::from_files(&clients.finish()?)
+    clients.finish()
 }
 
-fn await_progress(clients: &mut Clients) -> Result<()> {
+fn await_progress(clients: &mut Verify) -> Result<()> {
     let goal = clients.acknowledged() + RECORDS_PER_PHASE;
     let deadline = Instant::now() + PHASE_TIMEOUT;
     while clients.acknowledged() < goal {
@@ -115,14 +138,15 @@ fn await_progress(clients: &mut Clients) -> Result<()> {
     Ok(())
 }
 
-fn config_file(soak: &Soak, id: u16) -> PathBuf {
-    soak.file(&format!("node-{id}.properties"))
+fn config_file(setup: &Setup, id: u16) -> PathBuf {
+    setup.file(&format!("node-{id}.properties"))
 }
 
 /// Writes the configuration that both builds of a node start with.
-fn write_config(soak: &Soak, id: u16) -> Result<PathBuf> {
-    let broker = |id: u16| format!("127.0.0.1:{}", soak.port + id - 1);
-    let controller = |id: u16| format!("127.0.0.1:{}", soak.port + CONTROLLER_PORT_OFFSET + id - 1);
+fn write_config(setup: &Setup, id: u16) -> Result<PathBuf> {
+    let broker = |id: u16| format!("127.0.0.1:{}", setup.port + id - 1);
+    let controller =
+        |id: u16| format!("127.0.0.1:{}", setup.port + CONTROLLER_PORT_OFFSET + id - 1);
     let voters: Vec<_> = (1..=NODES).map(|id| format!("{id}@{}", controller(id))).collect();
     let lines = [
         format!("node.id={id}"),
@@ -130,9 +154,9 @@ fn write_config(soak: &Soak, id: u16) -> Result<PathBuf> {
         format!("listeners=PLAINTEXT://{},CONTROLLER://{}", broker(id), controller(id)),
         "controller.listener.names=CONTROLLER".to_owned(),
         format!("controller.quorum.voters={}", voters.join(",")),
-        format!("log.dirs={}", soak.file(&format!("node-{id}")).display()),
+        format!("log.dirs={}", setup.file(&format!("node-{id}")).display()),
     ];
-    let path = config_file(soak, id);
+    let path = config_file(setup, id);
     std::fs::write(&path, lines.join("\n"))
         .with_context(|| format!("writing {}", path.display()))?;
     Ok(path)
@@ -142,11 +166,12 @@ fn write_config(soak: &Soak, id: u16) -> Result<PathBuf> {
 struct Process(Child);
 
 impl Process {
-    fn start(soak: &Soak, binary: &Path, id: u16, build: &str) -> Result<Self> {
-        let log = soak.log(&format!("node-{id}-{build}"))?;
+    fn start(setup: &Setup, binary: &Path, id: u16, build: &str) -> Result<Self> {
+        let log = File::create(setup.file(&format!("node-{id}-{build}.log")))
+            .context("creating the node's log")?;
         let child = Command::new(binary)
             .args(["start", "--config"])
-            .arg(config_file(soak, id))
+            .arg(config_file(setup, id))
             .stdin(Stdio::null())
             .stdout(log.try_clone().context("sharing the node's log")?)
             .stderr(log)

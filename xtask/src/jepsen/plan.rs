@@ -1,0 +1,84 @@
+//! The programs and the isolation that the launcher has found for a run. The run is another
+//! process, which gets the plan in an environment variable.
+
+use super::fault::Kind;
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+
+pub(super) const VARIABLE: &str = "OTTLA_JEPSEN_PLAN";
+
+#[derive(Debug)]
+pub(super) struct Plan {
+    /// The run's directory, as a canonical path.
+    pub(super) directory: PathBuf,
+    /// The directory of the C programs.
+    pub(super) sources: PathBuf,
+    pub(super) ottla: PathBuf,
+    /// The third-party client.
+    pub(super) client: Option<PathBuf>,
+    /// Set if the nodes are Apache Kafka's.
+    pub(super) kafka_class_path: Option<String>,
+    /// The network namespace that the run must leave. `None` for a run on loopback.
+    pub(super) host_namespace: Option<String>,
+    /// The words that run `nft`. Empty if it is missing.
+    pub(super) nft: Vec<String>,
+    pub(super) seed: u64,
+    pub(super) first_port: u16,
+}
+
+impl Plan {
+    pub(super) fn encode(&self) -> Result<String> {
+        let text = |path: &Path| path.to_str().map(str::to_owned).context("a path is not UTF-8");
+        let paths = [text(&self.directory)?, text(&self.sources)?, text(&self.ottla)?];
+        let client = self.client.as_deref().map(text).transpose()?;
+        let Self { kafka_class_path, host_namespace, nft, seed, first_port, .. } = self;
+        Ok(json!([paths, client, kafka_class_path, host_namespace, nft, seed, first_port])
+            .to_string())
+    }
+
+    pub(super) fn from_environment() -> Result<Self> {
+        let text = std::env::var(VARIABLE)
+            .context("this command is internal: run `cargo xtask jepsen`")?;
+        let fields = serde_json::from_value(text.parse::<Value>()?).context(VARIABLE)?;
+        let (
+            [directory, sources, ottla],
+            client,
+            kafka_class_path,
+            host_namespace,
+            nft,
+            seed,
+            first_port,
+        ): ([PathBuf; 3], _, _, _, _, _, _) = fields;
+        Ok(Self {
+            directory,
+            sources,
+            ottla,
+            client,
+            kafka_class_path,
+            host_namespace,
+            nft,
+            seed,
+            first_port,
+        })
+    }
+
+    /// The programs and the nodes' data, which are removed however the run ends.
+    pub(super) fn scratch(&self) -> PathBuf {
+        self.directory.join("scratch")
+    }
+
+    /// The reason why a fault cannot be injected, if there is one.
+    pub(super) fn obstacle(&self, kind: Kind) -> Option<&'static str> {
+        let can_open = |path| std::fs::File::options().read(true).write(true).open(path).is_ok();
+        if (kind.drops_packets() || kind == Kind::Delay) && self.host_namespace.is_none() {
+            Some("it needs network namespaces, and so root")
+        } else if kind.drops_packets() && self.nft.is_empty() {
+            Some("it needs nftables: install nft, and use a kernel that supports it")
+        } else if kind == Kind::Delay && !can_open("/dev/net/tun") {
+            Some("it needs /dev/net/tun")
+        } else {
+            None
+        }
+    }
+}

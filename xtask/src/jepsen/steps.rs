@@ -1,0 +1,103 @@
+//! The steps of `cargo xtask test`. Each runs a command line of `cargo xtask jepsen` on the debug
+//! binary. They count passes, not seconds, so a slow machine injects the same faults.
+
+use super::launch;
+use super::options::Options;
+use super::summary::Summary;
+use crate::step::{Outcome, StepContext};
+use anyhow::{Result, ensure};
+
+/// The second stall hits a node that is not the active controller.
+const SLICE: &str = "--nemesis kill,pause,partition,power-loss,disk-stall,disk-stall --passes 1";
+
+/// The second pass overlaps faults.
+const ALL_FAULTS: &str = "--nemesis all --passes 2";
+
+/// The runs that show that the checkers can fail, and whether each must lose writes.
+const DEMONSTRATIONS: [(&str, &str, bool); 4] = [
+    ("acks-1", "--nemesis kill-leader --acks 1 --passes 3", true),
+    ("unclean", "--nemesis kill-last-isr --unclean --passes 2", true),
+    ("power-loss", "--nemesis power-loss-all --passes 1", true),
+    ("power-loss-flush", "--nemesis power-loss-all --flush --passes 3", false),
+];
+
+pub(crate) fn slice(context: &mut StepContext<'_>) -> Result<Outcome> {
+    outcome(check(context, "slice", SLICE, false))
+}
+
+pub(crate) fn all_faults(context: &mut StepContext<'_>) -> Result<Outcome> {
+    outcome(check(context, "all-faults", ALL_FAULTS, false))
+}
+
+pub(crate) fn lost_writes(context: &mut StepContext<'_>) -> Result<Outcome> {
+    demonstrate(context, "ottla", "")
+}
+
+pub(crate) fn lost_writes_of_kafka(context: &mut StepContext<'_>) -> Result<Outcome> {
+    demonstrate(context, "kafka", "--kafka")
+}
+
+/// Runs every demonstration that this machine allows. The step is skipped if any is left out.
+fn demonstrate(context: &mut StepContext<'_>, system: &str, flag: &str) -> Result<Outcome> {
+    let (mut notes, mut is_complete) = (Vec::new(), true);
+    for (name, line, loses_writes) in DEMONSTRATIONS {
+        let line = format!("{line} --workload assign {flag}");
+        let result = outcome(check(context, &format!("{system}-{name}"), &line, loses_writes))?;
+        is_complete &= matches!(result, Outcome::Passed(_));
+        let (Outcome::Passed(note) | Outcome::Skipped(note)) = result;
+        notes.push(format!("{name}: {note}"));
+    }
+    Ok(if is_complete { Outcome::Passed } else { Outcome::Skipped }(notes.join("; ")))
+}
+
+fn outcome(result: Result<String>) -> Result<Outcome> {
+    result.map(Outcome::Passed).or_else(Outcome::skip_if_missing)
+}
+
+/// Returns a note for the step's line.
+fn check(
+    context: &mut StepContext<'_>,
+    name: &str,
+    line: &str,
+    loses_writes: bool,
+) -> Result<String> {
+    let line = format!("{line} --seed 1");
+    let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    let plan = launch::prepare(context, &Options::parse(&arguments)?, Some(name))?;
+    context.log.note(&format!("$ cargo xtask jepsen {}", arguments.join(" ")))?;
+    let code = launch::execute(&plan, &arguments, context.log.output()?, context.log.output()?)?;
+    let (summary, directory) = (Summary::read(&plan.directory)?, plan.directory.display());
+    ensure!(summary["errors"][0].is_null(), "{}: see {directory}", summary["errors"][0]);
+    if loses_writes {
+        let lost = summary["anomalies"]["lost-write"].as_u64().unwrap_or(0);
+        ensure!(code == 4 && lost > 0, "{name} must report lost writes: see {directory}");
+        return Ok(format!("{lost} lost"));
+    }
+    ensure!(code == 0, "{name} is not valid: see {directory}");
+    let faults = || summary["faults"].as_object().into_iter().flatten();
+    let effective: u64 = faults().filter_map(|(_, tally)| tally["effective"].as_u64()).sum();
+    let impossible: Vec<&str> = faults()
+        .filter(|(_, tally)| !tally["obstacle"].is_null())
+        .map(|(kind, _)| kind.as_str())
+        .collect();
+    let note = format!("{effective} faults, {} records", summary["acknowledged"]);
+    Ok(if impossible.is_empty() {
+        note
+    } else {
+        format!("{note}; cannot inject {}", impossible.join(", "))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ALL_FAULTS, DEMONSTRATIONS, Options, SLICE};
+
+    /// Most of them run only with `--full`.
+    #[test]
+    fn command_lines_parse() {
+        for line in DEMONSTRATIONS.map(|(_, line, _)| line).into_iter().chain([SLICE, ALL_FAULTS]) {
+            let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert!(Options::parse(&arguments).unwrap().passes.is_some(), "{line}");
+        }
+    }
+}

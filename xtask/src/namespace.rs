@@ -1,0 +1,93 @@
+//! Network namespaces on one bridge, made with util-linux and iproute2. The `bench` crate includes
+//! this file too.
+//!
+//! The caller must be in a namespace of its own. Nothing then changes in the host's network, and
+//! every link disappears with its processes.
+
+use anyhow::{Context, Result, ensure};
+use std::ffi::OsStr;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The address of the caller, on the bridge.
+pub(crate) const BRIDGE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 254);
+
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Creates the bridge. `host` is the namespace that the program was started in.
+pub(crate) fn create_bridge(host: &OsStr) -> Result<()> {
+    ensure!(namespace_of("self")? != host, "refusing to change the host's network");
+    for step in [
+        "link set lo up",
+        "link add bridge0 type bridge",
+        &format!("address add {BRIDGE_ADDRESS}/24 dev bridge0"),
+        "link set bridge0 up",
+    ] {
+        run(Command::new("ip"), step)?;
+    }
+    Ok(())
+}
+
+/// A namespace with one link to the bridge, which is `eth0` inside it.
+#[derive(Debug)]
+pub(crate) struct Namespace {
+    /// A process that keeps the namespace alive. It exits when its stdin closes.
+    holder: Child,
+    pub(crate) address: Ipv4Addr,
+    /// The name of the link at the bridge.
+    pub(crate) port: String,
+}
+
+impl Namespace {
+    /// Creates the namespace of host `number`. Call it after [`create_bridge`].
+    pub(crate) fn create(number: u8) -> Result<Self> {
+        let mut holder = Command::new("unshare");
+        holder.args(["--net", "cat"]).stdin(Stdio::piped());
+        let holder = holder.spawn().context("running unshare")?;
+        let (pid, address) = (holder.id().to_string(), Ipv4Addr::new(10, 0, 0, number));
+        let namespace = Self { holder, address, port: format!("veth{pid}") };
+        let deadline = Instant::now() + START_TIMEOUT;
+        while namespace_of(&pid)? == namespace_of("self")? {
+            ensure!(Instant::now() < deadline, "unshare did not create a network namespace");
+            thread::sleep(Duration::from_millis(1));
+        }
+        let port = &namespace.port;
+        run(Command::new("ip"), &format!("link add {port} type veth peer name eth0 netns {pid}"))?;
+        run(Command::new("ip"), &format!("link set {port} master bridge0 up"))?;
+        run(namespace.command("ip"), "link set lo up")?;
+        run(namespace.command("ip"), &format!("address add {address}/24 dev eth0"))?;
+        run(namespace.command("ip"), "link set eth0 up")?;
+        Ok(namespace)
+    }
+
+    /// A command that runs in this namespace.
+    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new("nsenter");
+        command.args(["--net", "--target", &self.holder.id().to_string()]).arg(program);
+        command
+    }
+}
+
+impl Drop for Namespace {
+    fn drop(&mut self) {
+        // Waiting closes the holder's stdin first. It may have exited already.
+        let _ = self.holder.wait();
+    }
+}
+
+pub(crate) fn namespace_of(process: &str) -> Result<PathBuf> {
+    std::fs::read_link(format!("/proc/{process}/ns/net"))
+        .with_context(|| format!("reading the network namespace of process {process}"))
+}
+
+/// Runs a command that must succeed, with more arguments that are separated by spaces. Returns its
+/// output.
+pub(crate) fn run(mut command: Command, arguments: &str) -> Result<String> {
+    command.args(arguments.split(' ')).stdin(Stdio::null());
+    let output = command.output().with_context(|| format!("running {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
