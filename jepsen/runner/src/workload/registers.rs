@@ -53,10 +53,10 @@ impl Registers {
         } else if worker.one_in(2) {
             return self.write(worker, index).await;
         }
-        let op = match worker.workload {
-            Workload::Offsets => RegisterOp::FetchOffset,
-            _ if worker.one_in(2) => RegisterOp::DescribeConfig,
-            _ => RegisterOp::ReadConfig,
+        let op = match (worker.workload, worker.one_in(2)) {
+            (Workload::Offsets, _) => RegisterOp::FetchOffset,
+            (_, true) => RegisterOp::DescribeConfig,
+            (_, false) => RegisterOp::ReadConfig,
         };
         self.read(worker, index, op).await
     }
