@@ -133,7 +133,8 @@ impl Options {
 
     /// The time after which no fault starts.
     pub(super) fn time(&self) -> Duration {
-        self.time.unwrap_or(if self.passes.is_some() { TIME_MAX } else { DEFAULT_TIME })
+        let default = if self.passes.is_some() { TIME_MAX } else { DEFAULT_TIME };
+        self.time.unwrap_or(default)
     }
 }
 
