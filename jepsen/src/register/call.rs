@@ -146,9 +146,11 @@ impl Call<'_> {
     }
 }
 
-/// A register and a call on it; `None` for a read without a result. An error has the index of the
-/// faulty entry.
-type Decoded<'h> = Result<Option<((Workload, Option<Key>), Call<'h>)>, (usize, DecodeError)>;
+/// The index of a faulty entry, and its fault.
+type Malformed = (usize, DecodeError);
+
+/// A register and a call on it; `None` for a read without a result.
+type Decoded<'h> = Result<Option<((Workload, Option<Key>), Call<'h>)>, Malformed>;
 
 /// Decodes the outcome of an operation. `None` if it is not an operation on a register.
 pub(crate) fn decode<'h>(history: &History, op: &'h Op) -> Option<Decoded<'h>> {
@@ -166,7 +168,7 @@ fn effect(
     role: Role,
     invocation: &Op,
     outcome: &Op,
-) -> Result<Option<(Option<Key>, Effect)>, (usize, DecodeError)> {
+) -> Result<Option<(Option<Key>, Effect)>, Malformed> {
     let invalid = |op: &Op, expected| (op.index, DecodeError { field: ":value", expected });
     let shape = match role {
         Role::Swap => "[old new] or [key [old new]], with integers or nil",
