@@ -19,7 +19,7 @@ pub enum Change<T> {
 }
 
 /// How a newer image differs from an older one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Delta {
     /// The finalised features, if any changed.
     pub features: Option<Features>,
@@ -32,6 +32,21 @@ pub struct Delta {
     pub topics: BTreeMap<TopicId, TopicDelta>,
     /// The resources whose configuration changed, each with its complete new set of overrides.
     pub configs: BTreeMap<ConfigResource, Overrides>,
+}
+
+/// Omits the values of the overrides, because a broker's can be passwords.
+impl std::fmt::Debug for Delta {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let keys: BTreeMap<_, _> =
+            self.configs.iter().map(|(resource, values)| (resource, values.keys())).collect();
+        f.debug_struct("Delta")
+            .field("features", &self.features)
+            .field("brokers", &self.brokers)
+            .field("removed_topics", &self.removed_topics)
+            .field("topics", &self.topics)
+            .field("configs", &keys)
+            .finish()
+    }
 }
 
 /// How a topic changed.

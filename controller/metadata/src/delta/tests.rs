@@ -64,3 +64,11 @@ fn deleting_the_last_override_yields_an_empty_config() {
     assert_eq!(delta.configs, BTreeMap::from([(ConfigResource::topic("t"), Overrides::new())]));
     assert!(delta.topics.is_empty());
 }
+
+#[test]
+fn debug_output_names_the_keys_without_their_values() {
+    let overrides = Overrides::from([("ssl.key.password".to_owned(), "hunter2".to_owned())]);
+    let configs = [(ConfigResource::broker(BrokerId(1)), overrides)].into();
+    let text = format!("{:?}", Delta { configs, ..Delta::default() });
+    assert!(text.contains("ssl.key.password") && !text.contains("hunter2"), "{text}");
+}
