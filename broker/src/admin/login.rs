@@ -41,6 +41,7 @@ const VERIFIED_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum LoginError {
     #[error("log in as a PLAIN or SCRAM user of this node, or with a client certificate")]
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console needs a user.
     Missing,
     /// One text for an unknown user and for a wrong password.
     #[error("invalid user name or password")]
