@@ -348,8 +348,8 @@ impl Runtimes {
 /// The ports for all tests, below the ephemeral port range.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// The size of one test process's block of ports: more than twice the number of tests.
-const PORTS_PER_PROCESS: u16 = 1000;
+/// The size of one test process's block of ports: a test takes about three.
+const PORTS_PER_PROCESS: u16 = 2000;
 
 /// Returns an unused port that no other test gets. A test process reserves a block of ports by
 /// listening on the first one.
