@@ -63,12 +63,10 @@ impl Verify {
         let mut stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
         if let Some(file) = self.history.clone() {
             let (tolerated, dir) = (self.allow.iter().copied().collect(), self.dir.clone());
-            let checking =
-                tokio::task::spawn_blocking(move || runner::check_file(&file, &tolerated, dir));
             let checked = tokio::select! {
                 biased;
                 () = &mut stop => return Err(Error::Interrupted),
-                checked = checking => checked.expect("the checkers do not panic")?,
+                checked = runner::check_file(file, tolerated, dir) => checked?,
             };
             self.print(&mut context, &checked, None)?;
             return verdict(&checked);

@@ -10,7 +10,7 @@ use std::{
 use jepsen::{AnomalyKind, CheckOptions, History, Report};
 use serde_json::{Map, Value, json};
 
-use crate::{error::Error, names::Names, options::Options};
+use crate::{error::Error, names::Names, options::Options, thread::off_runtime};
 
 const HISTORY: &str = "history.edn";
 const OPTIONS: &str = "options.json";
@@ -113,12 +113,19 @@ pub(crate) fn describe_tolerated(tolerated: &BTreeSet<AnomalyKind>) -> Option<(S
     (!names.is_empty()).then(|| ("allow".to_owned(), names.join(",")))
 }
 
-/// Checks a history in EDN or JSON, and writes its report to `directory` if there is one. Blocks
-/// the thread.
+/// Checks a history in EDN or JSON, and writes its report to `directory` if there is one.
 ///
 /// # Errors
 /// If the file is unreadable or malformed, or the report cannot be written.
-pub fn check_file(
+pub async fn check_file(
+    file: PathBuf,
+    tolerated: BTreeSet<AnomalyKind>,
+    directory: Option<PathBuf>,
+) -> Result<Checked, Error> {
+    off_runtime(move || read_and_check(&file, &tolerated, directory)).await
+}
+
+fn read_and_check(
     file: &Path,
     tolerated: &BTreeSet<AnomalyKind>,
     directory: Option<PathBuf>,

@@ -13,6 +13,7 @@ mod options;
 mod resources;
 mod run;
 mod session;
+mod thread;
 mod worker;
 mod workload;
 

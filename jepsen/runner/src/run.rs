@@ -1,12 +1,11 @@
 //! One run from start to end: prepare, run the workloads, clean up, check and report.
 
-use std::{future::pending, panic::resume_unwind, sync::Arc};
+use std::{future::pending, sync::Arc};
 
 use client::Cluster;
 use jepsen::Thread;
 use protocol::api::end_txn::EndTxnRequest;
 use serde_json::json;
-use tokio::task::spawn_blocking;
 
 use crate::{
     context::Context,
@@ -17,6 +16,7 @@ use crate::{
     options::{Nemesis, Options, Workload},
     resources::{self, Resources},
     session::{Client, NativeClient, ProgramClient},
+    thread::off_runtime,
     worker::Worker,
     workload,
 };
@@ -220,9 +220,4 @@ fn describe(
         options.workloads.iter().map(|it| (format!("keys of {it}"), names.describe_keys(*it)));
     let entries = entries.into_iter().map(|(name, value)| (name.to_owned(), value));
     entries.chain(directory::describe_tolerated(&options.tolerated)).chain(keys).collect()
-}
-
-/// Runs work that takes seconds for a long history.
-async fn off_runtime<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    spawn_blocking(work).await.unwrap_or_else(|error| resume_unwind(error.into_panic()))
 }
