@@ -73,6 +73,7 @@ struct State {
     connections: u32,
     produce_requests: u32,
     is_down: bool,
+    has_second_broker: bool,
     reports_stale_topic_ids: bool,
     coordinator: GroupCoordinator,
     transactions: transactions::Transactions,
@@ -179,6 +180,11 @@ impl FakeBroker {
     /// Makes Metadata report wrong topic ids, like a broker that missed a topic's re-creation.
     pub(crate) fn report_stale_topic_ids(&self, enabled: bool) {
         self.state().reports_stale_topic_ids = enabled;
+    }
+
+    /// Lists the broker under the id 2 as well.
+    pub(crate) fn add_second_broker(&self) {
+        self.state().has_second_broker = true;
     }
 
     /// While down, the broker refuses new connections and closes open ones on their next request.

@@ -282,10 +282,12 @@ impl Admin {
         pool: &Pool,
         broker: Option<BrokerId>,
     ) -> Result<Connection, Error> {
-        match broker {
-            Some(id) => pool.connection(id).await,
-            None => self.cluster.any().await,
+        let Some(id) = broker else { return self.cluster.any().await };
+        if self.cluster.brokers().iter().all(|known| known.id != id) {
+            // The broker may have been fenced, or not yet started, at the last refresh.
+            self.cluster.refresh(&[]).await?;
         }
+        pool.connection(id).await
     }
 }
 

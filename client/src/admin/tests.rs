@@ -97,6 +97,17 @@ async fn create_partitions_honours_assignments_and_validate_only() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn broker_that_joined_after_the_last_refresh_is_reached() {
+    let broker = FakeBroker::default();
+    let admin = Admin::new(broker.cluster().await);
+    broker.add_second_broker();
+    let resource = ConfigResource::Broker(BrokerId(2));
+    let changes = BTreeMap::from([(resource.clone(), vec![ConfigChange::set("a", "1")])]);
+    let results = admin.incremental_alter_configs(&changes, false).await.unwrap();
+    assert!(results[&resource].is_ok(), "{results:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn configs_are_altered_and_described_per_resource() {
     let broker = FakeBroker::with_topic("orders", 1);
     let admin = Admin::new(broker.cluster().await);

@@ -69,8 +69,12 @@ impl FakeBroker {
             port: 9092,
             ..Default::default()
         };
+        let second = MetadataResponseBroker { node_id: BrokerId(2), ..broker.clone() };
         MetadataResponse {
-            brokers: vec![broker],
+            brokers: [broker]
+                .into_iter()
+                .chain(state.has_second_broker.then_some(second))
+                .collect(),
             cluster_id: Some("fake".to_owned()),
             controller_id: BrokerId(1),
             topics: names.into_iter().map(topic).collect(),
