@@ -29,6 +29,7 @@ class Confluent:
     def __init__(self, bootstrap: str):
         self.common = {"bootstrap.servers": bootstrap}
         self.admin = AdminClient(self.common)
+        self.open_producers: list[Producer] = []
 
     def create_topic(self, topic: str, partitions: int, configs: dict[str, str]) -> None:
         wanted = NewTopic(topic, partitions, workload.REPLICATION_FACTOR, config=configs)
@@ -77,6 +78,10 @@ class Confluent:
                 **where,
             )
         assert producer.flush(30) == 0, "not everything was sent within 30 s"
+        if mode.acks == 0:
+            # The records may still be in the socket. Closing it with an unread response, such as
+            # that of a telemetry request, resets the connection and discards them.
+            self.open_producers.append(producer)
         if failures:
             raise Refused(failures[0].code())
 
