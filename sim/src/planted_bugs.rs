@@ -186,6 +186,7 @@ planted_bugs! {
     balancer_reacts_to_restart,
     balancer_ignores_outage,
     throttled_connection_keeps_reading,
+    queued_fetches_confirm_leadership,
 }
 
 /// The bug with this name or code, ignoring case.

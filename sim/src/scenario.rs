@@ -168,6 +168,7 @@ scenarios! {
     GROUPS_WITH_SEPARATE_CONTROLLERS on (group_fixture::three_brokers_with_groups) {
         coordinators::coordinator_deposed_while_loading_returns_not_coordinator,
         coordinators::paused_coordinator_serves_no_stale_offsets,
+        coordinators::queued_fetches_do_not_renew_a_paused_coordinators_lease,
         coordinators::new_coordinator_loads_before_serving,
         rebalances::groups_in_every_state_survive_coordinator_failover,
         reassignment::committed_offsets_move_with_their_partition,

@@ -99,8 +99,8 @@ impl Leader {
             >= effective_min_insync_replicas(min_insync_replicas, self.replication_factor())
     }
 
-    /// Whether every follower in the maximal ISR has fetched since `since`, which proves that no
-    /// other leader was elected before then: a new leader comes from the ISR and stops fetching.
+    /// Whether every follower in the maximal ISR has sent a fetch since `since`, which proves that
+    /// no other leader was elected before then: a new leader comes from the ISR and stops fetching.
     /// Always false below the minimum ISR, where an eligible leader replica outside the ISR may be
     /// elected (KIP-966).
     #[must_use]
@@ -110,6 +110,12 @@ impl Leader {
             broker == self.local || confirmed_at >= Some(since)
         };
         self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(has_fetched)
+    }
+
+    pub(crate) fn confirm(&mut self, broker: BrokerId, sent_after: Duration) {
+        if let Some(follower) = self.followers.get_mut(&broker) {
+            follower.confirm(sent_after);
+        }
     }
 
     /// Records a follower's fetch, which acknowledges everything before `fetch_offset`.

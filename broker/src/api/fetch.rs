@@ -97,8 +97,11 @@ async fn fetch(
         return (MemoryPermit::default(), refuse_follower(request));
     }
     let isolation = FetchIsolation::for_request(replica, request.isolation_level);
-    let follower = (replica >= BrokerId(0))
-        .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
+    let follower = (replica >= BrokerId(0)).then_some(Follower {
+        broker: replica,
+        epoch: request.replica_state.replica_epoch,
+        sent_after: None,
+    });
     if let Some(follower) = follower {
         waits.is_follower = true;
         record_stalls(broker, follower, &request).await;
@@ -136,7 +139,7 @@ async fn fetch(
         context,
         session_context: &session_context,
         limits,
-        follower,
+        follower: follower.map(|it| Follower { sent_after: session_context.sent_after, ..it }),
         served_by,
         rack_brokers,
     };

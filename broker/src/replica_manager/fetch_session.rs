@@ -176,6 +176,9 @@ pub(crate) struct FetchContext {
     pub(crate) partitions: Vec<FetchPartition>,
     /// The limit that kept a requested session from being created.
     pub(crate) session_limit: Option<SessionLimit>,
+    /// When the session's previous request began. A client sends an incremental fetch only after the
+    /// response to that one. `None` for a full fetch, which may have been queued for any time.
+    pub(crate) sent_after: Option<Instant>,
 }
 
 /// A limit of the fetch session cache.
@@ -235,8 +238,13 @@ impl FetchSessionCache {
             let session_limit = wants_session
                 .then(|| self.reserve(partitions.len(), request.is_follower, now).err())
                 .flatten();
-            let mut context =
-                FetchContext { session_id: 0, incremental: false, partitions, session_limit };
+            let mut context = FetchContext {
+                session_id: 0,
+                incremental: false,
+                partitions,
+                session_limit,
+                sent_after: None,
+            };
             if wants_session && context.session_limit.is_none() {
                 let session_id = std::iter::repeat_with(&mut new_id)
                     .find(|id| *id > 0 && !self.sessions.contains_key(id))
@@ -266,7 +274,7 @@ impl FetchSessionCache {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         session.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
-        session.last_used = now;
+        let sent_after = Some(std::mem::replace(&mut session.last_used, now));
         let may_grow = !request.partitions.is_empty();
         for params in request.partitions {
             session.upsert(params);
@@ -283,6 +291,7 @@ impl FetchSessionCache {
         Ok(FetchContext {
             session_id: request.session_id,
             incremental: true,
+            sent_after,
             partitions,
             session_limit: None,
         })
@@ -534,6 +543,19 @@ mod tests {
         sessions.update_response(9, &partition(0, 0).key(), offsets(5), true);
         let context = sessions.new_context(request(9, 1, vec![]), now, || 0).unwrap();
         assert_eq!(context.partitions, [partition(1, 0), partition(0, 0)]);
+    }
+
+    #[test]
+    fn only_an_incremental_fetch_is_known_to_follow_the_previous_request() {
+        let (first, mut sessions) = (Instant::now(), FetchSessionCache::new(10));
+        let later = first + Duration::from_secs(5);
+        let mut sent_after = |id, epoch, now| {
+            let request = request(id, epoch, vec![partition(0, 0)]);
+            sessions.new_context(request, now, || 9).unwrap().sent_after
+        };
+        assert_eq!(sent_after(0, 0, first), None);
+        assert_eq!(sent_after(9, 1, later), Some(first));
+        assert_eq!(sent_after(9, 0, later), None, "it replaces a cancelled fetch");
     }
 
     #[test]

@@ -204,6 +204,8 @@ bugs! {
     BalancerIgnoresOutage,
     /// A broker reports `throttle_time_ms`, but keeps serving the connection (KIP-219).
     ThrottledConnectionKeepsReading,
+    /// A follower's fetch confirms the leadership as of the arrival of its previous fetch.
+    QueuedFetchesConfirmLeadership,
 }
 
 #[cfg(not(museum))]

@@ -4,7 +4,7 @@
 use std::{slice, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Error};
+use client::{Admin, Error, NewTopic};
 use madsim::rand::{Rng, thread_rng};
 use protocol::{ErrorCode, Offset};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -248,6 +248,48 @@ pub(super) async fn paused_coordinator_serves_no_stale_offsets(world: World) -> 
             }
             sleep(Duration::from_millis(1)).await;
         }
+        world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
+    }
+    Ok(())
+}
+
+/// The followers get another partition of a paused coordinator, so each cancels its unread fetch and
+/// sends a second. The coordinator is replaced, and reads both fetches before any new metadata.
+pub(super) async fn queued_fetches_do_not_renew_a_paused_coordinators_lease(
+    world: World,
+) -> Result<()> {
+    let fixture = GroupFixture::start(world.clone()).await?;
+    for round in 1..=3 {
+        let paused = world.leader(&fixture.offsets_partition).await?;
+        let followers = world.followers(&fixture.offsets_partition).await?;
+        let (id, pool) = (paused.id(), fixture.pool(paused.id()).await?);
+        let admin = Admin::new(world.client_of(&followers[0]).await?);
+        // The commit completes the followers' fetches, and their next ones arrive during the pause.
+        for follower in &followers {
+            world.network.slow_down(follower.address(), paused.address(), SLOWNESS_MAX / 2);
+        }
+        fixture.commit(Offset(round * 10)).await?;
+        sleep(SLOWNESS_MAX / 8).await;
+        paused.pause();
+        speed_up(&world, &paused, &followers);
+        let replicas = [id].into_iter().chain(followers.iter().map(Machine::id)).collect();
+        let added = NewTopic::new(format!("added-{round}").as_str()).assignments([replicas]);
+        admin.create_topics(&[added], false).await?;
+        world.wait_for_new_leader(&fixture.offsets_partition, id).await?;
+        let last = Offset(round * 10 + 1);
+        fixture.commit(last).await?;
+
+        let without_metadata = world.isolate_from(&paused, world.controllers());
+        paused.resume();
+        for _ in 0..20 {
+            if let Ok(reported) = fixture.fetch_offset_at(&pool, id).await {
+                let details =
+                    format!("{last} was committed during the pause, but got {reported:?}");
+                require(reported == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        drop(without_metadata);
         world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
     }
     Ok(())

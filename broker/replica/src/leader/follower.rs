@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::{BrokerEpoch, Offset};
+use protocol::{BrokerEpoch, Offset, bug};
 
 /// A follower's replication progress, like Kafka's `ReplicaState`. The caller supplies all times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -14,7 +14,7 @@ pub(super) struct Follower {
     /// `None` until the follower reports it.
     pub(super) log_start_offset: Option<Offset>,
     last_fetch: Option<LastFetch>,
-    /// The arrival time of the second-to-last fetch.
+    /// The latest time after which the follower certainly sent a fetch.
     confirmed_at: Option<Duration>,
     /// The last time at which the follower had reached the leader's log end offset.
     caught_up_at: Option<Duration>,
@@ -66,7 +66,9 @@ impl Follower {
         self.is_isr_candidate = caught_up_at.is_some() && !self.is_stalled();
         self.may_rejoin = true;
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
-        self.confirmed_at = self.fetched_at();
+        if bug!(QueuedFetchesConfirmLeadership) {
+            self.confirmed_at = self.last_fetch.map(|last| last.at);
+        }
         self.last_fetch = Some(LastFetch { at: now, leader_end_offset });
         self.broker_epoch = broker_epoch;
         self.log_end_offset = Some(offset);
@@ -87,12 +89,13 @@ impl Follower {
         self.stalled_at.is_some()
     }
 
-    fn fetched_at(&self) -> Option<Duration> {
-        self.last_fetch.map(|last| last.at)
+    /// Records that the follower sent a fetch after `at`.
+    pub(super) fn confirm(&mut self, at: Duration) {
+        self.confirmed_at = self.confirmed_at.max(Some(at));
     }
 
-    /// The latest time at which the follower certainly followed this leader. The last fetch doesn't
-    /// count: it may have been queued while this process was paused.
+    /// The latest time at which the follower certainly followed this leader. The arrival of a fetch
+    /// doesn't count: any number of them may have been queued while this process was paused.
     pub(super) fn confirmed_at(&self) -> Option<Duration> {
         self.confirmed_at
     }

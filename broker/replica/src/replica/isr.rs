@@ -30,6 +30,14 @@ impl Replica {
         Ok(self.maybe_increment_high_watermark(before))
     }
 
+    /// Records that a fetch which [`Replica::follower_fetched`] accepted was sent after `sent_after`.
+    /// That confirms the leadership as of that time.
+    pub fn follower_confirmed(&mut self, broker: BrokerId, sent_after: Duration) {
+        if let Ok(leader) = self.leader_mut() {
+            leader.confirm(broker, sent_after);
+        }
+    }
+
     /// A follower reports that it cannot append at an offset, as when its disk is full. Until it makes progress,
     /// [`Replica::isr_change`] treats it as lagging. The high watermark still waits for an ISR member until the
     /// controller has committed the shrink, so a false or late report loses nothing.

@@ -385,19 +385,16 @@ fn fetches_from_the_whole_isr_confirm_leadership() {
     let is_confirmed = |replica: &Replica, then, min_insync_replicas| {
         replica.leader().unwrap().is_confirmed_since(then, min_insync_replicas)
     };
-    let fetch_twice = |replica: &mut Replica, broker| {
-        fetch(replica, broker, 0);
-        fetch(replica, broker, 0);
-    };
-    fetch_twice(&mut replica, FOLLOWERS[0]);
+    replica.follower_confirmed(FOLLOWERS[0], NOW);
     assert!(!is_confirmed(&replica, NOW, 2), "the other follower may have been elected");
     fetch(&mut replica, FOLLOWERS[1], 0);
-    assert!(!is_confirmed(&replica, NOW, 2), "a single fetch may have been queued for long");
     fetch(&mut replica, FOLLOWERS[1], 0);
+    assert!(!is_confirmed(&replica, NOW, 2), "both fetches may have been queued for long");
+    replica.follower_confirmed(FOLLOWERS[1], NOW);
     assert!(is_confirmed(&replica, NOW, 2));
     assert!(!is_confirmed(&replica, second, 2), "no follower has fetched since");
     let mut alone = leader(2, &[1]);
-    fetch_twice(&mut alone, FOLLOWERS[0]);
+    alone.follower_confirmed(FOLLOWERS[0], NOW);
     assert!(!is_confirmed(&alone, NOW, 2), "an eligible leader replica may have been elected");
     assert!(is_confirmed(&alone, NOW, 1));
 }

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch};
 use replica::{ActiveBrokers, Assignment, CommittedIsr, IsrProposal};
+use tokio::time::Instant;
 use tracing::debug;
 
 use super::Partition;
@@ -14,6 +15,8 @@ use crate::runtime::observer::Event;
 pub(crate) struct Follower {
     pub(crate) broker: BrokerId,
     pub(crate) epoch: BrokerEpoch,
+    /// A time after which the follower certainly sent the request.
+    pub(crate) sent_after: Option<Instant>,
 }
 
 impl Partition {
@@ -76,8 +79,11 @@ impl Partition {
         fetch_offset: protocol::Offset,
     ) -> Result<bool, ErrorCode> {
         let now = state.age();
-        let Follower { broker, epoch } = follower;
+        let Follower { broker, epoch, sent_after } = follower;
         let advance = state.replica.follower_fetched(broker, epoch, fetch_offset, now)?;
+        if let Some(sent_after) = sent_after.and_then(|at| now.checked_sub(at.elapsed())) {
+            state.replica.follower_confirmed(broker, sent_after);
+        }
         let fetched =
             Event::FollowerFetched { follower: broker, broker_epoch: epoch, fetch_offset };
         state.observer.emit(&fetched);

@@ -31,7 +31,7 @@ impl Partition {
     /// As a leader: records a follower's stall.
     pub(crate) fn follower_stalled(&self, follower: Follower, stall: Stall) {
         let mut state = self.state();
-        let (Follower { broker, epoch }, Stall { leader_epoch, offset }) = (follower, stall);
+        let (Follower { broker, epoch, .. }, Stall { leader_epoch, offset }) = (follower, stall);
         let advance = state.replica.follower_stalled(broker, epoch, leader_epoch, offset);
         state.on_external_advance(advance);
     }
