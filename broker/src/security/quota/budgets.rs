@@ -2,7 +2,7 @@
 //!
 //! Under a default quota every client id has a budget, and clients choose their ids. The table
 //! therefore has two generations: when the recent one is full, the older one is dropped. A budget in
-//! use moves to the recent one, so only budgets that were unused for a whole generation start anew.
+//! use moves to the recent one, so only budgets that were unused for a whole generation are reset.
 
 use std::collections::BTreeMap;
 
