@@ -104,6 +104,15 @@ impl TxnIndex {
         Ok(is_valid)
     }
 
+    /// Makes the file malformed, so that every start rebuilds it until one has succeeded. The caller
+    /// syncs the directory. Blocks.
+    pub(crate) fn invalidate(&self) -> Result<(), Error> {
+        // A missing or an empty file would pass for that of a segment without aborts.
+        let temporary = self.file.temporary()?;
+        temporary.append(&[0], 0)?;
+        temporary.replace(&self.file)
+    }
+
     pub(crate) fn push(&mut self, entry: AbortedTxn) {
         self.unwritten.push(entry);
     }

@@ -93,7 +93,7 @@ impl Log {
         let clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
         swap::finish_interrupted(dir, &path)?;
-        let files = Files::list(dir, &path)?;
+        let mut files = Files::list(dir, &path)?;
         let start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
 
@@ -104,18 +104,16 @@ impl Log {
             let size = dir.check(&path, dir.disk().file_len(&path))?;
             segments.insert(*base_offset, Segment::closed(dir, &log.path, *base_offset, size, now));
         }
-        log.snapshots = files.snapshots;
-        let mut first_without_indexes = None;
+        log.snapshots = std::mem::take(&mut files.snapshots);
         if !segments.is_empty() {
             log.segments = segments;
             log.log_start_offset = start.max(log.first_base_offset());
             log.load_leader_epochs()?;
             let first_scanned =
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
-            let without_index = files.without_index.range(..first_scanned);
-            let has_records = |base_offset: &Offset| log.segments[base_offset].size > 0;
-            first_without_indexes = without_index.clone().copied().find(has_records);
-            log.rebuild_indexes(without_index)?;
+            let durable_end = if clean { Offset(i64::MAX) } else { recovery_point };
+            log.invalidate_txn_indexes(&mut files, durable_end)?;
+            log.rebuild_indexes(files.without_index.range(..first_scanned))?;
             if clean {
                 log.reopen(recovery_point)?;
             } else {
@@ -142,14 +140,10 @@ impl Log {
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
         log.remove_snapshots(|log, at| at > log.log_end_offset)?;
-        // The transaction indexes must be complete before the sync advances the recovery point. A
-        // segment that has lost its other indexes may have lost that one too.
+        // The transaction indexes must be complete before the sync advances the recovery point.
         let reindex_from =
             log.load_txn_indexes(&files.txn_indexes, (!clean).then_some(recovery_point))?;
-        log.replay_and_reindex(
-            replay,
-            reindex_from.into_iter().chain(first_without_indexes).min(),
-        )?;
+        log.replay_and_reindex(replay, reindex_from)?;
         if !clean {
             log.dir_changes.changed += 1; // Indexes may have been created.
             if let Some(job) = log.begin_sync() {
@@ -347,6 +341,22 @@ impl Log {
             self.epochs.assign(epoch, start_offset);
         }
         Ok(())
+    }
+
+    /// Invalidates the transaction indexes of the segments below `end` that have lost another index,
+    /// and so may have lost that one too. This must be durable before the other indexes exist again:
+    /// after a crash, nothing else would show that the rebuild is incomplete.
+    fn invalidate_txn_indexes(&mut self, files: &mut Files, end: Offset) -> Result<(), Error> {
+        for base_offset in files.without_index.range(..end) {
+            let segment = &self.segments[base_offset];
+            if segment.size > 0 {
+                self.dir.before_write()?;
+                segment.txn_index.invalidate()?;
+                self.dir_changes.changed += 1;
+                files.txn_indexes.insert(*base_offset);
+            }
+        }
+        self.sync_dir_entries()
     }
 
     /// Rebuilds damaged or missing indexes, for example after only the `.log` files were copied.

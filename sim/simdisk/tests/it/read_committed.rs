@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    path::Path,
 };
 
 use bytes::Bytes;
@@ -17,10 +18,11 @@ use protocol::{
 use replica::ProducerStates;
 use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{
-    AbortedTxn, Cleaner, CleanerStep, Error, FirstBatch, Log, LogConfig, Replay, read_marker,
+    AbortedTxn, Cleaner, CleanerStep, Error, FirstBatch, Log, LogConfig, Replay, disk::Disk as _,
+    read_marker,
 };
 
-use crate::model::{config, open_dir, partition, split};
+use crate::model::{DIR, config, open_dir, partition, split};
 
 /// A replica's producer state, connected to the log as the broker does it.
 #[derive(Debug, Default)]
@@ -126,6 +128,19 @@ struct Run {
 }
 
 impl Run {
+    fn new(seed: u64, is_compacted: bool) -> Self {
+        Self {
+            rng: Rng::new(seed),
+            disk: SimDisk::new(seed),
+            is_compacted,
+            history: History::default(),
+            producers: Producers::default(),
+            high_watermark: Offset(0),
+            committed_end: Offset(0),
+            now: Timestamp(1),
+        }
+    }
+
     fn config(&self) -> LogConfig {
         LogConfig {
             segment_bytes: 700,
@@ -364,16 +379,7 @@ impl Run {
 }
 
 fn run(seed: u64) {
-    let mut run = Run {
-        rng: Rng::new(seed),
-        disk: SimDisk::new(seed),
-        is_compacted: seed.is_multiple_of(2),
-        history: History::default(),
-        producers: Producers::default(),
-        high_watermark: Offset(0),
-        committed_end: Offset(0),
-        now: Timestamp(1),
-    };
+    let mut run = Run::new(seed, seed.is_multiple_of(2));
     let mut log = run.open().unwrap();
     for _ in 0..6 {
         run.disk.crash_after(1 + run.rng.below(400));
@@ -402,6 +408,52 @@ fn consumer_reads_exactly_the_committed_records() {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(seed))) {
             eprintln!("reproduce: SEEDS={seed}..{} cargo test -p simdisk read_committed", seed + 1);
             resume_unwind(panic);
+        }
+    }
+}
+
+/// A stopped log of several segments with aborted transactions, from which all indexes are deleted.
+fn log_without_indexes(seed: u64, is_clean: bool) -> Run {
+    let (mut run, producer_id) = (Run::new(seed, false), ProducerId(0));
+    let mut log = run.open().unwrap();
+    for key in 0..7 {
+        run.append(&mut log, Entry::Record { key, transaction_of: Some(producer_id) }).unwrap();
+        run.append(&mut log, Entry::Marker { producer_id, committed: key == 2 }).unwrap();
+    }
+    assert!(log.segment_base_offsets().count() > 1);
+    log.close(&run.producers.snapshot_entries()).unwrap();
+    let dir = log.log_dir();
+    dir.set_high_watermark(&partition(), log.log_end_offset());
+    dir.checkpoint_high_watermarks().unwrap();
+    if is_clean { dir.close(BrokerEpoch(1)) } else { dir.checkpoint() }.unwrap();
+    run.disk.crash(Crash::Process);
+    run.disk = run.disk.reopen();
+    let path = Path::new(DIR).join(partition().to_string());
+    for entry in run.disk.list(&path).unwrap().iter().filter(|it| it.name.ends_with("index")) {
+        run.disk.remove_file(&path.join(&entry.name)).unwrap();
+    }
+    run.disk.sync_dir(&path).unwrap();
+    run
+}
+
+#[test]
+fn transaction_indexes_are_rebuilt_despite_a_crash_at_any_write() {
+    for (is_clean, crash) in
+        [(true, Crash::Process), (true, Crash::Power), (false, Crash::Process), (false, Crash::Power)]
+    {
+        for changes in 0.. {
+            let mut run = log_without_indexes(changes, is_clean);
+            run.disk.crash_after(changes);
+            let is_complete = run.open().is_ok();
+            assert!(is_complete || run.disk.is_down(), "recovery failed without a crash");
+            run.disk.crash(crash);
+            run.disk = run.disk.reopen();
+            let log = run.open().unwrap();
+            assert_eq!(run.last_stable_offset(&log), Offset(14));
+            run.check(&log).unwrap();
+            if is_complete {
+                break;
+            }
         }
     }
 }
