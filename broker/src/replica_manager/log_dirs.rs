@@ -20,7 +20,7 @@ use std::{
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -58,7 +58,7 @@ const LOGS_PER_JOB_MAX: usize = 32;
 /// Each thread's share of the existing logs is split into at least this many jobs.
 const JOBS_PER_THREAD_MIN: usize = 8;
 
-/// How many threads create, delete or close logs. They mostly wait for the device, and concurrent
+/// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
 const SYNCING_THREADS: usize = 16;
 
@@ -253,8 +253,14 @@ impl LogManager {
         // directories, whose disks may hang.
         let in_use: Vec<_> = opened.iter().flat_map(|(_, partition)| partition).collect();
         for dir in &self.dirs {
-            if in_use.iter().any(|partition| Arc::ptr_eq(partition.log_dir(), dir)) {
-                dir.checkpoint_on_pool().await;
+            let in_dir = in_use.iter().filter(|partition| Arc::ptr_eq(partition.log_dir(), dir));
+            let in_dir: Vec<_> = in_dir.map(|partition| Arc::downgrade(partition)).collect();
+            if in_dir.is_empty() {
+                continue;
+            }
+            dir.checkpoint_on_pool().await;
+            if !are_new {
+                tokio::spawn(sync_recovered(in_dir));
             }
         }
         opened
@@ -334,7 +340,12 @@ impl LogManager {
         let mut producers = ProducerStateReplay::default();
         let log = if exists {
             let (name, replay) = (&request.name, &mut producers);
-            let mut log = handle.dir.open_log(name, topic_id, config, now, replay)?;
+            // The flush settings limit the unsynced records, and the age of these is unknown.
+            let TopicConfig { flush_messages, flush_interval, .. } = &*request.config;
+            let mut log = match flush_messages.is_some() || flush_interval.is_some() {
+                true => handle.dir.open_log(name, topic_id, config, now, replay)?,
+                false => handle.dir.open_log_unsynced(name, topic_id, config, now, replay)?,
+            };
             log.assign_topic_id(request.topic_id)?;
             log
         } else {
@@ -583,6 +594,17 @@ impl LogManager {
     fn locations(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, usize>> {
         self.locations.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Syncs the recovered logs of one directory while the broker serves them, so that few appends have to
+/// wait for that, and the next recovery does not read the same records.
+async fn sync_recovered(partitions: Vec<Weak<Partition>>) {
+    let sync = |partition: Weak<Partition>| async move {
+        if let Some(partition) = partition.upgrade() {
+            partition.sync_if_recovered().await;
+        }
+    };
+    stream::iter(partitions).for_each_concurrent(SYNCING_THREADS, sync).await;
 }
 
 /// Rebuilds the producer state from a log's snapshot and batches.

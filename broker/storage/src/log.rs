@@ -11,6 +11,7 @@ mod offset_validator;
 mod producer_replay;
 mod read;
 mod recovery;
+mod recovery_sync;
 mod retention;
 mod roll;
 mod segment_age;
@@ -68,6 +69,8 @@ pub struct Log {
     /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
     dir_changes: DirChanges,
+    /// Whether the log was recovered after an unclean shutdown, and not synced since.
+    needs_recovery_sync: bool,
     /// Incremented by each truncation, so that concurrent readers can detect it.
     truncation_count: Arc<AtomicU64>,
     /// Whether a truncation has started to remove records and has not completed.
@@ -112,6 +115,7 @@ impl Log {
             snapshots: BTreeSet::new(),
             snapshots_unsynced: Vec::new(),
             dir_changes: DirChanges::default(),
+            needs_recovery_sync: false,
             truncation_count: Arc::default(),
             is_partially_truncated: false,
             is_rolling: false,

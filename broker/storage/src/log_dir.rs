@@ -251,8 +251,8 @@ impl LogDir {
         self.check_sync(&self.path, self.disk.sync_dir(&self.path))
     }
 
-    /// Opens a log, and recovers it unless the directory was shut down cleanly. Logs are
-    /// independent, so many can be opened in parallel.
+    /// Opens a log, and recovers it unless the directory was shut down cleanly. The recovered log
+    /// is durable. Logs are independent, so many can be opened in parallel.
     ///
     /// `topic_id` is the result of [`LogDir::topic_id`], which the caller checks before recovery
     /// modifies the log. `replay` receives the producer state: the newest snapshot, then the later
@@ -262,6 +262,24 @@ impl LogDir {
     /// [`Error::Corrupt`] if data below the recovery point is damaged, [`Error::Malformed`],
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn open_log(
+        self: &Arc<Self>,
+        partition: &TopicPartition,
+        topic_id: Option<TopicId>,
+        config: LogConfig,
+        now: Timestamp,
+        replay: &mut dyn Replay,
+    ) -> Result<Log, Error> {
+        let mut log = self.open_log_unsynced(partition, topic_id, config, now, replay)?;
+        log.make_recovered_durable()?;
+        Ok(log)
+    }
+
+    /// Like [`LogDir::open_log`], but an intact log is opened without a sync. It keeps its recovery
+    /// point until the caller syncs it: see [`Log::needs_recovery_sync`].
+    ///
+    /// # Errors
+    /// As [`LogDir::open_log`].
+    pub fn open_log_unsynced(
         self: &Arc<Self>,
         partition: &TopicPartition,
         topic_id: Option<TopicId>,

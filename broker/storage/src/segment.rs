@@ -210,8 +210,8 @@ impl Segment {
         let position = Self::checked_position(&self.log, self.size, entry)?;
         // The scan starts at the entry's batch and indexes it again.
         let indexed = entry.filter(|_| position > 0).map_or(base, |entry| entry.offset);
-        self.offset_index.truncate_to(indexed)?;
-        self.time_index.truncate_to(indexed)?;
+        self.offset_index.truncate_unsynced(indexed)?;
+        self.time_index.truncate_unsynced(indexed)?;
 
         self.synced_size = None;
         self.indexes_synced = false;

@@ -72,7 +72,8 @@ impl<E: IndexEntry> SparseIndex<E> {
     }
 
     /// Opens an index after a crash, and truncates it to the longest ascending prefix that `keep`
-    /// accepts. Lost sectors read as zeros, which break the ascending order.
+    /// accepts. Lost sectors read as zeros, which break the ascending order. The caller syncs
+    /// [`Self::written_file`] before the log changes.
     pub(crate) fn recover(
         file: Arc<SegmentFile>,
         base_offset: Offset,
@@ -99,11 +100,9 @@ impl<E: IndexEntry> SparseIndex<E> {
         Ok(index)
     }
 
-    /// Truncates the file, durably. An old entry that reappeared after a power loss would be
-    /// mistaken for a newer one.
-    fn truncate_file(&self, len: u64) -> Result<(), Error> {
-        self.file.truncate(len)?;
-        self.file.sync()
+    fn truncate_file(&mut self, len: u64) -> Result<(), Error> {
+        self.is_written = true;
+        self.file.truncate(len)
     }
 
     pub(crate) fn file(&self) -> &Arc<SegmentFile> {
@@ -170,8 +169,16 @@ impl<E: IndexEntry> SparseIndex<E> {
         Ok(())
     }
 
-    /// Drops the entries whose offset is at or after `offset`.
+    /// Drops the entries whose offset is at or after `offset`, durably. An old entry that reappeared
+    /// after a power loss would be mistaken for a newer one.
     pub(crate) fn truncate_to(&mut self, offset: Offset) -> Result<(), Error> {
+        let stored = self.stored;
+        self.truncate_unsynced(offset)?;
+        if self.stored == stored { Ok(()) } else { self.file.sync() }
+    }
+
+    /// Like [`Self::truncate_to`], but the caller syncs [`Self::written_file`] before the log changes.
+    pub(crate) fn truncate_unsynced(&mut self, offset: Offset) -> Result<(), Error> {
         self.tail.truncate(self.tail.partition_point(|entry| entry.offset() < offset));
         let view = self.view();
         if self.tail.is_empty() {

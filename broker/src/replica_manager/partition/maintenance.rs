@@ -73,6 +73,13 @@ impl Partition {
         }
     }
 
+    /// Syncs the log if it was recovered, and neither an append nor another sync has come first.
+    pub(crate) async fn sync_if_recovered(self: Arc<Self>) {
+        if self.state().log.needs_recovery_sync() {
+            self.sync_after_maintenance().await;
+        }
+    }
+
     fn begin_sync(self: &Arc<Self>, maintenance: OwnedMutexGuard<()>) -> Option<PartitionSync> {
         let mut state = self.state();
         if !state.is_writable() {

@@ -5,9 +5,9 @@
 //! has a wrong offset. Data below the recovery point was durable. If it is corrupt the log fails to
 //! open, because truncating there would turn one damaged batch into the loss of all later ones.
 //!
-//! Recovery is idempotent, so it may be interrupted at any point. It syncs its result before it
-//! returns. The previous process's writes and truncations may exist only in the page cache, and a
-//! power loss would otherwise undo such a truncation after new records were appended.
+//! Recovery is idempotent, so it may be interrupted at any point. It waits for the device only to
+//! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it: see
+//! [`super::recovery_sync`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -131,6 +131,7 @@ impl Log {
             // All remaining records precede the log start offset, so they were deleted before the
             // crash.
             let epoch = log.latest_epoch();
+            log.needs_recovery_sync = !clean;
             log.truncate_fully_and_start_at(start, now)?;
             epoch.map_or(Ok(()), |epoch| log.assign_epoch_if_emptied(epoch))?;
         }
@@ -144,16 +145,18 @@ impl Log {
         let reindex_from =
             log.load_txn_indexes(&files.txn_indexes, (!clean).then_some(recovery_point))?;
         log.replay_and_reindex(replay, reindex_from)?;
-        if !clean {
-            log.dir_changes.changed += 1; // Indexes may have been created.
-            if let Some(job) = log.begin_sync() {
-                if !bug!(RecoveryPointAheadOfSync) {
-                    job.run()?;
-                }
-                log.finish_sync(job);
+        if clean {
+            log.sync_dir_entries()?;
+        } else {
+            // The previous process's changes to the directory may not be durable.
+            log.dir_changes.changed += 1;
+            log.needs_recovery_sync = true;
+            // A log that was copied here must get its real recovery point before a roll enters 0 for
+            // it: the gaps that Kafka's cleaner leaves would then look like lost data.
+            if log.segments.len() > 1 && dir.recovery_point(&log.topic_partition).is_none() {
+                log.make_recovered_durable()?;
             }
         }
-        log.sync_dir_entries()?;
         Ok(log)
     }
 
@@ -192,9 +195,6 @@ impl Log {
     /// one.
     fn recover(&mut self, recovery_point: Offset, now: Timestamp) -> Result<(), Error> {
         self.dir.before_write()?;
-        // The directory entries may not be durable yet, and recovery relies on them.
-        self.dir_changes.changed += 1;
-        self.sync_dir_entries()?;
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
         // Keep the epoch that starts at this offset: it may be the only epoch of an emptied log.
@@ -261,11 +261,18 @@ impl Log {
         floor.map_or_else(|| self.first_base_offset(), |(base_offset, _)| *base_offset)
     }
 
+    /// Removes segments, durably.
     fn drop_segments_from(&mut self, base_offset: Offset) -> Result<(), Error> {
+        // This decision rests on the directory entries and on the length of the last segment that
+        // stays, which may not be durable yet.
+        self.dir.sync_dir(&self.path)?;
+        if let Some((_, last_kept)) = self.segments.range(..base_offset).next_back() {
+            last_kept.log.sync()?;
+        }
         for (_, segment) in self.segments.split_off(&base_offset).into_iter().rev() {
             self.remove_segment_files(&segment)?;
         }
-        Ok(())
+        self.sync_dir_entries()
     }
 
     fn recover_segment(
@@ -307,6 +314,8 @@ impl Log {
         if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
             return Err(corrupt(&segment.log, position, &reason));
         }
+        // The directory entries may not be durable yet, and this decision rests on them.
+        self.dir.sync_dir(&self.path)?;
         segment.truncate_to(position, end)?;
         Ok(RecoveredSegment { end, is_truncated: true })
     }

@@ -1,5 +1,6 @@
-//! Rolling: preparing the active segment for an append, by creating its files or by closing it and
-//! starting the next one. Of the three steps, only [`RollJob::run`] blocks, and it needs no lock.
+//! Rolling: preparing the active segment for an append, by creating its files, by syncing them after
+//! recovery, or by closing it and starting the next one. Of the three steps, only [`RollJob::run`]
+//! blocks, and it needs no lock.
 //!
 //! Nothing may be appended or truncated between the first step and the last: the producer snapshot
 //! and the new segment are named by the log end offset. Reads, syncs, retention and compaction
@@ -9,7 +10,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use protocol::{Offset, ProducerStateEntry, Timestamp, TopicPartition, records::BatchHeader};
 
-use super::{Log, write_snapshot_file};
+use super::{Log, recovery_sync, write_snapshot_file};
 use crate::{
     Error, LogDir,
     offset_index::fits_relative_offset,
@@ -24,7 +25,9 @@ pub struct RollJob {
     dir: Arc<LogDir>,
     /// A copy of the active segment.
     active: Segment,
-    /// `None` if the active segment only lacks its files.
+    /// The partition directory, until the job has done the sync that a recovered log needs.
+    unsynced_path: Option<PathBuf>,
+    /// `None` if the active segment stays.
     roll: Option<Roll>,
 }
 
@@ -45,7 +48,8 @@ struct Roll {
 /// The work that an append has to wait for.
 #[derive(Clone, Copy, Debug)]
 enum AppendPrerequisite {
-    CreateFiles,
+    /// The active segment lacks its files, or the sync after recovery.
+    PrepareActive,
     RollTo(Offset),
 }
 
@@ -55,8 +59,12 @@ impl RollJob {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`]. The log keeps its records.
     pub fn run(&mut self) -> Result<(), Error> {
-        let Self { dir, active, roll } = self;
+        let Self { dir, active, unsynced_path, roll } = self;
         dir.before_write()?;
+        if let Some(path) = unsynced_path {
+            recovery_sync::run(dir, path, active)?;
+            *unsynced_path = None;
+        }
         let Some(roll) = roll else { return active.create_files() };
         if active.size > 0 {
             dir.ensure_recovery_point(&roll.topic_partition)?;
@@ -107,7 +115,7 @@ impl Log {
         producers: impl FnOnce() -> Vec<ProducerStateEntry>,
     ) -> Option<RollJob> {
         let roll = match self.append_prerequisite(headers, now)? {
-            AppendPrerequisite::CreateFiles => None,
+            AppendPrerequisite::PrepareActive => None,
             AppendPrerequisite::RollTo(base_offset) => {
                 Some(self.plan_roll(base_offset, now, producers()))
             }
@@ -134,6 +142,7 @@ impl Log {
     /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_roll(&mut self, job: RollJob) {
         self.is_rolling = false;
+        self.needs_recovery_sync &= job.unsynced_path.is_some();
         self.dir_changes.changed += 1;
         self.active_mut().adopt_files(job.active);
         let Some(roll) = job.roll else { return };
@@ -187,7 +196,7 @@ impl Log {
                 return Some(AppendPrerequisite::RollTo(base_offset));
             }
         }
-        (!active.has_files).then_some(AppendPrerequisite::CreateFiles)
+        (!active.has_files || self.needs_recovery_sync).then_some(AppendPrerequisite::PrepareActive)
     }
 
     fn plan_roll(
@@ -212,6 +221,7 @@ impl Log {
     fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {
         assert!(!self.is_rolling, "a roll is already in progress");
         self.is_rolling = true;
-        RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), roll }
+        let unsynced_path = self.needs_recovery_sync.then(|| self.path.clone());
+        RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), unsynced_path, roll }
     }
 }

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use protocol::{Offset, ProducerStateEntry};
+use protocol::{Offset, ProducerStateEntry, bug};
 
 use super::Log;
 use crate::{
@@ -30,6 +30,7 @@ pub struct SyncJob {
     epochs: Option<LeaderEpochCache>,
     end: Offset,
     truncation_count: u64,
+    is_first_after_recovery: bool,
 }
 
 /// The part of a segment that the job makes durable.
@@ -48,6 +49,9 @@ impl SyncJob {
     /// [`Error::Io`], [`Error::LogDirOffline`]. A failed sync takes the log directory offline, and
     /// is never retried.
     pub fn run(&self) -> Result<(), Error> {
+        if self.is_first_after_recovery && bug!(RecoveryPointAheadOfSync) {
+            return Ok(());
+        }
         for file in self.files.iter().chain(&self.snapshots) {
             file.sync()?;
         }
@@ -87,7 +91,8 @@ impl Log {
                 let (base_offset, size) = (*base_offset, segment.size);
                 segments.push(SyncedSegment { base_offset, size, indexes, aborted });
             }
-            if indexes {
+            // Recovery may have truncated the active segment's indexes.
+            if indexes || self.needs_recovery_sync {
                 files.extend(segment.written_indexes().cloned());
             }
         }
@@ -113,6 +118,7 @@ impl Log {
             epochs,
             end: self.log_end_offset,
             truncation_count: self.truncation_count.load(Ordering::Relaxed),
+            is_first_after_recovery: self.needs_recovery_sync,
         })
     }
 
@@ -132,6 +138,7 @@ impl Log {
         if job.truncation_count != self.truncation_count.load(Ordering::Relaxed) {
             return;
         }
+        self.needs_recovery_sync = false;
         for synced in &job.segments {
             if let Some(segment) = self.segments.get_mut(&synced.base_offset) {
                 // A segment that was cleaned meanwhile is durable, and smaller.

@@ -199,6 +199,7 @@ impl Log {
         log_start_offset: Offset,
     ) -> Result<(), Error> {
         self.dir.before_write()?;
+        self.sync_recovered()?;
         self.truncation_count.fetch_add(1, Ordering::AcqRel);
         self.recovery_point = self.recovery_point.min(recovery_point);
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;

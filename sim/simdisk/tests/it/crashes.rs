@@ -7,7 +7,7 @@ use protocol::{BrokerEpoch, LeaderEpoch, Offset, Timestamp, records::BatchHeader
 use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{Error, Log};
 
-use crate::model::{Model, append, config, open_log};
+use crate::model::{Model, append, config, open_log, open_log_unsynced};
 
 /// The operation in progress, which determines the states that a crash may leave.
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +25,16 @@ struct Run {
     disk: SimDisk,
     model: Model,
     in_flight: InFlight,
+    /// The state at the last crash. Until the recovered log is synced, another crash may leave any
+    /// state that the last one could.
+    at_last_crash: (Model, InFlight),
 }
 
 impl Run {
     fn new(seed: u64) -> Self {
         let model = Model { epoch: LeaderEpoch(0), ..Model::default() };
-        Self { rng: Rng::new(seed), disk: SimDisk::new(seed), model, in_flight: InFlight::Nothing }
+        let (rng, disk, in_flight) = (Rng::new(seed), SimDisk::new(seed), InFlight::Nothing);
+        Self { rng, disk, at_last_crash: (model.clone(), in_flight), model, in_flight }
     }
 
     fn offset_below(&mut self, end: Offset) -> Offset {
@@ -182,7 +186,16 @@ impl Run {
             self.disk.crash(crash);
             self.disk = self.disk.reopen();
         }
-        let (log, producers) = open_log(&self.disk, config()).unwrap();
+        let is_synced = self.rng.percent(50);
+        let open = |disk: &SimDisk| match is_synced {
+            true => open_log(disk, config()).unwrap(),
+            false => open_log_unsynced(disk).unwrap(),
+        };
+        let (log, producers) = open(&self.disk);
+        assert!(
+            !is_synced || log.recovery_point() == log.log_end_offset(),
+            "the recovered log must be synced"
+        );
         self.accept(&log);
         self.model.check(&log, &mut self.rng);
         self.model.check_producers(&log, &producers);
@@ -192,7 +205,7 @@ impl Run {
         drop(log);
         self.disk.crash(Crash::Process);
         self.disk = self.disk.reopen();
-        let (log, again) = open_log(&self.disk, config()).unwrap();
+        let (log, again) = open(&self.disk);
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, end));
         assert_eq!(again, producers);
         self.model.check(&log, &mut self.rng);
@@ -226,8 +239,7 @@ impl Run {
         }
         self.in_flight = InFlight::Nothing;
         self.model.truncate(end);
-        assert_eq!(log.recovery_point(), end, "the recovered log must be synced");
-        self.model.durable_end = end;
+        self.model.durable_end = self.model.durable_end.max(log.recovery_point());
     }
 }
 
@@ -246,6 +258,11 @@ fn run(seed: u64) {
                 assert!(has_fault, "a step failed without an injected fault: {error}");
             }
         }
+        if log.needs_recovery_sync() {
+            let (model, in_flight) = run.at_last_crash.clone();
+            (run.model, run.in_flight) = (Model { epoch: run.model.epoch, ..model }, in_flight);
+        }
+        run.at_last_crash = (run.model.clone(), run.in_flight);
         drop(log);
         run.disk.clear_faults();
         log = run.recover();

@@ -10,3 +10,4 @@ mod faults;
 mod model;
 mod moves;
 mod read_committed;
+mod recovery_sync;

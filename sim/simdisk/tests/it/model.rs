@@ -281,6 +281,13 @@ pub(crate) fn open_log(disk: &SimDisk, config: LogConfig) -> Result<(Log, Produc
     Ok((log, replayed.0))
 }
 
+/// Opens an existing log as the broker does, without the sync after recovery.
+pub(crate) fn open_log_unsynced(disk: &SimDisk) -> Result<(Log, Producers), Error> {
+    let (dir, mut replayed) = (open_dir(disk)?, Replayed::default());
+    let log = dir.open_log_unsynced(&partition(), None, config(), Timestamp(0), &mut replayed)?;
+    Ok((log, replayed.0))
+}
+
 /// Appends a batch to a log and its model.
 pub(crate) fn append(log: &mut Log, model: &mut Model, rng: &mut Rng) -> Result<(), Error> {
     let batch = model.new_batch(log.log_end_offset(), rng);

@@ -438,9 +438,12 @@ fn log_without_indexes(seed: u64, is_clean: bool) -> Run {
 
 #[test]
 fn transaction_indexes_are_rebuilt_despite_a_crash_at_any_write() {
-    for (is_clean, crash) in
-        [(true, Crash::Process), (true, Crash::Power), (false, Crash::Process), (false, Crash::Power)]
-    {
+    for (is_clean, crash) in [
+        (true, Crash::Process),
+        (true, Crash::Power),
+        (false, Crash::Process),
+        (false, Crash::Power),
+    ] {
         for changes in 0.. {
             let mut run = log_without_indexes(changes, is_clean);
             run.disk.crash_after(changes);
