@@ -38,10 +38,10 @@ struct Files {
 }
 
 impl Files {
-    /// Lists the directory, and removes temporary files and orphaned indexes left by a crash.
-    fn list(dir: &LogDir, path: &Path) -> Result<Self, Error> {
-        let names = dir.check(path, dir.disk().list(path))?;
-        let names: BTreeSet<String> = names.into_iter().map(|entry| entry.name).collect();
+    /// Lists the directory, and cleans up after a crash: completes its swaps, and removes temporary
+    /// files and orphaned indexes.
+    fn list(dir: &Arc<LogDir>, path: &Path) -> Result<Self, Error> {
+        let names = swap::finish_interrupted(dir, path)?;
         let mut files = Self::default();
         for name in &names {
             let Some((base_offset, extension)) = parse_file_name(name) else {
@@ -92,7 +92,6 @@ impl Log {
     ) -> Result<Self, Error> {
         let clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
-        swap::finish_interrupted(dir, &path)?;
         let mut files = Files::list(dir, &path)?;
         let start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));

@@ -66,12 +66,16 @@ pub(super) fn finish(
     sync(dir, path)
 }
 
-/// Completes the swaps that a crash interrupted, and removes the uncommitted ones.
-pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), Error> {
+/// Completes the swaps that a crash interrupted, and removes the uncommitted ones. Returns the names
+/// that the directory then has.
+pub(super) fn finish_interrupted(
+    dir: &Arc<LogDir>,
+    path: &Path,
+) -> Result<BTreeSet<String>, Error> {
     let names = list(dir, path)?;
     let ending = |suffix| names.iter().filter(move |name| name.ends_with(suffix));
     if ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)).next().is_none() {
-        return Ok(());
+        return Ok(names);
     }
     dir.before_write()?;
     // The directory entries may not be durable yet, and the next steps rely on them.
@@ -109,7 +113,7 @@ pub(super) fn finish_interrupted(dir: &Arc<LogDir>, path: &Path) -> Result<(), E
     for name in ending(CLEANED).chain(ending(SWAP)).chain(ending(DELETED)) {
         remove(dir, path, name)?;
     }
-    Ok(())
+    list(dir, path)
 }
 
 /// The end offset of a segment's last batch, which the cleaner keeps even if it is empty.
