@@ -10,13 +10,14 @@ mod handle;
 mod keeping;
 mod latency;
 mod latency_probe;
+mod locations;
 mod move_requests;
 mod mover;
 mod moves;
 mod removed_replicas;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::BTreeSet,
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
@@ -50,6 +51,7 @@ pub(crate) use current::CurrentLogDir;
 pub(crate) use disk_space::DiskSpaceState;
 pub(crate) use handle::LogDirHandle;
 pub(crate) use keeping::Kept;
+use locations::Locations;
 pub(super) use mover::LogMover;
 
 /// The most logs that one job on the blocking pool opens.
@@ -91,7 +93,7 @@ pub(crate) struct LogManager {
     /// The current `num.recovery.threads.per.data.dir`.
     recovery_threads: AtomicUsize,
     /// The index in `dirs` of each partition's log, whether found at startup or created since.
-    locations: Mutex<BTreeMap<TopicPartition, usize>>,
+    locations: Mutex<Locations>,
     /// Second logs of partitions that also have one in another directory. They arise when a
     /// directory was missing for a while.
     duplicates: Mutex<Vec<(TopicPartition, usize)>>,
@@ -121,13 +123,13 @@ impl LogManager {
         env: Env,
         metrics: Arc<Metrics>,
     ) -> Result<Self, storage::Error> {
-        let (mut locations, mut duplicates) = (BTreeMap::new(), Vec::new());
+        let (mut locations, mut duplicates) = (Locations::default(), Vec::new());
         let opened: Vec<_> = dirs.iter().map(|(dir, _)| Arc::clone(dir)).collect();
         let found = FoundLogs::recover(&opened, !has_unopened_dirs, &|| env.entropy.uuid())?;
         for (dir_index, partition) in found.logs {
-            match locations.entry(partition) {
-                Entry::Vacant(entry) => drop(entry.insert(dir_index)),
-                Entry::Occupied(entry) => duplicates.push((entry.key().clone(), dir_index)),
+            match locations.contains_key(&partition) {
+                false => locations.insert(partition, dir_index),
+                true => duplicates.push((partition, dir_index)),
             }
         }
         for path in &found.orphaned {
@@ -403,12 +405,9 @@ impl LogManager {
             let found = topic.and_then(|topic| topic.partition(partition.partition));
             found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
         };
-        let strays: Vec<_> = {
-            let mut locations = self.locations();
-            let strays = locations.extract_if(.., |partition, _| !belongs(partition));
-            strays.collect()
-        };
-        for (partition, dir_index) in strays {
+        let strays: Vec<_> = self.locations().keys().filter(|it| !belongs(it)).cloned().collect();
+        for partition in strays {
+            let Some(dir_index) = self.locations().remove(&partition) else { continue };
             let renamed = self.dirs[dir_index].mark_stray(&partition, self.env.entropy.uuid());
             if let Err(error) = renamed {
                 error!(%partition, error = %error, "failed to rename a stray log");
@@ -456,10 +455,6 @@ impl LogManager {
         if let Some(dir_index) = locations.get(partition) {
             return (*dir_index, true);
         }
-        let mut counts = vec![0_usize; self.dirs.len()];
-        for dir_index in locations.values() {
-            counts[*dir_index] += 1;
-        }
         let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
         // A directory that refuses produce requests is a late choice. A cordoned one is the last: the
         // controller may have placed the replica before it learned of the cordon.
@@ -469,7 +464,7 @@ impl LogManager {
                 self.dirs[index].is_cordoned(),
                 is_full(index),
                 preferred != Some(index),
-                counts[index],
+                locations.count_in(index),
             )
         });
         let dir_index = dir_index.unwrap_or(0);
@@ -591,7 +586,7 @@ impl LogManager {
         }
     }
 
-    fn locations(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, usize>> {
+    fn locations(&self) -> MutexGuard<'_, Locations> {
         self.locations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

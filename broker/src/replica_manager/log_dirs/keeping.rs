@@ -114,7 +114,8 @@ impl LogManager {
         if locations.get(partition) == Some(&dir_index) {
             locations.remove(partition);
             if let Some(at) = duplicates.iter().position(|(other, _)| other == partition) {
-                locations.extend([duplicates.remove(at)]);
+                let (partition, dir_index) = duplicates.remove(at);
+                locations.insert(partition, dir_index);
             }
         }
     }
@@ -144,7 +145,9 @@ impl LogManager {
         if !matches!(restored, Ok(false)) {
             // After a failure this is an offline directory, so that no empty log replaces the kept one.
             let dir_index = self.dirs.iter().position(|own| Arc::ptr_eq(own, dir));
-            self.locations().extend(dir_index.map(|dir_index| (partition.clone(), dir_index)));
+            if let Some(dir_index) = dir_index {
+                self.locations().insert(partition.clone(), dir_index);
+            }
         }
         matches!(restored, Ok(true))
     }

@@ -231,8 +231,7 @@ impl LogMover {
                     self.unless_interrupted(request, sleep(ONLINE_CHECK_INTERVAL)).await;
                     continue;
                 }
-                let relocate =
-                    || _ = self.log_dirs.locations().insert(request.name.clone(), target);
+                let relocate = || self.log_dirs.locations().insert(request.name.clone(), target);
                 match partition.switch_log_dir(copy, target, bytes_max, relocate).await {
                     Switch::Done { pause } => {
                         self.throttle().record(progress.remaining_bytes);
