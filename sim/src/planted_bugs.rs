@@ -151,6 +151,7 @@ planted_bugs! {
     one_witness_fences_broker,
     offsets_expire_with_members,
     coordinator_serves_before_load,
+    offset_fetch_reads_lagging_view,
     static_member_not_fenced,
     epoch_advances_between_revocations,
     retried_heartbeat_advances_epoch,

@@ -201,6 +201,7 @@ impl OffsetReader<'_> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
         coordinator.confirm_leadership().await?;
+        coordinator.wait_for_view().await?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;
             let unstable = match self.require_stable {

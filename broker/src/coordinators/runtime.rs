@@ -4,9 +4,10 @@
 //! Each hosted partition of the coordinator's topic has a [`Shard`]. On every replica it applies
 //! committed records to a [`View`] in the store. On the leader it also loads the state machine from
 //! that view, appends its records, responds once they are committed, and resigns with the leadership.
-//! A failover therefore replays no log.
+//! A failover therefore applies only the records of the last moment.
 
 mod active;
+mod apply_schedule;
 mod lease;
 mod log_chunk;
 mod shard;

@@ -134,6 +134,8 @@ bugs! {
     OffsetsExpireWithMembers,
     /// A new coordinator serves requests before it has loaded its partition.
     CoordinatorServesBeforeLoad,
+    /// OffsetFetch reads the view before it holds the acknowledged commits.
+    OffsetFetchReadsLaggingView,
     /// A static member's old process is not fenced when a new one replaces it.
     StaticMemberNotFenced,
     /// A member's epoch advances between two revocations.

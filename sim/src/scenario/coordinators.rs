@@ -51,6 +51,24 @@ pub(super) async fn committed_offset_survives_coordinator_crash(world: World) ->
     Ok(())
 }
 
+/// Commits are acknowledged before they are in the view. A fetch at any time after one returns it.
+pub(super) async fn offset_fetch_returns_the_last_acknowledged_commit(world: World) -> Result<()> {
+    let fixture = GroupFixture::start(world).await?;
+    let mut offset = Offset(0);
+    for _ in 0..12 {
+        for _ in 0..thread_rng().gen_range(1..5) {
+            offset = offset.plus(1);
+            fixture.commit(offset).await?;
+        }
+        if thread_rng().gen_bool(0.5) {
+            let pause = Duration::from_millis(thread_rng().gen_range(0..300));
+            sleep(pause).await;
+        }
+        fixture.expect_committed(offset).await?;
+    }
+    Ok(())
+}
+
 /// The followers have the last commit, but their high watermarks are below it. The next leader must
 /// commit and load it before serving offsets.
 pub(super) async fn new_coordinator_loads_before_serving(world: World) -> Result<()> {

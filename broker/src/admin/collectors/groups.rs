@@ -10,6 +10,7 @@ use std::{
 };
 
 use client::{Admin, Isolation, OffsetSpec};
+use futures_util::future::join_all;
 use protocol::{GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
@@ -28,6 +29,9 @@ const LAG_SERIES_MAX: usize = 10_000;
 
 /// The timeout for fetching end offsets. After it, the scrape reports no lag rather than a stale one.
 const LIST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a scrape waits for the latest commits to reach the views. It then reports earlier ones.
+const VIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The gauge for each group state.
 const STATES: [(&str, Metric); 6] = [
@@ -69,6 +73,9 @@ pub(super) struct GroupMetrics {
 impl GroupMetrics {
     pub(super) async fn collect(broker: &Broker, end_offsets: &EndOffsetClient) -> Self {
         let mut groups = Self::default();
+        let shards = broker.groups.shards();
+        let views = join_all(shards.iter().map(|shard| shard.wait_for_view()));
+        let _timed_out = timeout(VIEW_TIMEOUT, views).await;
         let committed = groups.count_groups_and_read_offsets(broker);
         let partitions: BTreeSet<_> =
             committed.iter().map(|(_, topic_partition, _)| topic_partition.clone()).collect();

@@ -58,7 +58,7 @@ impl CommittedOffsets for AppendedOffsets<'_> {
         let next_after = last.filter(|_| offsets.len() == PAGE_SIZE);
         offsets.retain(|(partition, _)| self.uncommitted.get(group, partition).is_none());
         if next_after.is_none() {
-            // Uncommitted offsets are few, so they are all added to the last page, unsorted.
+            // The overlay's offsets are few, so they are all added to the last page, unsorted.
             let uncommitted = self.uncommitted.for_group(group);
             let live = uncommitted
                 .filter_map(|(partition, value)| Some((partition.clone(), value?.clone())));

@@ -34,7 +34,7 @@ pub(crate) struct GroupWrite {
     kind: BatchKind,
 }
 
-/// The groups are in memory. Their offsets stay in the view, under an overlay of uncommitted ones.
+/// The groups are in memory. Their offsets stay in the view, under an overlay of the latest ones.
 #[derive(Debug)]
 pub(crate) struct GroupShard {
     groups: Groups,
@@ -50,7 +50,7 @@ impl GroupShard {
         &mut self.groups
     }
 
-    /// The committed offsets, without those above the high watermark.
+    /// The committed offsets. The latest ones are there only after [`Shard::wait_for_view`].
     pub(crate) fn view(&self) -> &OffsetsView {
         &self.view
     }
@@ -75,6 +75,7 @@ impl GroupShard {
 impl StateMachine for GroupShard {
     const TOPIC: &str = OFFSETS_TOPIC;
     const STORE_DIRECTORY: &str = STORE_DIRECTORY;
+    const WRITES_WAIT_FOR_VIEW: bool = false;
 
     type Config = GroupShardConfig;
     type Record = GroupRecord;

@@ -57,8 +57,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// Appends a marker, and waits until it is committed and in the view. OffsetFetch then returns
-    /// the transaction's offsets (KAFKA-17507).
+    /// Appends a marker, and waits until it is committed. OffsetFetch then returns the
+    /// transaction's offsets (KAFKA-17507).
     ///
     /// # Errors
     /// The partition's errors for a marker. NOT_LEADER_OR_FOLLOWER stands for those of a

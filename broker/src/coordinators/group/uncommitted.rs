@@ -1,5 +1,6 @@
 //! Offsets that were appended to the log and aren't among its view's records yet: those that are
-//! still being replicated, and those of open transactions.
+//! still being replicated, those that wait for the next write to the view, and those of open
+//! transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

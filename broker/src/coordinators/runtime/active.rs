@@ -30,8 +30,11 @@ pub(super) struct ActiveCoordinator<M: StateMachine> {
     pending: VecDeque<PendingWrite<M::Write>>,
     commit_timeout: Duration,
     log_end_offset: Offset,
+    high_watermark: Offset,
     /// The view holds all records below this offset.
     applied_offset: Offset,
+    /// The readers that wait for the view to reach an offset, in ascending order.
+    view_waiters: VecDeque<(Offset, oneshot::Sender<()>)>,
     waiters: Waiters<M::Response>,
     last_request_id: RequestId,
     /// A store error during a request, which the shard's task has not yet seen.
@@ -64,7 +67,9 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             pending: VecDeque::new(),
             commit_timeout,
             log_end_offset,
+            high_watermark: log_end_offset,
             applied_offset: log_end_offset,
+            view_waiters: VecDeque::new(),
             waiters: BTreeMap::new(),
             last_request_id: RequestId(0),
             store_error: None,
@@ -107,11 +112,40 @@ impl<M: StateMachine> ActiveCoordinator<M> {
         }
     }
 
-    /// Completes the writes below `end`, up to which the view has been applied.
-    pub(super) fn view_advanced(&mut self, end: Offset, now: Now) {
-        self.applied_offset = end;
-        let effects = self.machine.view_advanced(end, now);
+    /// Completes the writes that are committed, and the readers that the view has caught up with.
+    pub(super) fn advance(&mut self, high_watermark: Offset, applied: Offset, now: Now) {
+        self.high_watermark = self.high_watermark.max(high_watermark);
+        let effects = match std::mem::replace(&mut self.applied_offset, applied) == applied {
+            true => Effects::default(),
+            false => self.machine.view_advanced(applied, now),
+        };
         self.perform(effects, now);
+        while self.view_waiters.front().is_some_and(|(end, _)| *end <= applied)
+            && let Some((_, waiter)) = self.view_waiters.pop_front()
+        {
+            // The reader may have given up.
+            let _ = waiter.send(());
+        }
+    }
+
+    /// Returns a receiver that completes when the view holds every write that is complete now. `None`
+    /// if it already does.
+    pub(super) fn wait_for_view(&mut self) -> Option<oneshot::Receiver<()>> {
+        if self.applied_offset >= self.high_watermark {
+            return None;
+        }
+        // Readers give up in the order in which they came, so a stalled view collects none of them.
+        while self.view_waiters.front().is_some_and(|(_, waiter)| waiter.is_closed()) {
+            self.view_waiters.pop_front();
+        }
+        let (sender, receiver) = oneshot::channel();
+        self.view_waiters.push_back((self.high_watermark, sender));
+        Some(receiver)
+    }
+
+    /// Whether a write or a reader waits for the view.
+    pub(super) fn awaits_view(&self) -> bool {
+        M::WRITES_WAIT_FOR_VIEW || !self.view_waiters.is_empty()
     }
 
     /// Times out late writes, and fires the state machine's timers that are due.
@@ -216,7 +250,8 @@ impl<M: StateMachine> ActiveCoordinator<M> {
     /// Completes the oldest pending write, if it is committed.
     fn next_committed(&mut self, now: Now) -> Option<Effects<M>> {
         let first = self.pending.front()?;
-        if first.end_offset > self.applied_offset && !bug!(OffsetCommitAckBeforeReplication) {
+        let end = if M::WRITES_WAIT_FOR_VIEW { self.applied_offset } else { self.high_watermark };
+        if first.end_offset > end && !bug!(OffsetCommitAckBeforeReplication) {
             return None;
         }
         let PendingWrite { write, .. } = self.pending.pop_front()?;

@@ -24,6 +24,7 @@ use tracing::{error, info, warn};
 use super::{
     Effects, StateMachine, ViewUpdate,
     active::ActiveCoordinator,
+    apply_schedule::ApplySchedule,
     lease::Lease,
     log_chunk::LogChunk,
     view::{Stamp, View},
@@ -37,6 +38,9 @@ use crate::{
 
 /// How much of the log is read at a time.
 const READ_BYTES_MAX: usize = 1 << 20;
+
+/// A follower that is collecting records for its view wakes early only after this many bytes.
+const COLLECTED_BYTES_MAX: i64 = 1 << 20;
 
 /// The pause after a storage error, before the view is reopened. Also the poll interval of a shard
 /// that is not active.
@@ -64,7 +68,7 @@ pub(crate) struct Shard<M: StateMachine> {
     state: Mutex<CoordinatorState<M>>,
     /// Whether a request was refused because the leadership was in doubt.
     has_refused: AtomicBool,
-    /// Wakes the task when a deadline moves before the time that it sleeps until.
+    /// Wakes the task when a deadline moves before the time that it sleeps until, or a reader waits.
     deadline_moved: Notify,
     stop: Shutdown,
 }
@@ -143,6 +147,22 @@ impl<M: StateMachine> Shard<M> {
             return Err(self.refuse());
         }
         self.with_active(|coordinator, now| request(&mut coordinator.machine, now))
+    }
+
+    /// Waits until the view holds every write that was acknowledged before this call.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, also after the commit timeout; NOT_COORDINATOR.
+    pub(crate) async fn wait_for_view(&self) -> Result<(), ErrorCode> {
+        let applied = self.with_active(|coordinator, _| coordinator.wait_for_view())?;
+        let Some(applied) = applied.filter(|_| !bug!(OffsetFetchReadsLaggingView)) else {
+            return Ok(());
+        };
+        self.deadline_moved.notify_one();
+        match timeout(self.context.commit_timeout, applied).await {
+            Ok(applied) => applied.map_err(|_resigned| ErrorCode::NotCoordinator),
+            Err(_elapsed) => Err(ErrorCode::CoordinatorLoadInProgress),
+        }
     }
 
     /// Passes the result of a task to the state machine that started it in `leader_epoch`. The
@@ -246,8 +266,9 @@ impl<M: StateMachine> Shard<M> {
         log_dir: &std::path::Path,
     ) -> Result<(), ShardError> {
         let mut applied = view.stamp()?;
+        let (mut schedule, mut wake_bytes) = (ApplySchedule::default(), 1);
         while !self.stop.is_requested() && !view.failure().is_requested() {
-            let waiter = FetchWaiter::new(1);
+            let waiter = FetchWaiter::new(wake_bytes);
             let log = self.partition.commit_state(&waiter, (applied.leader_epoch, applied.offset));
             if self.partition.log_dir().path() != log_dir {
                 // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
@@ -265,12 +286,16 @@ impl<M: StateMachine> Shard<M> {
                 }
                 applied = view.reset(log.log_start_offset)?;
             }
-            if applied.offset < log.high_watermark {
-                applied = self.apply_next(view, applied, log.high_watermark).await?;
-            }
             self.load_or_resign(view, &log, applied.offset)?;
-            let wake_at = self.complete_writes_and_timers(applied.offset)?;
-            if applied.offset >= log.high_watermark {
+            let wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+            // A leader responds at each move of the high watermark. A follower need not see them.
+            let is_collecting =
+                log.leadership.is_none() && matches!(schedule, ApplySchedule::Deferred(_));
+            let wanted = if is_collecting { COLLECTED_BYTES_MAX } else { 1 };
+            let is_waiter_right = std::mem::replace(&mut wake_bytes, wanted) == wanted;
+            if let ApplySchedule::Due(_) = schedule {
+                applied = self.apply_next(view, applied, log.high_watermark).await?;
+            } else if is_waiter_right {
                 tokio::select! {
                     biased;
                     () = self.stop.requested() => {}
@@ -354,20 +379,32 @@ impl<M: StateMachine> Shard<M> {
         Ok(())
     }
 
-    /// Completes committed writes and fires due timers. Returns the time of the next call.
-    fn complete_writes_and_timers(&self, applied: Offset) -> Result<Instant, store::Error> {
+    /// Completes committed writes, fires due timers, and schedules the next write to the view. Returns
+    /// the time of the next call.
+    fn advance(
+        &self,
+        high_watermark: Offset,
+        applied: Offset,
+        schedule: &mut ApplySchedule,
+    ) -> Result<Instant, store::Error> {
         let now = self.now();
-        let CoordinatorState::Active { coordinator, wake_at } = &mut *self.state() else {
+        let mut reschedule = |is_awaited| {
+            *schedule = schedule.next(applied, high_watermark, is_awaited, now.elapsed);
+            schedule.deadline()
+        };
+        let mut state = self.state();
+        let is_loading = matches!(*state, CoordinatorState::Loading);
+        let CoordinatorState::Active { coordinator, wake_at } = &mut *state else {
             // A change of the replica's role wakes the task sooner.
-            return Ok(self.started_at + now.elapsed + RETRY_BACKOFF);
+            return Ok(self.started_at + reschedule(is_loading).min(now.elapsed + RETRY_BACKOFF));
         };
         coordinator.machine.refresh();
-        coordinator.view_advanced(applied, now);
+        coordinator.advance(high_watermark, applied, now);
         if self.has_refused.swap(false, Ordering::Relaxed) {
             coordinator.machine.requests_were_refused(now);
         }
         coordinator.fire_timers(now)?;
-        *wake_at = coordinator.deadline();
+        *wake_at = coordinator.deadline().min(reschedule(coordinator.awaits_view()));
         Ok(self.started_at + *wake_at)
     }
 

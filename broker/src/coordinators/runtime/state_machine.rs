@@ -54,6 +54,9 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     const TOPIC: &str;
     /// The directory of the views' store, within each log directory.
     const STORE_DIRECTORY: &str;
+    /// Whether a write is complete only once the view holds it. If not, the state machine remembers
+    /// its records until [`Self::view_advanced`], and other readers use [`Shard::wait_for_view`].
+    const WRITES_WAIT_FOR_VIEW: bool;
 
     type Config: Clone + Debug + Send + Sync;
     type Record;
@@ -96,14 +99,13 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     /// All batches of a write are in the log.
     fn appended(&mut self, write: &Self::Write);
 
-    /// The view holds all records below `end`, including those of writes that timed out. Called
-    /// before `committed` for the other writes below `end`.
+    /// The view holds all records below `end`, including those of writes that timed out.
     fn view_advanced(&mut self, end: Offset, now: Now) -> Effects<Self>;
 
     /// The log refused a batch of the write.
     fn refused(&mut self, write: Self::Write, error: ErrorCode, now: Now) -> Effects<Self>;
 
-    /// The write is committed and in the view.
+    /// The write is committed, and in the view if [`Self::WRITES_WAIT_FOR_VIEW`].
     fn committed(&mut self, write: Self::Write, now: Now) -> Effects<Self>;
 
     /// The write was not committed in time. It may still be committed later.

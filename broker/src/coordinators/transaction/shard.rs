@@ -121,6 +121,8 @@ impl TransactionShard {
 impl StateMachine for TransactionShard {
     const TOPIC: &str = TRANSACTIONS_TOPIC;
     const STORE_DIRECTORY: &str = "transactions";
+    /// An idle transactional id is in the view alone.
+    const WRITES_WAIT_FOR_VIEW: bool = true;
 
     type Config = TransactionShardConfig;
     type Record = TransactionRecord;
