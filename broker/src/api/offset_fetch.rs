@@ -87,11 +87,7 @@ impl OffsetReader<'_> {
             let (id, name) = (topic.topic_id, topic.name.clone());
             topic.partition_indexes.retain(|index| seen.insert((id, name.clone(), *index)));
         }
-        let found =
-            self.group_offsets(&requested).await.and_then(|offsets| match &requested.topics {
-                Some(topics) => Ok(self.requested_offsets(&requested.group_id, topics, &offsets)),
-                None => self.all_offsets(&requested.group_id, &offsets),
-            });
+        let found = self.offsets(&requested).await;
         let OffsetFetchRequestGroup { group_id, topics, .. } = requested;
         let (topics, error_code) = match found {
             Ok(topics) => (topics, ErrorCode::None),
@@ -106,55 +102,74 @@ impl OffsetReader<'_> {
         OffsetFetchResponseGroup { group_id, topics, error_code }
     }
 
-    fn requested_offsets(
+    async fn offsets(
+        &self,
+        requested: &OffsetFetchRequestGroup,
+    ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
+        let offsets = self.group_offsets(requested).await?;
+        match &requested.topics {
+            Some(topics) => self.requested_offsets(&requested.group_id, topics, &offsets).await,
+            None => self.all_offsets(&requested.group_id, &offsets).await,
+        }
+    }
+
+    async fn requested_offsets(
         &self,
         group: &GroupId,
         topics: &[OffsetFetchRequestTopic],
         GroupOffsets { view, unstable }: &GroupOffsets,
-    ) -> Vec<OffsetFetchResponseTopic> {
-        let by_id = self.context.api_version >= TOPIC_ID_FROM;
-        let mut responses = Vec::with_capacity(topics.len());
-        for topic in topics {
-            let name = match by_id {
-                false => Ok(topic.name.clone()),
-                true => {
-                    let known = self.image.topics().by_id(topic.topic_id);
-                    known.map(|known| known.name.clone()).ok_or(ErrorCode::UnknownTopicId)
-                }
-            };
-            let name = name.and_then(|name| match self.may_describe(&name) {
-                true => Ok(name),
-                false => Err(ErrorCode::TopicAuthorizationFailed),
-            });
-            responses.push(respond(topic, |partition| {
-                let committed = name.clone().and_then(|topic| {
-                    let at = TopicPartition { topic, partition };
-                    if unstable.contains(&at) {
-                        return Err(ErrorCode::UnstableOffsetCommit);
-                    }
-                    let found =
-                        view.offset(group, &at).map_err(|fault| on_store_error(view, fault))?;
-                    Ok(found.filter(|committed| self.matches_current_topic(&at, committed)))
-                });
-                match committed {
-                    Ok(Some(committed)) => present(partition, committed),
-                    // A partition without a committed offset is not an error.
-                    Ok(None) => missing(partition, ErrorCode::None),
-                    Err(error) => missing(partition, error),
-                }
-            }));
+    ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
+        let names: Vec<_> = topics.iter().map(|topic| self.authorized_name(topic)).collect();
+        let mut partitions = Vec::new();
+        for (topic, name) in topics.iter().zip(&names) {
+            let Ok(name) = name else { continue };
+            let at = |&partition| TopicPartition { topic: name.clone(), partition };
+            partitions.extend(topic.partition_indexes.iter().map(at));
         }
-        responses
+        let read = view.read(group.clone(), Some(partitions)).await;
+        let committed = read.map_err(|fault| on_store_error(view, fault))?;
+        let result = |name: &Result<TopicName, ErrorCode>, partition| {
+            let at = match name.clone() {
+                Ok(topic) => TopicPartition { topic, partition },
+                Err(error) => return missing(partition, error),
+            };
+            if unstable.contains(&at) {
+                return missing(partition, ErrorCode::UnstableOffsetCommit);
+            }
+            match committed.get(&at).filter(|found| self.matches_current_topic(&at, found)) {
+                Some(found) => present(partition, found.clone()),
+                // A partition without a committed offset is not an error.
+                None => missing(partition, ErrorCode::None),
+            }
+        };
+        let topics = topics.iter().zip(&names);
+        Ok(topics
+            .map(|(topic, name)| respond(topic, |partition| result(name, partition)))
+            .collect())
     }
 
-    fn all_offsets(
+    /// The name of a requested topic, if the principal may describe it.
+    fn authorized_name(&self, topic: &OffsetFetchRequestTopic) -> Result<TopicName, ErrorCode> {
+        let name = match self.context.api_version >= TOPIC_ID_FROM {
+            false => &topic.name,
+            true => {
+                &self.image.topics().by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId)?.name
+            }
+        };
+        match self.context.allows(self.broker, Operation::Describe, Resource::Topic(name)) {
+            true => Ok(name.clone()),
+            false => Err(ErrorCode::TopicAuthorizationFailed),
+        }
+    }
+
+    async fn all_offsets(
         &self,
         group: &GroupId,
         GroupOffsets { view, unstable }: &GroupOffsets,
     ) -> Result<Vec<OffsetFetchResponseTopic>, ErrorCode> {
         let mut topics = BTreeMap::<TopicName, Vec<OffsetFetchResponsePartition>>::new();
-        for found in view.offsets(group) {
-            let (at, committed) = found.map_err(|fault| on_store_error(view, fault))?;
+        let read = view.read(group.clone(), None).await;
+        for (at, committed) in read.map_err(|fault| on_store_error(view, fault))? {
             if unstable.contains(&at) || !self.matches_current_topic(&at, &committed) {
                 continue;
             }
@@ -210,10 +225,6 @@ impl OffsetReader<'_> {
             };
             Ok(GroupOffsets { view: shard.view().clone(), unstable })
         })?
-    }
-
-    fn may_describe(&self, topic: &TopicName) -> bool {
-        self.context.allows(self.broker, Operation::Describe, Resource::Topic(topic))
     }
 }
 

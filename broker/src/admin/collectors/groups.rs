@@ -11,6 +11,7 @@ use std::{
 
 use client::{Admin, Isolation, OffsetSpec};
 use futures_util::future::join_all;
+use metadata::ClusterImage;
 use protocol::{GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
@@ -22,6 +23,11 @@ use crate::{
         own_cluster,
     },
     api::Broker,
+    coordinators::{
+        group::{GroupShard, OffsetsView},
+        runtime::Shard,
+    },
+    runtime::blocking,
 };
 
 /// The limit on consumer lag series. Those that sort first by group id are reported.
@@ -76,7 +82,9 @@ impl GroupMetrics {
         let shards = broker.groups.shards();
         let views = join_all(shards.iter().map(|shard| shard.wait_for_view()));
         let _timed_out = timeout(VIEW_TIMEOUT, views).await;
-        let committed = groups.count_groups_and_read_offsets(broker);
+        let (found, image) = (groups.count_groups(&shards), broker.cluster.metadata.owned_image());
+        let reading = blocking::spawn(move || read_offsets(found, &image));
+        let committed = reading.await.expect("reading offsets does not panic");
         let partitions: BTreeSet<_> =
             committed.iter().map(|(_, topic_partition, _)| topic_partition.clone()).collect();
         if partitions.is_empty() {
@@ -96,19 +104,10 @@ impl GroupMetrics {
         groups
     }
 
-    /// Counts the groups, and returns their committed offsets for partitions that have a leader.
-    fn count_groups_and_read_offsets(
-        &mut self,
-        broker: &Broker,
-    ) -> Vec<(GroupId, TopicPartition, Offset)> {
-        let image = broker.cluster.metadata.owned_image();
-        let has_leader = |topic_partition: &TopicPartition| {
-            let topic = image.topics().get(topic_partition.topic.as_str());
-            let partition = topic.and_then(|topic| topic.partition(topic_partition.partition));
-            partition.is_some_and(|partition| partition.leader.is_some())
-        };
-        let mut committed = Vec::new();
-        for coordinator in broker.groups.shards() {
+    /// Counts the groups, and returns each with the view that holds its offsets.
+    fn count_groups(&mut self, shards: &[Arc<Shard<GroupShard>>]) -> Vec<(GroupId, OffsetsView)> {
+        let mut found = Vec::new();
+        for coordinator in shards {
             let listed = coordinator.serve(|shard, _| {
                 let all = ListGroupsRequest::default();
                 let groups: Vec<_> = shard.groups().list_groups(&all).collect();
@@ -118,20 +117,10 @@ impl GroupMetrics {
             let Ok((listed, view)) = listed else { continue };
             for group in listed {
                 *self.by_state.entry(group.group_state).or_default() += 1;
-                for found in view.offsets(&group.group_id) {
-                    match found {
-                        Ok((topic_partition, value)) if has_leader(&topic_partition) => {
-                            committed.push((group.group_id.clone(), topic_partition, value.offset));
-                        }
-                        Ok(_) => {}
-                        Err(error) => error!(%error, "failed to read committed offsets"),
-                    }
-                }
+                found.push((group.group_id, view.clone()));
             }
         }
-        committed.sort();
-        committed.truncate(LAG_SERIES_MAX);
-        committed
+        found
     }
 
     pub(super) fn write(&self, page: &mut Exposition) {
@@ -151,4 +140,35 @@ impl GroupMetrics {
             );
         }
     }
+}
+
+/// The groups' committed offsets for partitions that have a leader. Blocks.
+fn read_offsets(
+    mut groups: Vec<(GroupId, OffsetsView)>,
+    image: &ClusterImage,
+) -> Vec<(GroupId, TopicPartition, Offset)> {
+    let has_leader = |topic_partition: &TopicPartition| {
+        let topic = image.topics().get(topic_partition.topic.as_str());
+        let partition = topic.and_then(|topic| topic.partition(topic_partition.partition));
+        partition.is_some_and(|partition| partition.leader.is_some())
+    };
+    groups.sort_by(|(a, _), (b, _)| a.cmp(b));
+    let mut committed = Vec::new();
+    for (group, view) in groups {
+        if committed.len() >= LAG_SERIES_MAX {
+            break;
+        }
+        for found in view.offsets(&group) {
+            match found {
+                Ok((topic_partition, value)) if has_leader(&topic_partition) => {
+                    committed.push((group.clone(), topic_partition, value.offset));
+                }
+                Ok(_) => {}
+                Err(error) => error!(%error, "failed to read committed offsets"),
+            }
+        }
+    }
+    committed.sort();
+    committed.truncate(LAG_SERIES_MAX);
+    committed
 }

@@ -1,7 +1,7 @@
 //! The offsets view: committed offsets and groups, read from the view of a `__consumer_offsets`
 //! partition.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use coordinator::{GroupConfig, Groups};
@@ -11,7 +11,7 @@ use protocol::{
 };
 use store::Error;
 
-use crate::coordinators::runtime::View;
+use crate::{coordinators::runtime::View, runtime::blocking};
 
 /// How many entries are read from the store at a time.
 pub(super) const SCAN_MAX: usize = 1000;
@@ -25,6 +25,24 @@ impl OffsetsView {
     /// See [`View::report_failure`].
     pub(crate) fn report_failure(&self, error: &Error) {
         self.0.report_failure(error);
+    }
+
+    /// Reads a group's committed offsets on the blocking pool: those of `partitions`, or else all.
+    pub(crate) async fn read(
+        &self,
+        group: GroupId,
+        partitions: Option<Vec<TopicPartition>>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetCommitValue>, Error> {
+        let view = self.clone();
+        let reading = blocking::spawn(move || {
+            let Some(partitions) = partitions else { return view.offsets(&group).collect() };
+            let mut offsets = BTreeMap::new();
+            for partition in partitions {
+                offsets.extend(view.offset(&group, &partition)?.map(|value| (partition, value)));
+            }
+            Ok(offsets)
+        });
+        reading.await.expect("reading offsets does not panic")
     }
 
     /// A group's committed offset for a partition.

@@ -49,6 +49,10 @@ impl ApplySchedule {
         }
     }
 
+    pub(super) fn is_due(self) -> bool {
+        matches!(self, Self::Due(_))
+    }
+
     /// The time at which [`Self::next`] must be called, if nothing else changes.
     pub(super) fn deadline(self) -> Duration {
         match self {

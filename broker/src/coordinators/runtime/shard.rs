@@ -249,10 +249,13 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
-    async fn run_with_view(self: &Arc<Self>, stores: &ViewStores) -> Result<(), ShardError> {
+    async fn run_with_view(self: &Arc<Self>, stores: &Arc<ViewStores>) -> Result<(), ShardError> {
         let (topic, index) = self.partition.key();
         let log_dir = self.partition.log_dir().path();
-        let view = Arc::new(View::new(stores.open(log_dir)?, topic, index));
+        let (stores, path) = (Arc::clone(stores), log_dir.to_owned());
+        let opening = blocking::spawn(move || stores.open(&path));
+        let store = opening.await.expect("opening a store does not panic")?;
+        let view = Arc::new(View::new(store, topic, index));
         let result = self.follow_log(&view, log_dir).await;
         if let Err(ShardError::Store(error)) = &result {
             view.report_failure(error);
@@ -265,7 +268,7 @@ impl<M: StateMachine> Shard<M> {
         view: &Arc<View>,
         log_dir: &std::path::Path,
     ) -> Result<(), ShardError> {
-        let mut applied = view.stamp()?;
+        let mut applied = view.on_pool(View::stamp).await?;
         let (mut schedule, mut wake_bytes) = (ApplySchedule::default(), 1);
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(wake_bytes);
@@ -273,7 +276,7 @@ impl<M: StateMachine> Shard<M> {
             if self.partition.log_dir().path() != log_dir {
                 // The log has moved. The view is rebuilt beside it, so that this disk can be removed.
                 self.transition(CoordinatorState::Inactive);
-                view.reset(Offset(0))?;
+                view.on_pool(|view| view.reset(Offset(0))).await?;
                 break;
             }
             // Records that retention deleted before they were applied also invalidate the view.
@@ -284,18 +287,22 @@ impl<M: StateMachine> Shard<M> {
                         "view does not match the log; rebuilding it"
                     );
                 }
-                applied = view.reset(log.log_start_offset)?;
+                applied = view.on_pool(move |view| view.reset(log.log_start_offset)).await?;
+                schedule = ApplySchedule::Due(log.high_watermark);
             }
-            self.load_or_resign(view, &log, applied.offset)?;
-            let wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+            self.load_or_resign(view, &log, applied.offset).await?;
+            let mut wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+            if schedule.is_due() {
+                applied = self.apply_next(view, applied, log.high_watermark).await?;
+                self.load_or_resign(view, &log, applied.offset).await?;
+                wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+            }
             // A leader responds at each move of the high watermark. A follower need not see them.
             let is_collecting =
                 log.leadership.is_none() && matches!(schedule, ApplySchedule::Deferred(_));
             let wanted = if is_collecting { COLLECTED_BYTES_MAX } else { 1 };
             let is_waiter_right = std::mem::replace(&mut wake_bytes, wanted) == wanted;
-            if let ApplySchedule::Due(_) = schedule {
-                applied = self.apply_next(view, applied, log.high_watermark).await?;
-            } else if is_waiter_right {
+            if is_waiter_right && !schedule.is_due() {
                 tokio::select! {
                     biased;
                     () = self.stop.requested() => {}
@@ -325,21 +332,20 @@ impl<M: StateMachine> Shard<M> {
             Err(ErrorCode::OffsetOutOfRange) => return Ok(from),
             Err(error) => return Err(ShardError::Log(error)),
         };
-        let view = Arc::clone(view);
-        let applying = blocking::spawn(move || {
+        let applying = view.on_pool(move |view| {
             let LogChunk { entries, end } = LogChunk::read(&bytes, from.offset)?;
             // Compaction may have left no batch below the high watermark.
             let end = end.unwrap_or(Stamp { offset: high_watermark, ..from });
-            let mut update = ViewUpdate::new(&view);
+            let mut update = ViewUpdate::new(view);
             M::materialize(entries, &mut update)?;
             update.write(end)?;
             Ok(end)
         });
-        applying.await.expect("applying records does not panic")
+        applying.await
     }
 
     /// Makes the coordinator's state follow the partition's leadership.
-    fn load_or_resign(
+    async fn load_or_resign(
         self: &Arc<Self>,
         view: &Arc<View>,
         log: &CommitState,
@@ -362,14 +368,17 @@ impl<M: StateMachine> Shard<M> {
         if active_epoch == Some(leader_epoch) {
             return Ok(());
         }
+        self.transition(CoordinatorState::Loading);
         // Any record in the log may have been acknowledged: by an earlier leader, or by an earlier
         // coordinator on this broker in the same epoch.
         if applied < log_end_offset && !bug!(CoordinatorServesBeforeLoad) {
-            self.transition(CoordinatorState::Loading);
             return Ok(());
         }
-        let (view, shard) = (Arc::clone(view), Arc::downgrade(self));
-        let machine = M::load(&self.config, view, leader_epoch, shard, self.now())?;
+        let (view, shard) = (Arc::clone(view), Arc::clone(self));
+        let loading = blocking::spawn(move || {
+            M::load(&shard.config, view, leader_epoch, Arc::downgrade(&shard), shard.now())
+        });
+        let machine = loading.await.expect("loading a coordinator does not panic")?;
         let (partition, timeout) = (Arc::clone(&self.partition), self.context.commit_timeout);
         let coordinator =
             ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);

@@ -69,7 +69,7 @@ pub(crate) trait StateMachine: Debug + Send + Sized + 'static {
     fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> Result<(), store::Error>;
 
     /// Builds the state from a view that holds every record of earlier leaders. Tasks that work for
-    /// the state machine pass their results to [`Shard::submit_event`] of `shard`.
+    /// the state machine pass their results to [`Shard::submit_event`] of `shard`. Blocks.
     fn load(
         config: &Self::Config,
         view: Arc<View>,

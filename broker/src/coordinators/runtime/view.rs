@@ -11,7 +11,7 @@ use protocol::{LeaderEpoch, Offset, PartitionIndex, Stored, TopicId};
 use store::{Batch, Durability, Entry, Error, Order, Store};
 
 use super::view_stores::{OpenStore, StoreHealth};
-use crate::runtime::Shutdown;
+use crate::runtime::{Shutdown, blocking};
 
 /// The leader epoch in the stamp of an empty view.
 const NO_EPOCH: LeaderEpoch = LeaderEpoch(-1);
@@ -82,6 +82,15 @@ impl View {
         partition: PartitionIndex,
     ) -> Self {
         Self { store, health, prefix: key_range(topic, partition).start }
+    }
+
+    /// Runs a job on the blocking pool, because any call of the store may wait for the device.
+    pub(crate) async fn on_pool<T: Send + 'static>(
+        self: &Arc<Self>,
+        job: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> T {
+        let view = Arc::clone(self);
+        blocking::spawn(move || job(&view)).await.expect("a job on a view does not panic")
     }
 
     /// Requested when the store has failed for any of its views.
