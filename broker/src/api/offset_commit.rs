@@ -8,8 +8,8 @@ use metadata::{ClusterImage, Topic};
 use protocol::{
     ErrorCode, PartitionIndex, TopicId, TopicName,
     api::offset_commit::{
-        OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-        OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+        OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
+        OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
 };
 
@@ -73,29 +73,37 @@ fn validate_topic(
     let image = broker.image();
     let id = (context.api_version >= TOPIC_ID_FROM).then_some(topic.topic_id);
     let found = authorized.and_then(|()| readable_topic(broker, context, &image, &topic.name, id));
-    let check = |partition: &OffsetCommitRequestPartition| match found {
-        Ok(topic) if topic.partition(partition.partition_index).is_some() => ErrorCode::None,
-        Ok(_) => ErrorCode::UnknownTopicOrPartition,
-        Err(error) => error,
+    let removed = remove_unknown(found, &mut topic.partitions, |it| it.partition_index);
+    let result = |(partition_index, error_code)| OffsetCommitResponsePartition {
+        partition_index,
+        error_code,
     };
     let rejected = OffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|partition| OffsetCommitResponsePartition {
-                partition_index: partition.partition_index,
-                error_code: check(partition),
-            })
-            .filter(|response| !response.error_code.is_none())
-            .collect(),
+        partitions: removed.into_iter().map(result).collect(),
     };
-    topic.partitions.retain(|partition| check(partition).is_none());
     if let Ok(found) = found {
         (topic.name, topic.topic_id) = (found.name.clone(), found.id);
     }
     (topic, rejected)
+}
+
+/// Removes the partitions that `topic` lacks, or all if it is an error. Returns the error for each.
+pub(super) fn remove_unknown<P>(
+    topic: Result<&Topic, ErrorCode>,
+    partitions: &mut Vec<P>,
+    index_of: fn(&P) -> PartitionIndex,
+) -> Vec<(PartitionIndex, ErrorCode)> {
+    let mut removed = Vec::new();
+    partitions.retain(|partition| {
+        let index = index_of(partition);
+        let found =
+            topic.and_then(|it| it.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition));
+        removed.extend(found.err().map(|error| (index, error)));
+        found.is_ok()
+    });
+    removed
 }
 
 /// The topic of an offset, by its id or else by its name, if the principal may read it.

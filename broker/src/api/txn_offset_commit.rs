@@ -11,7 +11,11 @@ use protocol::{
     },
 };
 
-use super::{group_access, offset_commit::readable_topic, transaction_access};
+use super::{
+    group_access,
+    offset_commit::{readable_topic, remove_unknown},
+    transaction_access,
+};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::transaction::AddPartitions,
@@ -78,14 +82,8 @@ fn remove_invalid(
     let id = (context.api_version >= TOPIC_ID_FROM).then_some(topic.topic_id);
     let found = authorized.and_then(|()| readable_topic(broker, context, &image, &topic.name, id));
     let (name, topic_id) = (topic.name.clone(), topic.topic_id);
-    let mut partitions = Vec::new();
-    topic.partitions.retain(|partition| {
-        let index = partition.partition_index;
-        let known = |topic: &metadata::Topic| topic.partition(index).map(|_| ());
-        let checked = found.and_then(|it| known(it).ok_or(ErrorCode::UnknownTopicOrPartition));
-        partitions.extend(checked.err().map(|error| result(index, error)));
-        checked.is_ok()
-    });
+    let removed = remove_unknown(found, &mut topic.partitions, |it| it.partition_index);
+    let partitions = removed.into_iter().map(|(index, error)| result(index, error)).collect();
     if let Ok(found) = found {
         (topic.name, topic.topic_id) = (found.name.clone(), found.id);
     }

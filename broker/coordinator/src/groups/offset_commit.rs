@@ -1,10 +1,10 @@
 //! OffsetCommit: stores a group's consumed positions.
 
 use protocol::{
-    ErrorCode, Timestamp,
+    ErrorCode, GroupId, Timestamp,
     api::offset_commit::{
-        OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
-        OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+        OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+        OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
     group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
 };
@@ -24,27 +24,42 @@ impl Groups {
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
         if let Err(error) = self.check_offset_commit(api_version, &request, &effects) {
-            let response = respond(&request, |_| error);
+            let response = respond(&request.topics, |_| error);
             effects.respond(request_id, Response::OffsetCommit(response));
             return effects.build();
         }
-        let is_too_large = |partition: &OffsetCommitRequestPartition| {
-            self.is_metadata_too_large(partition.committed_metadata.as_deref())
-        };
         let expire_timestamp = match request.retention_time_ms {
             -1 => Timestamp(-1),
             retention_ms => Timestamp(now.timestamp.0.saturating_add(retention_ms)),
         };
-        let response = respond(&request, |partition| match is_too_large(partition) {
+        let response =
+            self.append_offsets(&request.group_id, request.topics, expire_timestamp, &mut effects);
+        effects.respond_when_committed(request_id, Response::OffsetCommit(response));
+        effects.build()
+    }
+
+    /// Appends a record for each valid offset of a plain or a transactional commit. Returns the
+    /// response for when they are committed.
+    pub(super) fn append_offsets(
+        &self,
+        group: &GroupId,
+        topics: Vec<OffsetCommitRequestTopic>,
+        expire_timestamp: Timestamp,
+        effects: &mut EffectsBuilder,
+    ) -> OffsetCommitResponse {
+        let is_too_large = |partition: &OffsetCommitRequestPartition| {
+            self.is_metadata_too_large(partition.committed_metadata.as_deref())
+        };
+        let response = respond(&topics, |partition| match is_too_large(partition) {
             true => ErrorCode::OffsetMetadataTooLarge,
             false => ErrorCode::None,
         });
-        for topic in request.topics {
+        for topic in topics {
             for partition in
                 topic.partitions.into_iter().filter(|partition| !is_too_large(partition))
             {
                 let key = OffsetCommitKey {
-                    group: request.group_id.clone(),
+                    group: group.clone(),
                     topic: topic.name.clone(),
                     partition: partition.partition_index,
                 };
@@ -52,18 +67,17 @@ impl Groups {
                     offset: partition.committed_offset,
                     leader_epoch: partition.committed_leader_epoch,
                     metadata: partition.committed_metadata.unwrap_or_default(),
-                    commit_timestamp: now.timestamp,
+                    commit_timestamp: effects.now.timestamp,
                     expire_timestamp,
                     topic_id: topic.topic_id,
                 };
                 effects.append(GroupRecord::OffsetCommit(key, Some(value)));
             }
         }
-        effects.respond_when_committed(request_id, Response::OffsetCommit(response));
-        effects.build()
+        response
     }
 
-    pub(super) fn is_metadata_too_large(&self, metadata: Option<&str>) -> bool {
+    fn is_metadata_too_large(&self, metadata: Option<&str>) -> bool {
         let (metadata, max) = (metadata.unwrap_or_default(), self.config.offset_metadata_max);
         // Kafka measures the length in UTF-16 code units, as Java does.
         metadata.len() > max && metadata.encode_utf16().count() > max
@@ -85,12 +99,12 @@ impl Groups {
     }
 }
 
-fn respond(
-    request: &OffsetCommitRequest,
+pub(super) fn respond(
+    topics: &[OffsetCommitRequestTopic],
     error_code: impl Fn(&OffsetCommitRequestPartition) -> ErrorCode,
 ) -> OffsetCommitResponse {
     let mut response = OffsetCommitResponse::default();
-    for topic in &request.topics {
+    for topic in topics {
         let result = |partition: &OffsetCommitRequestPartition| OffsetCommitResponsePartition {
             partition_index: partition.partition_index,
             error_code: error_code(partition),

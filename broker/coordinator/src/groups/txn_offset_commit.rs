@@ -2,14 +2,16 @@
 
 use protocol::{
     ErrorCode, Timestamp,
+    api::offset_commit::{
+        OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
+    },
     api::txn_offset_commit::{
-        TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse,
+        TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
         TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
     },
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
-use super::{Groups, classic::check_group_id};
+use super::{Groups, classic::check_group_id, offset_commit::respond};
 use crate::{Effects, Now, RequestId, Response, effects::EffectsBuilder};
 
 /// The first version whose clients know STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (KIP-1319).
@@ -27,38 +29,14 @@ impl Groups {
         now: Now,
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
-        if let Err(error) = self.check_txn_offset_commit(api_version, &request) {
-            effects.respond(request_id, respond(&request, |_| error));
+        let checked = self.check_txn_offset_commit(api_version, &request);
+        let topics: Vec<_> = request.topics.into_iter().map(plain_topic).collect();
+        if let Err(error) = checked {
+            effects.respond(request_id, transactional_response(respond(&topics, |_| error)));
             return effects.build();
         }
-        let is_too_large = |partition: &TxnOffsetCommitRequestPartition| {
-            self.is_metadata_too_large(partition.committed_metadata.as_deref())
-        };
-        let response = respond(&request, |partition| match is_too_large(partition) {
-            true => ErrorCode::OffsetMetadataTooLarge,
-            false => ErrorCode::None,
-        });
-        for topic in request.topics {
-            for partition in
-                topic.partitions.into_iter().filter(|partition| !is_too_large(partition))
-            {
-                let key = OffsetCommitKey {
-                    group: request.group_id.clone(),
-                    topic: topic.name.clone(),
-                    partition: partition.partition_index,
-                };
-                let value = OffsetCommitValue {
-                    offset: partition.committed_offset,
-                    leader_epoch: partition.committed_leader_epoch,
-                    metadata: partition.committed_metadata.unwrap_or_default(),
-                    commit_timestamp: now.timestamp,
-                    expire_timestamp: Timestamp(-1),
-                    topic_id: topic.topic_id,
-                };
-                effects.append(GroupRecord::OffsetCommit(key, Some(value)));
-            }
-        }
-        effects.respond_when_committed(request_id, response);
+        let response = self.append_offsets(&request.group_id, topics, Timestamp(-1), &mut effects);
+        effects.respond_when_committed(request_id, transactional_response(response));
         effects.build()
     }
 
@@ -92,22 +70,27 @@ impl Groups {
     }
 }
 
-fn respond(
-    request: &TxnOffsetCommitRequest,
-    error_code: impl Fn(&TxnOffsetCommitRequestPartition) -> ErrorCode,
-) -> Response {
-    let mut response = TxnOffsetCommitResponse::default();
-    for topic in &request.topics {
-        let result =
-            |partition: &TxnOffsetCommitRequestPartition| TxnOffsetCommitResponsePartition {
-                partition_index: partition.partition_index,
-                error_code: error_code(partition),
-            };
-        response.topics.push(TxnOffsetCommitResponseTopic {
-            name: topic.name.clone(),
-            topic_id: topic.topic_id,
-            partitions: topic.partitions.iter().map(result).collect(),
+/// The same offsets, as OffsetCommit has them.
+fn plain_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
+    let partitions = topic.partitions.into_iter().map(|partition| OffsetCommitRequestPartition {
+        partition_index: partition.partition_index,
+        committed_offset: partition.committed_offset,
+        committed_leader_epoch: partition.committed_leader_epoch,
+        committed_metadata: partition.committed_metadata,
+    });
+    let (name, topic_id) = (topic.name, topic.topic_id);
+    OffsetCommitRequestTopic { name, topic_id, partitions: partitions.collect() }
+}
+
+fn transactional_response(response: OffsetCommitResponse) -> Response {
+    let topics = response.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|result| TxnOffsetCommitResponsePartition {
+            partition_index: result.partition_index,
+            error_code: result.error_code,
         });
-    }
-    Response::TxnOffsetCommit(response)
+        let (name, topic_id) = (topic.name, topic.topic_id);
+        TxnOffsetCommitResponseTopic { name, topic_id, partitions: partitions.collect() }
+    });
+    let topics = topics.collect();
+    Response::TxnOffsetCommit(TxnOffsetCommitResponse { topics, ..Default::default() })
 }
