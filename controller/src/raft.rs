@@ -350,14 +350,9 @@ impl Quorum {
     /// Waits until the quorum stops on this node. Apart from shutdown, that happens only on a fault
     /// or a panic.
     pub(crate) async fn stopped(&self) -> Error {
-        let mut metrics = self.raft.metrics();
-        let core_ends = async {
-            while metrics.borrow_and_update().running_state.is_ok() {
-                if metrics.changed().await.is_err() {
-                    break;
-                }
-            }
-        };
+        // This channel closes with the core. Unlike the full metrics, no heartbeat changes it.
+        let mut role = self.raft.server_metrics();
+        let core_ends = async { while role.changed().await.is_ok() {} };
         tokio::select! {
             biased;
             reason = self.fault_handler.wait_for_fault() => reason,

@@ -127,7 +127,7 @@ impl Quorum {
     /// Sends heartbeats whenever this node is the leader, until the quorum stops.
     pub(crate) async fn run_heartbeats(&self) {
         let _panic_guard = self.panic_guard("the Raft heartbeat task");
-        loop {
+        while self.wait_for_election().await.is_ok() {
             let step = self.step_latency();
             let is_due = self.elected().is_some_and(
                 |Elected { without_quorum_for, is_resigning, .. }| {
@@ -142,6 +142,16 @@ impl Quorum {
             self.lease_term();
             sleep(self.config.heartbeat_interval).await;
         }
+    }
+
+    /// Waits until openraft has this node as the leader, with or without a quorum. No heartbeat wakes
+    /// the caller before then.
+    async fn wait_for_election(&self) -> Result<(), Error> {
+        let mut role = self.raft.server_metrics();
+        while role.borrow_and_update().state != ServerState::Leader {
+            role.changed().await.map_err(|_| self.stop_reason())?;
+        }
+        Ok(())
     }
 
     /// The recent latency of one local sync or one quorum round trip.
@@ -170,6 +180,7 @@ impl Quorum {
     pub(crate) async fn wait_for_leadership(&self) -> Result<(), Error> {
         let mut metrics = self.raft.metrics();
         while self.leading_term().is_none() {
+            self.wait_for_election().await?;
             if metrics.changed().await.is_err() {
                 return Err(self.stop_reason());
             }
@@ -179,9 +190,9 @@ impl Quorum {
 
     /// Waits until this node is no longer leading.
     pub(crate) async fn wait_for_leadership_loss(&self) {
-        // Losing the quorum raises no event, so poll.
+        // Losing the quorum raises no event, so poll. Another term takes longer than this to win.
         while self.leading_term().is_some() {
-            sleep(self.config.heartbeat_interval).await;
+            sleep(self.config.election_timeout).await;
         }
     }
 
