@@ -105,7 +105,8 @@ pub struct ControllerConfig {
     pub broker_heartbeat_interval: Duration,
     /// `broker.session.timeout.ms`: a broker that sends no heartbeat for this long is fenced.
     pub broker_session_timeout: Duration,
-    /// The interval between the Raft leader's heartbeats.
+    /// The interval between the Raft leader's heartbeats. It is doubled while the quorum is fast, if that
+    /// leaves two heartbeats in each election timeout.
     pub quorum_heartbeat_interval: Duration,
     /// `controller.quorum.election.timeout.ms`: the length of the leader's lease. A follower starts
     /// an election after two to three timeouts without a leader. The default is shorter than

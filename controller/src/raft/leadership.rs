@@ -129,18 +129,21 @@ impl Quorum {
         let _panic_guard = self.panic_guard("the Raft heartbeat task");
         while self.wait_for_election().await.is_ok() {
             let step = self.step_latency();
-            let is_due = self.elected().is_some_and(
-                |Elected { without_quorum_for, is_resigning, .. }| {
+            let elected = self.elected();
+            let is_due =
+                elected.is_some_and(|Elected { without_quorum_for, is_resigning, .. }| {
                     let probes = |time| locked(&self.timer).probes(time, step);
                     !is_resigning && without_quorum_for.is_none_or(probes)
-                },
-            );
+                });
             if is_due && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
             // Report the lease to the observer even if no request needs it.
             self.lease_term();
-            sleep(self.config.heartbeat_interval).await;
+            let acknowledged_ago = elected.and_then(|it| it.acknowledged).map(|at| at.elapsed());
+            let interval = self.config.heartbeat_interval;
+            let pause = locked(&self.timer).heartbeat_pause(interval, acknowledged_ago, step);
+            sleep(pause).await;
         }
     }
 

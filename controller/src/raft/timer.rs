@@ -26,6 +26,8 @@ const SILENCE_TIMEOUTS: u32 = 4;
 /// By how many election timeouts a leader's local write may lag behind the quorum before the leader
 /// resigns.
 const HUNG_WRITE_TIMEOUTS: u32 = 12;
+/// A quorum counts as fast if a step takes at most this fraction of the election timeout.
+const FAST_STEPS_PER_TIMEOUT: u32 = 16;
 
 /// The election state of one voter. `step` is the latency of one sync or round trip.
 #[derive(Debug)]
@@ -99,6 +101,21 @@ impl ElectionTimer {
         (without_quorum_for.as_nanos() / phase.as_nanos().max(1)) % 2 == 1
     }
 
+    /// The pause after a heartbeat. While a fast quorum acknowledges each one, every second heartbeat
+    /// is left out: two in each timeout keep the lease. No election starts later for it, because a
+    /// follower's timer runs from the last heartbeat.
+    pub(super) fn heartbeat_pause(
+        &self,
+        interval: Duration,
+        acknowledged_ago: Option<Duration>,
+        step: Duration,
+    ) -> Duration {
+        let doubled = 2 * interval;
+        let is_steady = step <= self.timeout / FAST_STEPS_PER_TIMEOUT
+            && acknowledged_ago.is_some_and(|ago| ago < doubled + interval);
+        if is_steady && doubled <= self.timeout / 2 { doubled } else { interval }
+    }
+
     /// Whether a leader's own store is so much slower than a quorum that another voter should lead.
     pub(super) fn is_hung(&self, pending_write: Duration, quorum_latency: Duration) -> bool {
         pending_write > HUNG_WRITE_TIMEOUTS * self.timeout + 2 * quorum_latency
@@ -130,6 +147,17 @@ mod tests {
         let now = Instant::now();
         let timer = ElectionTimer::new(TIMEOUT, true, now);
         assert!(!timer.may_vote(now + TIMEOUT / 2) && timer.may_vote(now + TIMEOUT));
+    }
+
+    #[test]
+    fn heartbeats_are_halved_only_while_a_fast_quorum_acknowledges_them() {
+        let (timer, interval) = (ElectionTimer::new(TIMEOUT, false, Instant::now()), TIMEOUT / 4);
+        assert_eq!(timer.heartbeat_pause(interval, Some(TIMEOUT / 2), FAST), TIMEOUT / 2);
+        for (ago, step) in [(None, FAST), (Some(TIMEOUT), FAST), (Some(interval), TIMEOUT / 8)] {
+            assert_eq!(timer.heartbeat_pause(interval, ago, step), interval);
+        }
+        let long = TIMEOUT / 3;
+        assert_eq!(timer.heartbeat_pause(long, Some(long), FAST), long, "the lease has no margin");
     }
 
     #[test]
