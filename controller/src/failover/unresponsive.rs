@@ -24,6 +24,9 @@ use super::affected_max;
 /// A broker is probed after this long without a request: its metadata poll is then overdue.
 const SUSPECT_AFTER: Duration = Duration::from_millis(1150);
 
+/// How often the brokers are checked while one of them is overdue.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The pause between two rounds of probes of one broker.
 const PROBE_BACKOFF: Duration = Duration::from_millis(500);
 
@@ -103,6 +106,17 @@ impl Liveness {
             }
         }
         due
+    }
+
+    /// How long [`Self::start_probes`] cannot find another broker to probe.
+    pub(super) fn next_check(&self, image: &ClusterImage, own: BrokerId, now: Instant) -> Duration {
+        let others = image.brokers().iter().filter(|broker| broker.id != own);
+        // A fenced broker in contact counts too: it may be unfenced meanwhile.
+        let pauses = others.filter_map(|broker| match self.is_overdue(broker.id, now) {
+            true => (!broker.fenced).then_some(CHECK_INTERVAL),
+            false => Some(self.by_broker.get(&broker.id)?.last_contact? + SUSPECT_AFTER - now),
+        });
+        pauses.min().unwrap_or(SUSPECT_AFTER)
     }
 
     /// Ends a round of probes, and the fencing that may have followed it.

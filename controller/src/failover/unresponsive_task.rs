@@ -23,9 +23,6 @@ use crate::{
     quorum_loop::Proposer, raft::Quorum,
 };
 
-/// How often the brokers are checked for overdue polls.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// Witnesses are asked only if the controller's own probe has had no response for this long. A new
 /// controller probes every broker, and nearly all respond at once.
 const WITNESS_DELAY: Duration = Duration::from_millis(100);
@@ -65,7 +62,7 @@ impl UnresponsiveBrokerDetector {
             for round in self.due_rounds() {
                 rounds.push(Box::pin(self.run_round(round)));
             }
-            let mut next_check = pin!(sleep(CHECK_INTERVAL));
+            let mut next_check = pin!(sleep(self.next_check()));
             loop {
                 tokio::select! {
                     biased;
@@ -74,6 +71,11 @@ impl UnresponsiveBrokerDetector {
                 }
             }
         }
+    }
+
+    fn next_check(&self) -> Duration {
+        let image = self.published.current().image.clone();
+        locked(&self.sessions).liveness.next_check(&image, self.node, Instant::now())
     }
 
     fn due_rounds(&self) -> Vec<Round> {

@@ -35,6 +35,17 @@ fn only_a_broker_with_an_overdue_poll_is_probed_and_once_at_a_time() {
 }
 
 #[test]
+fn next_check_is_when_the_first_poll_becomes_overdue() {
+    let (mut liveness, mut image, start) = (Liveness::default(), image(3), Instant::now());
+    let own = BrokerId(1);
+    liveness.record_contact(BrokerId(2), start);
+    assert_eq!(liveness.next_check(&image, own, start), CHECK_INTERVAL, "3 has never made contact");
+    fence(&mut liveness, &mut image, 3, start);
+    assert_eq!(liveness.next_check(&image, own, start + SECOND), SUSPECT_AFTER - SECOND);
+    assert_eq!(liveness.next_check(&image, own, start + SUSPECT_AFTER), CHECK_INTERVAL);
+}
+
+#[test]
 fn witnesses_are_isr_peers_first_and_responsive_ones_first() {
     let (mut liveness, image, now) = (Liveness::default(), image(7), Instant::now());
     for id in [3, 6, 7] {
