@@ -1,9 +1,13 @@
 //! Kafka's framing of requests and responses: a four-byte size followed by that many bytes.
 
+mod read_ahead;
+
 use std::io::{self, IoSlice};
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+pub use read_ahead::ReadAhead;
 
 /// The most that is allocated before a frame's bytes arrive, so a false size costs no more than
 /// this. Beyond it, the buffer doubles as data arrives. Once a connection has delivered a larger
@@ -71,6 +75,8 @@ pub struct FrameReader {
     body: BytesMut,
     /// The allocation limit ahead of received bytes. Grows to the largest frame received.
     reserved_max: usize,
+    /// How many bytes of the next frame's size are read with the end of a frame.
+    ahead: usize,
 }
 
 impl FrameReader {
@@ -83,7 +89,14 @@ impl FrameReader {
             size_have: 0,
             body: BytesMut::new(),
             reserved_max: RESERVED_BYTES_MAX,
+            ahead: 0,
         }
+    }
+
+    /// Like [`Self::new`], for the only reader of a stream. The last read of a frame also asks for
+    /// the next size, so that no further read is needed to find the socket drained.
+    pub(crate) fn reading_ahead(size_max: usize) -> Self {
+        Self { ahead: SIZE_BYTES, ..Self::new(size_max) }
     }
 
     /// Whether no byte of the next frame has arrived. A pause between frames is normal; a pause
@@ -117,15 +130,17 @@ impl FrameReader {
         }
         let size = self.size()?;
         while self.body.len() < size {
-            self.grow(size);
-            let missing = size - self.body.len();
-            // The limit keeps the next frame's first bytes out of this one's buffer.
+            self.grow(size + self.ahead);
+            let missing = size + self.ahead - self.body.len();
+            // The limit keeps the next frame's body out of this one's buffer.
             let mut limited = (&mut *stream).take(missing as u64);
             if limited.read_buf(&mut self.body).await? == 0 {
                 return Err(FrameError::Truncated { have: self.body.len(), size });
             }
         }
-        self.size_have = 0;
+        self.size_have = self.body.len() - size;
+        self.size_bytes[..self.size_have].copy_from_slice(&self.body[size..]);
+        self.body.truncate(size);
         self.reserved_max = self.reserved_max.max(size);
         Ok(Some(std::mem::take(&mut self.body).freeze()))
     }

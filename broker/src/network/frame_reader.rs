@@ -6,6 +6,7 @@
 use std::{io, time::Duration};
 
 use bytes::{Bytes, BytesMut};
+use client::frame::ReadAhead;
 use futures_util::future::BoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
@@ -66,7 +67,7 @@ pub(crate) enum FrameError {
 /// Reads frames from a stream. [`FrameReader::next`] is cancellation safe: it loses neither bytes
 /// nor its position in the memory queue, so a connection can `select!` on it.
 pub(crate) struct FrameReader<R> {
-    stream: R,
+    stream: ReadAhead<R>,
     bytes_max: usize,
     budget: MemoryBudget,
     /// Until a login: the size limit and the budget that apply after it.
@@ -101,7 +102,7 @@ struct Body {
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(crate) fn new(stream: R, bytes_max: usize, budget: MemoryBudget) -> Self {
         Self {
-            stream,
+            stream: ReadAhead::new(stream),
             bytes_max,
             budget,
             after_login: None,

@@ -20,7 +20,7 @@ use super::{
     CLASSIC, ConnectionState, Disconnect, Outgoing, PendingRequest, Stream, mismatch,
     throttle::Throttle,
 };
-use crate::frame::{FrameReader, write_frame};
+use crate::frame::{FrameReader, ReadAhead, write_frame};
 
 /// Drives the connection until it closes, then fails all pending requests.
 pub(super) async fn run(
@@ -59,9 +59,10 @@ async fn read<S>(stream: &mut S, in_flight: &InFlight<'_>, response_bytes_max: u
 where
     S: AsyncRead + Unpin,
 {
-    let mut frames = FrameReader::new(response_bytes_max);
+    let mut stream = ReadAhead::new(stream);
+    let mut frames = FrameReader::reading_ahead(response_bytes_max);
     loop {
-        let frame = match frames.next(stream).await {
+        let frame = match frames.next(&mut stream).await {
             Ok(Some(frame)) => frame,
             Ok(None) => return Disconnect::ByPeer,
             Err(error) => return mismatch::of_frame(error, frames.received_size()),
