@@ -4,7 +4,11 @@ mod renewal;
 
 use std::{
     collections::VecDeque,
+    future::poll_fn,
+    pin::pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::Poll,
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -12,8 +16,8 @@ use protocol::{CorrelationId, Reader, Wire};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     select,
-    sync::{Notify, mpsc},
-    time::{Instant, sleep_until},
+    sync::mpsc,
+    time::{Instant, sleep},
 };
 
 use super::{
@@ -118,23 +122,20 @@ where
 }
 
 /// Returns when a request in flight is past its deadline.
+///
+/// The driver polls this after [`write()`], the only source of new deadlines, so it needs no wakeup
+/// for them. A task that wakes itself makes tokio wake another worker thread.
 async fn wait_for_timeout(in_flight: &InFlight<'_>) -> Disconnect {
-    loop {
-        let Some((deadline, expired)) = in_flight.earliest() else {
-            in_flight.deadline_changed.notified().await;
-            continue;
-        };
-        select! {
-            biased;
-            () = in_flight.deadline_changed.notified() => {}
-            () = sleep_until(deadline) => {
-                // The response may have arrived meanwhile.
-                if in_flight.earliest().is_some_and(|(earliest, _)| earliest <= deadline) {
-                    return expired;
-                }
-            }
+    // One timer serves all requests: moving it to a later deadline takes no lock.
+    let mut timer = pin!(sleep(Duration::ZERO));
+    poll_fn(|cx| {
+        let Some((deadline, expired)) = in_flight.earliest() else { return Poll::Pending };
+        if timer.deadline() != deadline {
+            timer.as_mut().reset(deadline);
         }
-    }
+        timer.as_mut().poll(cx).map(|()| expired)
+    })
+    .await
 }
 
 /// The requests that wait for a response, in send order.
@@ -144,14 +145,11 @@ struct InFlight<'a> {
     /// The request being written, if it expects no response; or the one that waits for a renewal of
     /// the session.
     oneway: Mutex<Option<PendingRequest>>,
-    /// Notified when a new request has the earliest deadline.
-    deadline_changed: Notify,
 }
 
 impl<'a> InFlight<'a> {
     fn new(throttle: &'a Throttle) -> Self {
-        let (pending, oneway, deadline_changed) = Default::default();
-        Self { throttle, pending, oneway, deadline_changed }
+        Self { throttle, pending: Mutex::default(), oneway: Mutex::default() }
     }
 
     fn deadline(&self, request: &PendingRequest) -> Instant {
@@ -159,13 +157,7 @@ impl<'a> InFlight<'a> {
     }
 
     fn push(&self, request: PendingRequest) {
-        let mut pending = self.pending();
-        let is_earliest =
-            pending.iter().all(|other| self.deadline(&request) < self.deadline(other));
-        pending.push_back(request);
-        if is_earliest {
-            self.deadline_changed.notify_one();
-        }
+        self.pending().push_back(request);
     }
 
     /// Removes the oldest request if `received` is its correlation id.
