@@ -9,9 +9,11 @@ pub(crate) mod log_levels;
 pub mod observer;
 mod shutdown;
 mod supervisor;
+mod timer;
 mod yield_budget;
 
 pub use env::Env;
 pub(crate) use shutdown::{Shutdown, ShutdownPhases};
 pub(crate) use supervisor::Supervisor;
+pub(crate) use timer::Timer;
 pub(crate) use yield_budget::YieldBudget;

@@ -11,13 +11,15 @@
 //! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
 //! its client gives up. It reuses the clock reads of its timeouts where it can.
 
-use std::{collections::VecDeque, future::poll_fn, net::SocketAddr, task::Poll, time::Duration};
+use std::{
+    collections::VecDeque, future::poll_fn, net::SocketAddr, pin::pin, task::Poll, time::Duration,
+};
 
 use client::net::Stream;
 use futures_util::{FutureExt as _, future::BoxFuture};
 use tokio::{
     io::{ReadHalf, WriteHalf},
-    time::{Instant, sleep_until},
+    time::Instant,
 };
 use tracing::{debug, warn};
 
@@ -28,7 +30,7 @@ use super::{
 };
 use crate::{
     metrics::{OpenConnection, RequestTrace, Waits},
-    runtime::Shutdown,
+    runtime::{Shutdown, Timer},
 };
 
 /// The limit on requests that are read but not yet started.
@@ -163,6 +165,8 @@ impl<H: Handler> Connection<H> {
     }
 
     async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
+        // Both outlive the loop's passes, since renewing either takes a lock that all connections share.
+        let (mut shutdown_requested, mut timer) = (pin!(shutdown.requested()), Timer::default());
         loop {
             self.start_next();
             self.frames.pause_large_frames(!self.may_start());
@@ -190,7 +194,7 @@ impl<H: Handler> Connection<H> {
             let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
             tokio::select! {
                 biased;
-                () = shutdown.requested(), if self.is_reading => self.is_reading = false,
+                () = &mut shutdown_requested, if self.is_reading => self.is_reading = false,
                 (outcome, waits) = poll_in_place(&mut self.starting), if self.starting.is_some() => {
                     let (_, trace) = self.starting.take().expect("it was just polled");
                     self.on_started(outcome, waits, trace);
@@ -210,7 +214,7 @@ impl<H: Handler> Connection<H> {
                 }
                 () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
                 frame = self.frames.next(), if may_read => self.on_frame(frame)?,
-                () = sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
+                () = timer.sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
                     let is_late = ends_at == self.login_deadline;
                     return if is_late { Err(CloseReason::LoginTimeout) } else { Ok(()) };
                 }

@@ -3,11 +3,11 @@
 //! The length is untrusted, so a frame is charged to the memory budget as its bytes arrive, not for
 //! its declared length. A frame may arrive slowly, but times out if it stalls.
 
-use std::{io, time::Duration};
+use std::{io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use client::frame::ReadAhead;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, poll_immediate};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     time::{Instant, timeout},
@@ -76,7 +76,7 @@ pub(crate) struct FrameReader<R> {
     /// The body bytes read so far.
     buffer: BytesMut,
     body: Option<Body>,
-    /// The deadline for the next byte of a partial frame.
+    /// The deadline for the next byte of a partial frame, once a read has had to wait for it.
     deadline: Option<Instant>,
     /// The pending memory acquisition, kept so that it holds its queue position.
     pending_permit: Option<BoxFuture<'static, MemoryPermit>>,
@@ -154,9 +154,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let Body { length, permit, .. } = self.body.take().expect("set above, and filled");
         self.prefix.put(&self.buffer[length..]);
         self.buffer.truncate(length);
-        if self.prefix.filled == 0 {
-            self.deadline = None;
-        }
         // Hand over the whole buffer: Produce makes it mutable again, which requires sole
         // ownership.
         Ok(Some(Frame { bytes: std::mem::take(&mut self.buffer).freeze(), permit }))
@@ -164,13 +161,16 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     async fn length(&mut self) -> Result<Option<usize>, FrameError> {
         while self.prefix.filled < LENGTH_BYTES {
-            let reading = self.stream.read(&mut self.prefix.bytes[self.prefix.filled..]);
-            let read = with_deadline(self.deadline, reading).await?;
+            let filled = self.prefix.filled;
+            let reading = self.stream.read(&mut self.prefix.bytes[filled..]);
+            let read = match filled {
+                0 => reading.await?,
+                _ => with_deadline(&mut self.deadline, reading).await?,
+            };
             if read == 0 {
                 return if self.prefix.filled == 0 { Ok(None) } else { Err(FrameError::Truncated) };
             }
             self.prefix.filled += read;
-            self.deadline = Some(Instant::now() + STALL_TIMEOUT);
         }
         let declared = i32::from_be_bytes(self.prefix.bytes);
         match usize::try_from(declared) {
@@ -209,7 +209,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn grow(&mut self, length: usize, granted: usize) {
         let small =
             if self.after_login.is_some() { SMALL_LOGIN_BYTES_MAX } else { SMALL_BYTES_MAX };
-        let Self { budget, buffer, pending_permit, deadline, .. } = self;
+        let Self { budget, buffer, pending_permit, .. } = self;
         let body = self.body.as_mut().expect("a body is being read");
         if self.large_frames_paused && length > small && granted == 0 {
             return std::future::pending().await;
@@ -226,7 +226,6 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             None => pending_permit.get_or_insert_with(|| budget.acquire(step, &body.permit)).await,
         };
         *pending_permit = None;
-        *deadline = Some(Instant::now() + STALL_TIMEOUT);
         body.permit.merge(more);
         body.granted += step;
         if buffer.capacity() < body.granted + LENGTH_BYTES {
@@ -239,9 +238,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Reads up to `limit` bytes. Returns 0 at the end of the stream.
     async fn read(&mut self, limit: usize) -> Result<usize, FrameError> {
         let mut limited = (&mut self.stream).take(limit as u64);
-        let read = with_deadline(self.deadline, limited.read_buf(&mut self.buffer)).await?;
-        self.deadline = Some(Instant::now() + STALL_TIMEOUT);
-        Ok(read)
+        with_deadline(&mut self.deadline, limited.read_buf(&mut self.buffer)).await
     }
 }
 
@@ -263,17 +260,23 @@ impl LengthPrefix {
     }
 }
 
+/// Awaits a read inside a frame. `deadline` carries over to the next call if this one is cancelled. A
+/// read that is ready at once costs no clock read.
 async fn with_deadline(
-    deadline: Option<Instant>,
+    deadline: &mut Option<Instant>,
     reading: impl Future<Output = io::Result<usize>>,
 ) -> Result<usize, FrameError> {
-    match deadline {
-        None => Ok(reading.await?),
-        Some(deadline) => {
-            let left = deadline.saturating_duration_since(Instant::now());
-            Ok(timeout(left, reading).await.map_err(|_| FrameError::Stalled)??)
+    let mut reading = pin!(reading);
+    let read = match poll_immediate(&mut reading).await {
+        Some(read) => read,
+        None => {
+            let now = Instant::now();
+            let left = deadline.get_or_insert(now + STALL_TIMEOUT).saturating_duration_since(now);
+            timeout(left, reading).await.map_err(|_| FrameError::Stalled)?
         }
-    }
+    };
+    *deadline = None;
+    Ok(read?)
 }
 
 #[cfg(test)]

@@ -1,8 +1,13 @@
 //! Shutdown signals.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Poll, Waker},
 };
 
 use tokio::sync::Notify;
@@ -29,15 +34,21 @@ impl Shutdown {
         self.inner.requested.load(Ordering::SeqCst)
     }
 
-    /// Waits until shutdown is requested.
+    /// Waits until shutdown is requested. All connections wait for one signal, so only the first poll
+    /// by a task takes the signal's lock.
     pub(crate) async fn requested(&self) {
-        let woken = self.inner.wake.notified();
-        tokio::pin!(woken);
-        // Register before reading the flag, so that a request between the two is not missed.
-        woken.as_mut().enable();
-        if !self.is_requested() {
-            woken.await;
-        }
+        // Created before the flag is read, so that a request between the two is not missed.
+        let mut woken = pin!(self.inner.wake.notified());
+        let mut registered: Option<Waker> = None;
+        poll_fn(|cx| match &registered {
+            _ if self.is_requested() => Poll::Ready(()),
+            Some(waker) if waker.will_wake(cx.waker()) => Poll::Pending,
+            _ => {
+                registered = Some(cx.waker().clone());
+                woken.as_mut().poll(cx)
+            }
+        })
+        .await;
     }
 }
 
@@ -50,4 +61,24 @@ pub(crate) struct ShutdownPhases {
     pub(crate) draining: Shutdown,
     /// All connections have ended, and the logs are about to be closed.
     pub(crate) closing: Shutdown,
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn request_wakes_the_task_that_polled_last() {
+        let shutdown = Shutdown::default();
+        let signal = shutdown.clone();
+        let mut waiting = Box::pin(async move { signal.requested().await });
+        assert!((&mut waiting).now_or_never().is_none());
+        let task = tokio::spawn(waiting);
+        tokio::task::yield_now().await;
+        shutdown.request();
+        task.await.unwrap();
+        assert!(shutdown.requested().now_or_never().is_some());
+    }
 }
