@@ -12,6 +12,7 @@ mod partition_read;
 mod pass;
 mod read_replica;
 mod throttling;
+mod wait;
 
 use std::{sync::Arc, time::Duration};
 
@@ -124,8 +125,11 @@ async fn fetch(
         follower.is_none().then(|| limit_fetch(broker, context, &mut request)).flatten();
     let limits = Limits::new(broker, &request, isolation);
     // The cap frees the connection of a client that has vanished without closing it.
-    let deadline = Instant::now() + wait_max(&request).min(broker.config.connections_max_idle);
-    let session_context = match begin_session(broker, context, request, follower.is_some()) {
+    let now = Instant::now();
+    let deadline = now + wait_max(&request).min(broker.config.connections_max_idle);
+    let linger_end = (follower.is_some() && !request.topics.is_empty())
+        .then(|| wait::linger_end(broker.config.replica_selector, now));
+    let session_context = match begin_session(broker, context, request, follower.is_some(), now) {
         Ok(session_context) => session_context,
         Err(error) => return (MemoryPermit::default(), error_response(error)),
     };
@@ -142,6 +146,7 @@ async fn fetch(
         follower: follower.map(|it| Follower { sent_after: session_context.sent_after, ..it }),
         served_by,
         rack_brokers,
+        linger_end,
     };
     let pass = fetch.read_until(deadline, waits).await;
     fetch.respond(pass)
@@ -175,6 +180,7 @@ fn begin_session(
     context: &RequestContext,
     request: FetchRequest,
     is_follower: bool,
+    now: Instant,
 ) -> Result<FetchContext, ErrorCode> {
     let by_id = context.api_version >= TOPIC_ID_FROM;
     let topic = |id: TopicId, name: TopicName| {
@@ -210,8 +216,7 @@ fn begin_session(
     };
     let entropy = &broker.env.entropy;
     let new_id = || i32::try_from(entropy.number() >> 33).expect("31 bits");
-    let session_context =
-        broker.replicas.fetch_sessions().new_context(session, Instant::now(), new_id)?;
+    let session_context = broker.replicas.fetch_sessions().new_context(session, now, new_id)?;
     if let Some(limit) = &session_context.session_limit {
         // The fetch is served in full, and the client requests a session again with each fetch.
         debug!(peer = %context.connection.peer, "no fetch session: {limit}");
@@ -249,4 +254,6 @@ struct Fetch<'a> {
     served_by: ServedBy,
     /// The brokers that the consumer should rather read from (KIP-392).
     rack_brokers: Vec<BrokerId>,
+    /// Set if a follower's request has new fetch offsets: see [`wait::linger_end`].
+    linger_end: Option<Instant>,
 }

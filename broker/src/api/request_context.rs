@@ -9,7 +9,7 @@ use ::metadata::config::ClientAttributes;
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
 use super::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
-use crate::{cluster::Requester, network::ConnectionContext, security::Principal};
+use crate::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 
 /// State that handlers keep between the requests of one connection.
 #[derive(Debug, Default)]
@@ -20,6 +20,8 @@ pub(super) struct ConnectionState {
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
     pub(super) mute: PendingMute,
+    /// Reused by each waiting fetch.
+    pub(super) fetch_timer: Mutex<Timer>,
     /// The name and version of the client's library, from its first ApiVersions request with them.
     pub(super) client_software: OnceLock<(String, String)>,
 }

@@ -3,17 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
 use protocol::{
     api::fetch::{FetchResponse, FetchableTopicResponse},
     bug,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use super::{
     Fetch,
     partition_read::{PartitionResult, ReadLimits},
     throttling::{PassThrottles, Throttling},
+    wait::Wakeup,
 };
 use crate::{
     api::current_leaders::add_to_fetch,
@@ -29,10 +29,8 @@ use crate::{
 /// The pause between reads of a fetch that is short of `min_bytes` while appends keep arriving.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long a follower's fetch keeps waiting for records after the high watermark has advanced.
-/// Under steady load the next batch carries the new high watermark; an immediate response would
-/// cost two fetches per batch (KAFKA-9952).
-const HIGH_WATERMARK_LINGER: Duration = Duration::from_millis(2);
+/// The shortest wait, which is the resolution of the timers.
+const WAIT_MIN: Duration = Duration::from_millis(1);
 
 /// A consumer's response may use at most the free response memory divided by this, so that slow
 /// consumers never exhaust the budget.
@@ -88,16 +86,8 @@ impl<'a> Fetch<'a> {
             has_waited = true;
             // Under constant appends, read at most once per `READING_INTERVAL`.
             let wait = if changed { until_admitted.min(READING_INTERVAL) } else { until_admitted };
-            tokio::select! {
-                biased;
-                () = self.broker.shutdown.draining.requested() => {}
-                _in_time = timeout(wait, waiter.woken()) => {}
-                // The high watermark has advanced. Respond soon: if this follower becomes leader
-                // below the minimum ISR, consumers see only up to the high watermark that it has
-                // received.
-                () = waiter.wait_for_high_watermark().then(|()| sleep(HIGH_WATERMARK_LINGER)), if !bug!(ParkedFetchMissesHighWatermark) => {
-                    deadline = Instant::now();
-                }
+            if self.wait(&waiter, parked_at + wait.max(WAIT_MIN)).await == Wakeup::HighWatermark {
+                deadline = parked_at;
             }
             // A wake-up after the deadline is the node's delay, and not the client's request.
             let parked = parked_at.elapsed();
