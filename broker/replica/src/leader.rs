@@ -138,6 +138,27 @@ impl Leader {
         Ok(())
     }
 
+    /// Records a fetch that left a follower's offset unchanged, and was not read.
+    pub(crate) fn update_idle_follower(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        leader_end_offset: Offset,
+        at: Duration,
+    ) {
+        if let Some(follower) = self.followers.get_mut(&broker) {
+            follower.update_idle_fetch_state(broker_epoch, leader_end_offset, at);
+        }
+    }
+
+    /// Whether a follower is an ISR member at `leader_end_offset`, and has reported no stall since.
+    pub(crate) fn is_follower_idle(&self, broker: BrokerId, leader_end_offset: Offset) -> bool {
+        self.isr.contains(&broker)
+            && self.followers.get(&broker).is_some_and(|follower| {
+                follower.log_end_offset == Some(leader_end_offset) && !follower.is_stalled()
+            })
+    }
+
     /// A follower reports that it cannot append at an offset. A report from before its last restart is ignored.
     pub(crate) fn follower_stalled(
         &mut self,

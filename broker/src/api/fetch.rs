@@ -98,11 +98,8 @@ async fn fetch(
         return (MemoryPermit::default(), refuse_follower(request));
     }
     let isolation = FetchIsolation::for_request(replica, request.isolation_level);
-    let follower = (replica >= BrokerId(0)).then_some(Follower {
-        broker: replica,
-        epoch: request.replica_state.replica_epoch,
-        sent_after: None,
-    });
+    let follower = (replica >= BrokerId(0))
+        .then_some(Follower { broker: replica, epoch: request.replica_state.replica_epoch });
     if let Some(follower) = follower {
         waits.is_follower = true;
         record_stalls(broker, follower, &request).await;
@@ -143,13 +140,14 @@ async fn fetch(
         context,
         session_context: &session_context,
         limits,
-        follower: follower.map(|it| Follower { sent_after: session_context.sent_after, ..it }),
+        follower,
         served_by,
         rack_brokers,
         linger_end,
     };
     let pass = fetch.read_until(deadline, waits).await;
-    fetch.respond(pass)
+    let response = pass.and_then(|pass| fetch.respond(pass));
+    response.unwrap_or_else(|error| (MemoryPermit::default(), error_response(error)))
 }
 
 /// The response to a fetch that claims to be a replica's, without ClusterAction. As in Kafka, each

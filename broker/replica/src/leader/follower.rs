@@ -74,6 +74,22 @@ impl Follower {
         self.log_end_offset = Some(offset);
     }
 
+    /// Records a fetch at an unchanged offset, which may be reported late and more than once. It counts
+    /// only at the log end, where it is the same as [`Self::update_fetch_state`] for an ISR member.
+    pub(super) fn update_idle_fetch_state(
+        &mut self,
+        broker_epoch: BrokerEpoch,
+        leader_end_offset: Offset,
+        at: Duration,
+    ) {
+        if (self.broker_epoch, self.log_end_offset) == (broker_epoch, Some(leader_end_offset))
+            && self.last_fetch.is_some_and(|last| last.at < at)
+        {
+            self.caught_up_at = Some(at);
+            self.last_fetch = Some(LastFetch { at, leader_end_offset });
+        }
+    }
+
     /// The controller removed the follower from the ISR or rejected it. Until its next fetch, it
     /// neither holds back the high watermark nor appears in a proposal.
     pub(super) fn on_excluded_from_isr(&mut self) {
@@ -145,6 +161,31 @@ mod tests {
         fetch(&mut follower, 10, 10, 0);
         follower.update_fetch_state(BrokerEpoch(2), Offset(10), Offset(9000), at(50));
         assert!(!follower.is_isr_candidate);
+    }
+
+    #[test]
+    fn last_idle_fetch_has_the_effect_of_all_reads() {
+        let mut read = Follower::default();
+        fetch(&mut read, 5, 5, 0);
+        let mut idle = read;
+        [100, 200, 300].into_iter().for_each(|ms| fetch(&mut read, 5, 5, ms));
+        for ms in [300, 200, 300] {
+            idle.update_idle_fetch_state(BrokerEpoch(1), Offset(5), at(ms));
+        }
+        assert_eq!(idle, read);
+    }
+
+    #[test]
+    fn idle_fetch_counts_only_at_the_log_end_and_in_the_same_broker_epoch() {
+        let mut follower = Follower::default();
+        fetch(&mut follower, 5, 5, 0);
+        follower.on_excluded_from_isr();
+        let before = follower;
+        follower.update_idle_fetch_state(BrokerEpoch(1), Offset(6), at(100));
+        follower.update_idle_fetch_state(BrokerEpoch(0), Offset(5), at(100));
+        assert_eq!(follower, before);
+        follower.update_idle_fetch_state(BrokerEpoch(1), Offset(5), at(100));
+        assert!(!follower.may_rejoin && !follower.is_isr_candidate);
     }
 
     #[test]

@@ -38,6 +38,27 @@ impl Replica {
         }
     }
 
+    /// Whether a follower is in the ISR and at the log end. Until either changes, its fetches change
+    /// only its fetch times, and [`Replica::idle_follower_fetched`] may record them later.
+    #[must_use]
+    pub fn is_follower_idle(&self, broker: BrokerId) -> bool {
+        self.leader().is_ok_and(|leader| leader.is_follower_idle(broker, self.log.log_end_offset))
+    }
+
+    /// Records a fetch that an idle follower sent `at` an earlier time. The caller reports its last
+    /// fetch before an append and before it asks for an ISR change. A fetch that is reported again
+    /// is ignored.
+    pub fn idle_follower_fetched(
+        &mut self,
+        broker: BrokerId,
+        broker_epoch: BrokerEpoch,
+        at: Duration,
+    ) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.update_idle_follower(broker, broker_epoch, self.log.log_end_offset, at);
+        }
+    }
+
     /// A follower reports that it cannot append at an offset, as when its disk is full. Until it makes progress,
     /// [`Replica::isr_change`] treats it as lagging. The high watermark still waits for an ISR member until the
     /// controller has committed the shrink, so a false or late report loses nothing.

@@ -23,7 +23,7 @@ use crate::{
     metrics::Waits,
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
-        partition::{FetchIsolation, Follower, LogReadInfo, Partition, ReadSpec, Records},
+        partition::{FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadSpec, Records},
     },
     security::Operation,
 };
@@ -94,7 +94,7 @@ impl<'a> Fetch<'a> {
         &self,
         requested: &FetchPartition,
         limits: ReadLimits,
-        follower_to_update: Option<Follower>,
+        follower_to_update: Option<FollowerFetch>,
         throttles: &mut PassThrottles<'a>,
         started_at: Instant,
         waits: &mut Waits,

@@ -1,9 +1,12 @@
 //! The passes of a fetch over its partitions, the wait between two passes, and the response.
+//!
+//! With a session, a pass reads only the partitions that are due: see `SessionPartitions`.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use protocol::{
+    ErrorCode,
     api::fetch::{FetchResponse, FetchableTopicResponse},
     bug,
 };
@@ -20,8 +23,8 @@ use crate::{
     metrics::Waits,
     network::MemoryPermit,
     replica_manager::{
-        fetch_session::{FetchKey, FetchPartition, FetchTopic},
-        partition::{FetchWaiter, Follower},
+        fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
+        partition::{FetchWaiter, FollowerFetch, Reader},
     },
     runtime::YieldBudget,
 };
@@ -36,9 +39,11 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// consumers never exhaust the budget.
 const FREE_MEMORY_DIVISOR: usize = 8;
 
-/// The result of one pass over all partitions of the fetch.
+/// The result of one pass over the partitions of the fetch.
 pub(super) struct ReadPass<'a> {
-    results: Vec<(FetchKey, PartitionResult)>,
+    partitions: Cow<'a, [FetchPartition]>,
+    /// In the order of `partitions`.
+    results: Vec<PartitionResult>,
     bytes: usize,
     /// The response memory that the records hold.
     permit: MemoryPermit,
@@ -54,26 +59,30 @@ impl<'a> Fetch<'a> {
         &self,
         mut deadline: Instant,
         waits: &mut Waits,
-    ) -> ReadPass<'a> {
+    ) -> Result<ReadPass<'a>, ErrorCode> {
         // Only the first read updates the follower's position on the leader.
-        let mut follower_to_update = self.follower;
+        let sent_after = self.session_context.sent_after;
+        let mut follower_to_update =
+            self.follower.map(|follower| FollowerFetch { follower, sent_after });
         let (mut has_reread, mut has_waited) = (false, false);
         loop {
-            let mut pass = self.read(follower_to_update.take(), waits).await;
+            let bytes_min = i64::try_from(self.limits.bytes_min).expect("a message's size");
+            let waiter = FetchWaiter::new(bytes_min);
+            let partitions = self.session_context.begin_pass(self.scope(), &waiter)?;
+            let mut pass = self.read(partitions, follower_to_update.take(), waits).await;
             if has_waited && bug!(ParkedFetchOmitsAbortedList) {
-                pass.results.iter_mut().for_each(|(_, read)| read.data.aborted_transactions = None);
+                pass.results.iter_mut().for_each(|read| read.data.aborted_transactions = None);
             }
             let enough = pass.bytes >= self.limits.bytes_min || self.has_unread_records(&pass);
-            if enough || pass.urgent || self.session_context.partitions.is_empty() {
-                return pass;
+            if enough || pass.urgent || self.session_context.is_empty {
+                return Ok(pass);
             }
             let parked_at = Instant::now();
             let left = deadline.saturating_duration_since(parked_at);
             if left.is_zero() || self.broker.shutdown.draining.is_requested() {
-                return pass;
+                return Ok(pass);
             }
-            let missing = self.limits.bytes_min - pass.bytes;
-            let waiter = FetchWaiter::new(i64::try_from(missing).expect("a message's size"));
+            waiter.progress(pass.bytes);
             // An append since the read shows as a different end offset, and triggers another read.
             let changed = self.register_waiter(&waiter, &pass);
             let until_admitted = pass.throttles.retry_after.map_or(left, |pause| pause.min(left));
@@ -96,8 +105,26 @@ impl<'a> Fetch<'a> {
         }
     }
 
-    /// Registers the waiter with each partition. Returns whether a partition has changed since
-    /// `pass` read it.
+    fn reader(&self) -> Reader {
+        Reader {
+            isolation: self.limits.isolation,
+            served_by: self.served_by,
+            follower: self.follower,
+        }
+    }
+
+    fn scope(&self) -> ReadScope {
+        let needs_rights = self.follower.is_none() && self.broker.authorizer.is_enabled();
+        ReadScope {
+            reader: self.reader(),
+            // The authorizer has the ACLs of an image before its index is published.
+            acls_index: needs_rights.then(|| self.broker.cluster.metadata.index()),
+            may_redirect: !self.rack_brokers.is_empty(),
+        }
+    }
+
+    /// Registers the waiter with each partition that `pass` has read. Returns whether one of them has
+    /// changed since.
     fn register_waiter(&self, waiter: &Arc<FetchWaiter>, pass: &ReadPass<'_>) -> bool {
         self.readable(pass).any(|(requested, result)| {
             result.partition.as_ref().is_some_and(|partition| {
@@ -117,8 +144,7 @@ impl<'a> Fetch<'a> {
         &'p self,
         pass: &'p ReadPass<'_>,
     ) -> impl Iterator<Item = (&'p FetchPartition, &'p PartitionResult)> {
-        let results = pass.results.iter().map(|(_, result)| result);
-        let pairs = self.session_context.partitions.iter().zip(results);
+        let pairs = pass.partitions.iter().zip(&pass.results);
         pairs.filter(|(_, result)| result.throttling != Throttling::HeldBack)
     }
 
@@ -128,11 +154,16 @@ impl<'a> Fetch<'a> {
         self.readable(pass).any(|(requested, result)| result.has_unread_records(requested))
     }
 
-    async fn read(&self, follower_to_update: Option<Follower>, waits: &mut Waits) -> ReadPass<'a> {
+    async fn read(
+        &self,
+        partitions: Cow<'a, [FetchPartition]>,
+        follower_to_update: Option<FollowerFetch>,
+        waits: &mut Waits,
+    ) -> ReadPass<'a> {
         let started_at = Instant::now();
-        let results = Vec::with_capacity(self.session_context.partitions.len());
         let mut pass = ReadPass {
-            results,
+            results: Vec::with_capacity(partitions.len()),
+            partitions,
             bytes: 0,
             permit: MemoryPermit::default(),
             urgent: false,
@@ -141,11 +172,11 @@ impl<'a> Fetch<'a> {
         let mut budget = YieldBudget::start();
         let bytes_max = self.limits.bytes_max.min(self.free_bytes() / FREE_MEMORY_DIVISOR);
         let mut authorized = BTreeMap::new();
-        for requested in &self.session_context.partitions {
+        for requested in pass.partitions.iter() {
             budget.maybe_yield().await;
             if let Err(error) = self.authorize(&requested.topic, &mut authorized) {
                 pass.urgent = true;
-                pass.results.push((requested.key(), self.error_result(requested, error)));
+                pass.results.push(self.error_result(requested, error));
                 continue;
             }
             let left = ReadLimits {
@@ -185,7 +216,7 @@ impl<'a> Fetch<'a> {
             // Another pass would have to wait for the throttle again.
             let was_admitted = matches!(result.throttling, Throttling::Admitted(_)) && bytes > 0;
             pass.urgent |= was_admitted || result.redirects();
-            pass.results.push((requested.key(), result));
+            pass.results.push(result);
         }
         pass
     }
@@ -199,23 +230,45 @@ impl<'a> Fetch<'a> {
         }
     }
 
-    pub(super) fn respond(&self, pass: ReadPass<'_>) -> (MemoryPermit, FetchResponse) {
-        let mut sessions = self.broker.replicas.fetch_sessions();
+    /// Stops reading a partition that has nothing to send, until it changes. A preferred read replica
+    /// may appear without such a change, so a consumer that could use one watches no partition.
+    fn watch_if_idle(
+        &self,
+        session: &mut SessionPartitions,
+        requested: &FetchPartition,
+        result: &PartitionResult,
+    ) {
+        if let (Some(partition), Some(offsets)) = (&result.partition, result.offsets)
+            && requested.fetch_offset >= result.readable_end
+            && self.rack_brokers.is_empty()
+        {
+            let seen = (result.readable_end, offsets);
+            session.watch(&requested.key(), |watch| {
+                partition.watch(watch, self.reader(), requested, seen)
+            });
+        }
+    }
+
+    pub(super) fn respond(
+        &self,
+        pass: ReadPass<'_>,
+    ) -> Result<(MemoryPermit, FetchResponse), ErrorCode> {
+        let mut session = self.session_context.session()?;
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
         let mut topic_indexes: BTreeMap<FetchTopic, usize> = BTreeMap::new();
-        for (key, result) in pass.results {
+        for (requested, result) in pass.partitions.iter().zip(pass.results) {
+            let key = requested.key();
             let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
             let (has_records, redirects) = (bytes > 0, result.redirects());
-            if let Some(partition) = result.partition.filter(|_| has_records) {
+            if let Some(partition) = result.partition.as_ref().filter(|_| has_records) {
                 partition.count_sent(bytes, self.follower.is_some());
                 pass.throttles.charge(result.throttling, bytes);
             }
-            let has_changed = sessions.update_response(
-                self.session_context.session_id,
-                &key,
-                result.offsets,
-                has_records,
-            );
+            let mut has_changed = true;
+            if let Some(session) = &mut session {
+                has_changed = session.update_response(&key, result.offsets, has_records);
+                self.watch_if_idle(session, requested, &result);
+            }
             if self.session_context.incremental && !has_changed && !redirects {
                 continue;
             }
@@ -230,13 +283,13 @@ impl<'a> Fetch<'a> {
             });
             topics[topic_index].partitions.push(result.data);
         }
-        drop(sessions);
+        drop(session);
         let mut response = FetchResponse {
             session_id: self.session_context.session_id,
             responses: topics,
             ..FetchResponse::default()
         };
         add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
-        (pass.permit, response)
+        Ok((pass.permit, response))
     }
 }

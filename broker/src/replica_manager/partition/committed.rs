@@ -51,7 +51,8 @@ impl Partition {
     /// Whether this broker is the leader, and its followers' fetches prove that it still was within
     /// the last `at_most`.
     pub(crate) fn was_followed_within(&self, at_most: Duration) -> bool {
-        let state = self.state();
+        let mut state = self.state();
+        state.record_idle_fetches();
         let since = state.age().saturating_sub(at_most);
         let min_insync_replicas = state.replica.effective_min_insync_replicas();
         let leader = state.replica.leader();

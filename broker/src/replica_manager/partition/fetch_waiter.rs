@@ -7,6 +7,8 @@
 //!
 //! A follower's fetch is also notified when the high watermark moves. It then completes soon, even
 //! without `min_bytes`.
+//!
+//! A partition that a session watches reaches that session's waiter through the watch.
 
 use std::sync::{
     Arc, Weak,
@@ -14,6 +16,8 @@ use std::sync::{
 };
 
 use tokio::sync::Notify;
+
+use super::session_watch::{PartitionWatch, Watch};
 
 /// The wakeup state of one waiting fetch. The fetch owns it and partitions hold weak references, so
 /// it is gone once the fetch completes or is cancelled.
@@ -46,17 +50,42 @@ impl FetchWaiter {
         self.high_watermark_moved.notify_one();
     }
 
-    fn progress(&self, bytes: i64) {
+    /// Counts readable bytes.
+    pub(crate) fn progress(&self, bytes: usize) {
+        let bytes = i64::try_from(bytes).expect("a byte count fits in an i64");
         if self.missing_bytes.fetch_sub(bytes, Ordering::AcqRel) <= bytes {
             self.wake.notify_one();
         }
     }
 }
 
-/// The fetches that wait for one partition.
+#[derive(Debug)]
+enum Registration {
+    Fetch(Weak<FetchWaiter>),
+    Session(Arc<Watch>),
+}
+
+impl Registration {
+    fn has_ended(&self) -> bool {
+        match self {
+            Self::Fetch(waiter) => waiter.strong_count() == 0,
+            Self::Session(watch) => watch.is_released(),
+        }
+    }
+
+    /// Reports a change. Returns the waiting fetch; without one, no further change is of interest.
+    fn changed(&self) -> Option<Arc<FetchWaiter>> {
+        match self {
+            Self::Fetch(waiter) => waiter.upgrade(),
+            Self::Session(watch) => watch.mark(),
+        }
+    }
+}
+
+/// The fetches that wait for one partition, and the sessions that watch it.
 #[derive(Debug, Default)]
 pub(crate) struct FetchWaiters {
-    waiters: Vec<Weak<FetchWaiter>>,
+    waiters: Vec<Registration>,
     /// The length at which dropped waiters are purged. This keeps registration cheap, and the list
     /// within twice the number of live waiters.
     purge_at: usize,
@@ -66,20 +95,33 @@ const PURGE_AT_MIN: usize = 16;
 
 impl FetchWaiters {
     pub(crate) fn register(&mut self, waiter: &Arc<FetchWaiter>) {
+        self.push(Registration::Fetch(Arc::downgrade(waiter)));
+    }
+
+    pub(super) fn watch(&mut self, watch: &PartitionWatch) {
+        self.push(Registration::Session(Arc::clone(&watch.0)));
+    }
+
+    fn push(&mut self, registration: Registration) {
         if self.waiters.len() >= self.purge_at.max(PURGE_AT_MIN) {
-            self.waiters.retain(|waiter| waiter.strong_count() > 0);
+            self.waiters.retain(|waiter| !waiter.has_ended());
             self.purge_at = self.waiters.len() * 2;
         }
-        self.waiters.push(Arc::downgrade(waiter));
+        self.waiters.push(registration);
+    }
+
+    fn notify(&mut self, notify: impl Fn(&FetchWaiter)) {
+        self.waiters.retain(|waiter| waiter.changed().inspect(|waiter| notify(waiter)).is_some());
     }
 
     /// Counts newly readable bytes towards each waiter.
     pub(crate) fn progress(&mut self, bytes: usize) {
-        let bytes = i64::try_from(bytes).expect("a byte count fits in an i64");
-        self.waiters.retain(|waiter| {
-            let waiter = waiter.upgrade();
-            waiter.as_ref().inspect(|waiter| waiter.progress(bytes)).is_some()
-        });
+        self.notify(|waiter| waiter.progress(bytes));
+    }
+
+    /// Makes the sessions read the partition in their next pass, after a change that completes no fetch.
+    pub(super) fn mark_changed(&mut self) {
+        self.notify(|_| {});
     }
 
     /// Like [`FetchWaiters::progress`]. If the byte count is unknown, every waiter reads again.
@@ -92,14 +134,12 @@ impl FetchWaiters {
 
     /// Notifies the waiters that the high watermark moved. They stay registered.
     pub(crate) fn notify_high_watermark(&mut self) {
-        self.waiters.retain(|waiter| {
-            waiter.upgrade().inspect(|waiter| waiter.notify_high_watermark()).is_some()
-        });
+        self.notify(FetchWaiter::notify_high_watermark);
     }
 
     /// Wakes and removes all waiters, after a change that each must see at once.
     pub(crate) fn wake_all(&mut self) {
-        for waiter in self.waiters.drain(..).filter_map(|waiter| waiter.upgrade()) {
+        for waiter in self.waiters.drain(..).filter_map(|waiter| waiter.changed()) {
             waiter.wake.notify_one();
         }
     }
@@ -110,6 +150,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+    use crate::replica_manager::partition::SessionWatcher;
 
     #[test]
     fn waiter_wakes_when_min_bytes_is_reached() {
@@ -119,6 +160,22 @@ mod tests {
         assert!(waiter.woken().now_or_never().is_none());
         waiters.progress(1);
         assert!(waiter.woken().now_or_never().is_some());
+    }
+
+    #[test]
+    fn watch_counts_bytes_for_the_current_fetch_and_is_removed_without_one() {
+        let (mut waiters, session) = (FetchWaiters::default(), Arc::<SessionWatcher>::default());
+        let (watch, waiter) = (session.watch(7), FetchWaiter::new(10));
+        waiters.watch(&watch);
+        assert!(session.take_changed(&waiter).is_empty());
+        waiters.progress(9);
+        assert!(waiter.woken().now_or_never().is_none());
+        waiters.progress(1);
+        assert!(waiter.woken().now_or_never().is_some());
+        drop(waiter);
+        waiters.progress(1);
+        assert!(waiters.waiters.is_empty(), "an abandoned session costs appends nothing");
+        assert_eq!(session.take_changed(&FetchWaiter::new(1)), [7]);
     }
 
     #[test]

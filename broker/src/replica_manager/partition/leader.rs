@@ -15,6 +15,12 @@ use crate::runtime::observer::Event;
 pub(crate) struct Follower {
     pub(crate) broker: BrokerId,
     pub(crate) epoch: BrokerEpoch,
+}
+
+/// One Fetch request of a follower.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FollowerFetch {
+    pub(crate) follower: Follower,
     /// A time after which the follower certainly sent the request.
     pub(crate) sent_after: Option<Instant>,
 }
@@ -30,6 +36,7 @@ impl Partition {
     /// pending.
     pub(crate) fn propose_isr(&self, lag_time_max: Duration) -> Option<IsrProposal> {
         let mut state = self.state();
+        state.record_idle_fetches();
         let now = state.age();
         let advance = state.replica.expire_isr_candidates(now, lag_time_max);
         state.on_external_advance(advance);
@@ -75,11 +82,12 @@ impl Partition {
     /// Records a follower's fetch offset. Returns whether the follower may now join the ISR.
     pub(super) fn update_follower_fetch_state(
         state: &mut super::PartitionState,
-        follower: Follower,
+        fetch: FollowerFetch,
         fetch_offset: protocol::Offset,
     ) -> Result<bool, ErrorCode> {
+        state.record_idle_fetches();
         let now = state.age();
-        let Follower { broker, epoch, sent_after } = follower;
+        let FollowerFetch { follower: Follower { broker, epoch }, sent_after } = fetch;
         let advance = state.replica.follower_fetched(broker, epoch, fetch_offset, now)?;
         if let Some(sent_after) = sent_after.and_then(|at| now.checked_sub(at.elapsed())) {
             state.replica.follower_confirmed(broker, sent_after);

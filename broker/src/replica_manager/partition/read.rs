@@ -8,7 +8,7 @@ use replica::{ReadUpTo, Role};
 use storage::Slice;
 use tokio::time::{Instant, sleep};
 
-use super::{FetchWaiter, Follower, LocatedRecords, Partition, PartitionState};
+use super::{FetchWaiter, FollowerFetch, LocatedRecords, Partition, PartitionState};
 use crate::{
     replica_manager::{fetch_session::CachedOffsets, served_by::ServedBy},
     runtime::{blocking, observer::Event},
@@ -22,7 +22,7 @@ const COMMIT_WAIT_MAX: Duration = Duration::from_millis(200);
 
 impl ServedBy {
     /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
-    fn check(self, state: &PartitionState) -> Result<(), ErrorCode> {
+    pub(super) fn check(self, state: &PartitionState) -> Result<(), ErrorCode> {
         match (state.replica.leader(), self) {
             (Err(ErrorCode::NotLeaderOrFollower), Self::AnyReplica) if state.is_in_use() => Ok(()),
             (_, Self::InSyncReplica) if is_in_sync_follower(state) => Ok(()),
@@ -78,7 +78,7 @@ pub(crate) struct ReadSpec {
     pub(crate) isolation: FetchIsolation,
     pub(crate) served_by: ServedBy,
     /// The follower that sent the fetch, whose fetch offset acknowledges the records before it.
-    pub(crate) follower: Option<Follower>,
+    pub(crate) follower: Option<FollowerFetch>,
     /// The follower's log start offset.
     pub(crate) log_start_offset: Offset,
     pub(crate) current_leader_epoch: LeaderEpoch,
@@ -160,13 +160,8 @@ impl Partition {
                 bounds.up_to = bounds.log_end_offset;
             }
         }
-        let offsets = CachedOffsets {
-            high_watermark: bounds.high_watermark,
-            last_stable_offset: bounds.last_stable_offset,
-            log_start_offset: bounds.log_start_offset,
-        };
         let mut read = LogReadInfo {
-            offsets,
+            offsets: CachedOffsets::of(&bounds),
             readable_end: bounds.up_to,
             diverging: None,
             may_join_isr: false,
@@ -284,12 +279,7 @@ impl Partition {
         if is_replica && bounds.high_watermark > known_high_watermark {
             waiter.notify_high_watermark();
         }
-        let waiters = match isolation {
-            FetchIsolation::LogEnd => &mut state.followers,
-            FetchIsolation::ReadUncommitted => &mut state.consumers,
-            FetchIsolation::ReadCommitted => &mut state.stable_consumers,
-        };
-        waiters.register(waiter);
+        state.fetch_waiters(isolation).register(waiter);
         false
     }
 

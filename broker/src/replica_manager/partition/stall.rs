@@ -31,8 +31,10 @@ impl Partition {
     /// As a leader: records a follower's stall.
     pub(crate) fn follower_stalled(&self, follower: Follower, stall: Stall) {
         let mut state = self.state();
-        let (Follower { broker, epoch, .. }, Stall { leader_epoch, offset }) = (follower, stall);
+        let (Follower { broker, epoch }, Stall { leader_epoch, offset }) = (follower, stall);
         let advance = state.replica.follower_stalled(broker, epoch, leader_epoch, offset);
+        // Only a read clears the stall.
+        state.followers.mark_changed();
         state.on_external_advance(advance);
     }
 }

@@ -17,8 +17,9 @@ use storage::{AbortedTxn, DeletionJob, Log, LogConfig, RollJob, SyncJob, read_ma
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    ReplicaObserver, ack_queue::AckQueue, fetch_waiter::FetchWaiters,
-    queued_appends::QueuedAppends, uncommitted_batches::UncommittedBatches,
+    FetchIsolation, ReplicaObserver, ack_queue::AckQueue, fetch_waiter::FetchWaiters,
+    queued_appends::QueuedAppends, session_watch::IdleFollowers,
+    uncommitted_batches::UncommittedBatches,
 };
 use crate::runtime::observer::Event;
 
@@ -40,8 +41,9 @@ pub(crate) struct PartitionState {
     pub(super) stable_consumers: FetchWaiters,
     /// Follower fetches, which wait for appends and for a higher high watermark.
     pub(super) followers: FetchWaiters,
+    pub(super) idle_followers: IdleFollowers,
     uncommitted: UncommittedBatches,
-    opened_at: Instant,
+    pub(super) opened_at: Instant,
     observed_high_watermark: Offset,
     observed_last_stable_offset: Offset,
     /// On a follower: the high watermark in the leader's latest response.
@@ -95,6 +97,7 @@ impl PartitionState {
             consumers: FetchWaiters::default(),
             stable_consumers: FetchWaiters::default(),
             followers: FetchWaiters::default(),
+            idle_followers: IdleFollowers::new(),
             uncommitted: UncommittedBatches::default(),
             opened_at: Instant::now(),
             sync_ended: Arc::default(),
@@ -137,6 +140,7 @@ impl PartitionState {
         marker: Option<EndTransactionMarker>,
         now: Timestamp,
     ) -> Result<(), storage::Error> {
+        self.record_idle_fetches();
         let producers = self.replica.producers();
         self.log.append(batch, header, now, || producers.entries().collect())?;
         let appended = self.replica.appended(header, marker);
@@ -218,6 +222,7 @@ impl PartitionState {
             Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
         };
         self.observer.emit(&Event::Truncating { from });
+        self.mark_changed();
         self.log.begin_truncation()
     }
 
@@ -232,6 +237,7 @@ impl PartitionState {
         }
         self.emit_high_watermark();
         self.observed_last_stable_offset = self.replica.last_stable_offset();
+        self.mark_changed();
     }
 
     /// Advances the log start offset to a committed offset. Followers learn it from their next
@@ -252,6 +258,7 @@ impl PartitionState {
         }
         self.observer.emit(&Event::LogStartMoved { log_start_offset });
         let advance = self.replica.log_start_moved(log_start_offset);
+        self.mark_changed();
         self.complete_delayed_requests(advance);
     }
 
@@ -340,12 +347,14 @@ impl PartitionState {
     pub(super) fn assign(&mut self, assignment: &Assignment) -> bool {
         let (partition_epoch, leader_epoch) =
             (self.replica.partition_epoch(), self.replica.leader_epoch());
+        self.record_idle_fetches();
         let assigned = self.replica.assign(assignment, self.age());
         if self.replica.partition_epoch() == partition_epoch {
             return false;
         }
         self.assignment = Some(assignment.clone());
         self.observer.emit(&Event::Assigned(assignment));
+        self.mark_changed();
         if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
             self.log.assign_epoch(leader_epoch, start_offset);
         }
@@ -425,6 +434,22 @@ impl PartitionState {
         self.sync_ended.notify_waiters();
     }
 
+    pub(super) fn fetch_waiters(&mut self, isolation: FetchIsolation) -> &mut FetchWaiters {
+        match isolation {
+            FetchIsolation::LogEnd => &mut self.followers,
+            FetchIsolation::ReadUncommitted => &mut self.consumers,
+            FetchIsolation::ReadCommitted => &mut self.stable_consumers,
+        }
+    }
+
+    /// Reports a change other than new records to the fetch sessions, which read only the partitions
+    /// that report one.
+    fn mark_changed(&mut self) {
+        self.consumers.mark_changed();
+        self.stable_consumers.mark_changed();
+        self.followers.mark_changed();
+    }
+
     fn wake_all_fetches(&mut self) {
         self.consumers.wake_all();
         self.stable_consumers.wake_all();
@@ -460,6 +485,8 @@ impl PartitionState {
             // The same bytes became stable only if no transaction was or is in the way.
             let is_same_range = (stable_before, last_stable_offset) == (before, high_watermark);
             self.stable_consumers.progress_or_wake(bytes.filter(|_| is_same_range));
+        } else {
+            self.stable_consumers.mark_changed();
         }
         self.followers.notify_high_watermark();
     }
