@@ -8,6 +8,7 @@
 //! work: `maintenance_lock`, then `roll_lock`.
 
 mod ack_queue;
+mod changed_partitions;
 mod cleaning;
 mod committed;
 mod description;
@@ -56,6 +57,7 @@ use tokio::time::Instant;
 use tracing::error;
 
 pub(crate) use ack_queue::PendingAck;
+pub(crate) use changed_partitions::ChangedPartitions;
 pub(crate) use cleaning::CleaningStep;
 pub(crate) use committed::CommitState;
 pub(crate) use fetch_waiter::FetchWaiter;

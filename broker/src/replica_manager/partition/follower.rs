@@ -12,7 +12,8 @@ use tokio::time::Instant;
 use tracing::error;
 
 use super::{
-    FetchedBatches, Partition, PartitionState, fetched_batches::first_base_offset, log_offsets,
+    ChangedPartitions, FetchedBatches, Partition, PartitionState,
+    fetched_batches::first_base_offset, log_offsets,
 };
 use crate::replica_manager::log_dirs::DiskSpaceState;
 
@@ -47,12 +48,18 @@ pub(crate) enum FetchOutcome {
 }
 
 impl Partition {
-    /// The parameters of the next fetch from `leader`.
-    pub(crate) fn follower_fetch(&self, leader: BrokerId) -> Result<FollowerFetch, FetchBlocked> {
+    /// The parameters of the next fetch from `leader`. The partition is marked in `changed` when
+    /// anything but a fetch response or a sync may have changed the result.
+    pub(crate) fn follower_fetch(
+        &self,
+        leader: BrokerId,
+        changed: &Arc<ChangedPartitions>,
+    ) -> Result<FollowerFetch, FetchBlocked> {
         let mut state = self.state();
         if self.log_dir.is_offline() {
             state.take_offline();
         }
+        state.fetchers.register(changed);
         if state.log.is_truncating() && !state.is_offline() {
             return Err(FetchBlocked::WaitingForDisk);
         }

@@ -17,11 +17,11 @@ use storage::{AbortedTxn, DeletionJob, Log, LogConfig, RollJob, SyncJob, read_ma
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    FetchIsolation, ReplicaObserver, ack_queue::AckQueue, fetch_waiter::FetchWaiters,
-    queued_appends::QueuedAppends, session_watch::IdleFollowers,
+    FetchIsolation, ReplicaObserver, ack_queue::AckQueue, changed_partitions::Fetchers,
+    fetch_waiter::FetchWaiters, queued_appends::QueuedAppends, session_watch::IdleFollowers,
     uncommitted_batches::UncommittedBatches,
 };
-use crate::runtime::observer::Event;
+use crate::runtime::observer::{Event, ReplicaId};
 
 #[derive(Debug)]
 pub(crate) struct PartitionState {
@@ -42,6 +42,7 @@ pub(crate) struct PartitionState {
     /// Follower fetches, which wait for appends and for a higher high watermark.
     pub(super) followers: FetchWaiters,
     pub(super) idle_followers: IdleFollowers,
+    pub(super) fetchers: Fetchers,
     uncommitted: UncommittedBatches,
     pub(super) opened_at: Instant,
     observed_high_watermark: Offset,
@@ -98,6 +99,7 @@ impl PartitionState {
             stable_consumers: FetchWaiters::default(),
             followers: FetchWaiters::default(),
             idle_followers: IdleFollowers::new(),
+            fetchers: Fetchers::default(),
             uncommitted: UncommittedBatches::default(),
             opened_at: Instant::now(),
             sync_ended: Arc::default(),
@@ -374,6 +376,7 @@ impl PartitionState {
         self.log.set_config(log_config(&config, self.jitter_seed));
         let advance = self.replica.update_config(replica_config(&config));
         self.config = config;
+        self.mark_changed();
         self.complete_delayed_requests(advance);
     }
 
@@ -430,6 +433,7 @@ impl PartitionState {
         self.replica.mark_offline();
         self.queued.clear();
         self.acks.fail(error);
+        self.mark_changed();
         self.wake_all_fetches();
         self.sync_ended.notify_waiters();
     }
@@ -442,12 +446,14 @@ impl PartitionState {
         }
     }
 
-    /// Reports a change other than new records to the fetch sessions, which read only the partitions
-    /// that report one.
+    /// Reports a change other than new records to the fetch sessions and the replica fetchers, which
+    /// look only at the partitions that report one.
     fn mark_changed(&mut self) {
         self.consumers.mark_changed();
         self.stable_consumers.mark_changed();
         self.followers.mark_changed();
+        let ReplicaId { topic, partition, .. } = self.observer.replica_id;
+        self.fetchers.mark((topic, partition));
     }
 
     fn wake_all_fetches(&mut self) {

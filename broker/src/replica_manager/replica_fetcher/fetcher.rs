@@ -7,6 +7,9 @@
 //! closes its connection. It never cancels two in a row, or the existing partitions would starve
 //! while many topics are created. The fetch after a cancelled one therefore does not wait.
 //!
+//! Before each request, the fetcher checks only the partitions that were in the last response, that
+//! have reported a change, or that wait for a retry.
+//!
 //! A partition that cannot append or sync its fetched records is reported as stalled in the next
 //! request, and again after each retry. A leader that does not know the field falls back on
 //! `replica.lag.time.max.ms`.
@@ -23,7 +26,7 @@ use protocol::{
     api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
 };
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, warn};
+use tracing::{debug, trace, warn};
 
 use super::{
     FetcherContext, Key,
@@ -59,6 +62,10 @@ pub(super) struct ReplicaFetcher {
     partitions: Arc<FetcherPartitions>,
     connection: Option<Connection>,
     session: FetchSessionHandler,
+    /// The partitions in the session.
+    fetchable: BTreeMap<Key, Arc<Partition>>,
+    /// The partitions to check before the next request, besides those that report a change.
+    to_check: BTreeSet<Key>,
     /// Whether the last fetch was cancelled because a partition was added.
     was_cancelled: bool,
     /// When the last throttled fetch ended.
@@ -97,7 +104,13 @@ impl PartitionBackoff {
     }
 }
 
-type Fetchable = BTreeMap<Key, (Arc<Partition>, FollowerFetch)>;
+/// The result of checking a partition before a request.
+enum Readiness {
+    Fetchable(FollowerFetch),
+    RetryAt(Instant),
+    /// The partition reports it if that changes.
+    NotFollowing,
+}
 
 impl ReplicaFetcher {
     pub(super) fn new(
@@ -109,6 +122,9 @@ impl ReplicaFetcher {
         Self {
             context,
             leader,
+            fetchable: BTreeMap::new(),
+            // After a panic, this fetcher replaces one that has taken the changes.
+            to_check: partitions.keys(),
             partitions,
             connection,
             session,
@@ -128,8 +144,8 @@ impl ReplicaFetcher {
             for (key, fetched, outcome) in self.pending.finished().await {
                 self.handle_outcome(key, fetched, outcome);
             }
-            let (fetchable, next_retry) = self.fetchable_partitions();
-            let is_idle = fetchable.is_empty() && self.stalls.is_empty();
+            let next_retry = self.update_session();
+            let is_idle = self.fetchable.is_empty() && self.stalls.is_empty();
             if is_idle && next_retry.is_none() {
                 // The session's id is kept, so that the next fetch frees its slot on the leader.
                 self.disconnect();
@@ -140,21 +156,16 @@ impl ReplicaFetcher {
                 let _added =
                     timeout(pause.unwrap_or_default(), self.partitions.wait_for_added()).await;
             } else if let Lane::Throttled(kind) = self.partitions.lane() {
-                self.fetch_throttled(kind, &fetchable, next_retry).await;
+                self.fetch_throttled(kind, next_retry).await;
             } else {
-                self.fetch(&fetchable, next_retry, usize::MAX).await;
+                self.fetch(next_retry, usize::MAX).await;
             }
         }
     }
 
     /// Sends a fetch if the throttle admits one, and otherwise pauses. The leader's session rotates
     /// the partitions, so that they share the small responses.
-    async fn fetch_throttled(
-        &mut self,
-        kind: ThrottleKind,
-        fetchable: &Fetchable,
-        next_retry: Option<Instant>,
-    ) {
+    async fn fetch_throttled(&mut self, kind: ThrottleKind, next_retry: Option<Instant>) {
         let throttles = Arc::clone(&self.context.throttles);
         let is_probe_due = kind == ThrottleKind::Reassignment
             && self.throttled_fetch_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
@@ -164,45 +175,55 @@ impl ReplicaFetcher {
             Err(_) if is_probe_due => 0,
             Err(pause) => return sleep(*pause).await,
         };
-        self.fetch(fetchable, next_retry, bytes_max).await;
+        self.fetch(next_retry, bytes_max).await;
         self.throttled_fetch_at = Some(Instant::now());
     }
 
-    /// The partitions to fetch now, and the earliest time at which a delayed partition is retried.
-    fn fetchable_partitions(&mut self) -> (Fetchable, Option<Instant>) {
-        let now = Instant::now();
-        let (mut fetchable, mut retry_times) = (Fetchable::new(), Vec::new());
-        let partitions = self.partitions.all();
-        if self.delayed.len() > partitions.len() {
-            self.delayed.clear(); // Mostly entries of removed partitions.
-        }
-        for (key, partition) in partitions {
-            if self.pending.contains(&key) {
-                retry_times.push(now + BACKOFF_MIN);
-                continue;
-            }
-            let fetch = match partition.follower_fetch(self.leader) {
-                Ok(fetch) => fetch,
-                Err(FetchBlocked::WaitingForDisk) => {
-                    partition.maybe_request_sync();
-                    if let Some(stall) = partition.sync_stall() {
-                        self.report_sync_stall(key, stall, now);
-                    }
-                    retry_times.push(now + BACKOFF_MIN);
+    /// Checks the partitions that may have changed. Returns the earliest time at which a delayed one is
+    /// retried.
+    fn update_session(&mut self) -> Option<Instant> {
+        let (now, mut next_retry) = (Instant::now(), None::<Instant>);
+        let changed = self.partitions.take_changed(std::mem::take(&mut self.to_check));
+        trace!(leader = %self.leader, count = changed.len(), "checking partitions before a fetch");
+        for (key, partition) in changed {
+            match partition.map(|partition| (self.check(key, &partition, now), partition)) {
+                Some((Readiness::Fetchable(fetch), partition)) => {
+                    self.session.set(key, fetch);
+                    self.fetchable.insert(key, partition);
                     continue;
                 }
-                Err(FetchBlocked::NotFollowing) => continue,
-            };
-            match self.delayed.get(&key) {
-                Some(backoff) if backoff.is_active(fetch.position.leader_epoch, now) => {
-                    retry_times.push(backoff.until)
+                Some((Readiness::RetryAt(at), _)) => {
+                    self.to_check.insert(key);
+                    next_retry = Some(next_retry.map_or(at, |other| other.min(at)));
                 }
-                _ => {
-                    fetchable.insert(key, (partition, fetch));
-                }
+                Some((Readiness::NotFollowing, _)) | None => drop(self.delayed.remove(&key)),
             }
+            self.session.remove(key);
+            self.fetchable.remove(&key);
         }
-        (fetchable, retry_times.into_iter().min())
+        next_retry
+    }
+
+    fn check(&mut self, key: Key, partition: &Arc<Partition>, now: Instant) -> Readiness {
+        if self.pending.contains(&key) {
+            return Readiness::RetryAt(now + BACKOFF_MIN);
+        }
+        match partition.follower_fetch(self.leader, self.partitions.changed()) {
+            Ok(fetch) => match self.delayed.get(&key) {
+                Some(backoff) if backoff.is_active(fetch.position.leader_epoch, now) => {
+                    Readiness::RetryAt(backoff.until)
+                }
+                _ => Readiness::Fetchable(fetch),
+            },
+            Err(FetchBlocked::WaitingForDisk) => {
+                partition.maybe_request_sync();
+                if let Some(stall) = partition.sync_stall() {
+                    self.report_sync_stall(key, stall, now);
+                }
+                Readiness::RetryAt(now + BACKOFF_MIN)
+            }
+            Err(FetchBlocked::NotFollowing) => Readiness::NotFollowing,
+        }
     }
 
     /// Reports a sync that found the disk full, at the pace of the partition's backoff.
@@ -215,13 +236,8 @@ impl ReplicaFetcher {
     }
 
     /// Sends one fetch for at most `bytes_max`, and processes its response.
-    async fn fetch(
-        &mut self,
-        fetchable: &Fetchable,
-        next_retry: Option<Instant>,
-        bytes_max: usize,
-    ) {
-        let request = self.build_request(fetchable, next_retry, bytes_max);
+    async fn fetch(&mut self, next_retry: Option<Instant>, bytes_max: usize) {
+        let request = self.build_request(next_retry, bytes_max);
         let partitions = Arc::clone(&self.partitions);
         let may_cancel = !std::mem::take(&mut self.was_cancelled);
         let result = tokio::select! {
@@ -247,7 +263,7 @@ impl ReplicaFetcher {
             Ok(responses) => {
                 self.failures = 0;
                 self.warnings.end();
-                self.process_response(fetchable, responses).await;
+                self.process_response(responses).await;
             }
             Err(reason) => {
                 if self.warnings.are_due() {
@@ -262,12 +278,7 @@ impl ReplicaFetcher {
         }
     }
 
-    fn build_request(
-        &mut self,
-        fetchable: &Fetchable,
-        next_retry: Option<Instant>,
-        bytes_max: usize,
-    ) -> FetchRequest {
+    fn build_request(&mut self, next_retry: Option<Instant>, bytes_max: usize) -> FetchRequest {
         let config = &self.context.config;
         let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
         // Shorten the long poll, so that idle partitions do not postpone the retry of a delayed
@@ -294,8 +305,7 @@ impl ReplicaFetcher {
             stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
             ..FetchRequest::default()
         };
-        let fetches = fetchable.iter().map(|(key, (_, fetch))| (*key, *fetch)).collect();
-        self.session.build_request(fetches, bytes(config.replica_fetch_bytes_max), &mut request);
+        self.session.build_request(bytes(config.replica_fetch_bytes_max), &mut request);
         request
     }
 
@@ -345,27 +355,22 @@ impl ReplicaFetcher {
 
     /// Appends or truncates for each partition in a response, then waits for the syncs that the
     /// next fetch depends on.
-    async fn process_response(
-        &mut self,
-        fetchable: &Fetchable,
-        responses: Vec<(Key, FollowerFetch, PartitionData)>,
-    ) {
+    async fn process_response(&mut self, responses: Vec<(Key, FollowerFetch, PartitionData)>) {
         let mut unsynced = Vec::new();
         let mut budget = YieldBudget::start();
-        let mut seen = BTreeSet::new();
         for (key, requested, data) in responses {
-            let Some((partition, _)) = fetchable.get(&key) else { continue };
-            if !seen.insert(key) {
+            let Some(partition) = self.fetchable.get(&key).cloned() else { continue };
+            if !self.to_check.insert(key) {
                 continue; // Ignore a partition that the response repeats.
             }
             budget.maybe_yield().await;
             let fetched = PendingFetch {
-                partition: Arc::clone(partition),
+                partition: Arc::clone(&partition),
                 leader_epoch: requested.position.leader_epoch,
                 response: ResponseSummary::of(&data),
             };
             let now = self.context.clock.now();
-            let write = Self::process_partition(Arc::clone(partition), requested, data, now);
+            let write = Self::process_partition(partition, requested, data, now);
             if let Some((fetched, outcome)) = self.pending.run(key, fetched, Box::pin(write)).await
             {
                 unsynced.extend(self.handle_outcome(key, fetched, outcome));
@@ -387,6 +392,7 @@ impl ReplicaFetcher {
         outcome: FetchOutcome,
     ) -> Option<Arc<Partition>> {
         let PendingFetch { partition, leader_epoch, response } = fetched;
+        self.to_check.insert(key);
         if let Some(response) = response {
             self.partitions.record_response(key, leader_epoch, response, &self.context.throttles);
         }

@@ -4,7 +4,7 @@
 //! therefore has one fetch in flight, on which the leader's view of its followers relies.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -17,7 +17,7 @@ use super::{
     lane::{CatchUpProgress, Lane, LanePolicy},
 };
 use crate::replica_manager::{
-    partition::Partition,
+    partition::{ChangedPartitions, Partition},
     throttle::{ProduceMeter, Side, ThrottleKind, Throttles},
 };
 
@@ -27,6 +27,8 @@ pub(super) struct LeaderPartitions {
     entries: Mutex<BTreeMap<Key, Entry>>,
     /// By lane.
     added: [Notify; Lane::COUNT],
+    /// By lane.
+    changed: [Arc<ChangedPartitions>; Lane::COUNT],
 }
 
 #[derive(Debug)]
@@ -48,7 +50,11 @@ impl LeaderPartitions {
         for (partition, leader_epoch, policy) in added {
             let (progress, meter) = (CatchUpProgress::default(), ProduceMeter::default());
             let (key, lane) = (partition.key(), policy.lane(&progress));
-            entries.insert(key, Entry { partition, leader_epoch, lane, policy, progress, meter });
+            let entry = Entry { partition, leader_epoch, lane, policy, progress, meter };
+            if let Some(replaced) = entries.insert(key, entry) {
+                self.mark(replaced.lane, key);
+            }
+            self.mark(lane, key);
             woken[lane.index()] = true;
         }
         self.wake(woken);
@@ -56,18 +62,25 @@ impl LeaderPartitions {
 
     /// Updates the policy of a partition within its leader epoch.
     pub(super) fn set_policy(&self, key: Key, policy: LanePolicy) {
-        if let Some(entry) = self.entries().get_mut(&key) {
+        if let Some(entry) = self.entries().get_mut(&key).filter(|entry| entry.policy != policy) {
             if entry.policy.is_in_isr && !policy.is_in_isr {
                 entry.progress = CatchUpProgress::default();
             }
             entry.policy = policy;
+            self.mark(entry.lane, key);
         }
     }
 
     /// Removes a partition. A fetch in flight may still return data for it, which is then
     /// discarded.
     pub(super) fn remove(&self, key: Key) {
-        self.entries().remove(&key);
+        if let Some(removed) = self.entries().remove(&key) {
+            self.mark(removed.lane, key);
+        }
+    }
+
+    fn mark(&self, lane: Lane, key: Key) {
+        self.changed[lane.index()].mark(key);
     }
 
     /// Called with the entries locked, so that a fetcher that sees an addition clears its wakeup.
@@ -101,7 +114,7 @@ impl ResponseSummary {
     }
 }
 
-/// One fetcher's view of its leader's partitions, read before each fetch.
+/// One fetcher's view of its leader's partitions.
 #[derive(Debug)]
 pub(super) struct FetcherPartitions {
     shared: Arc<LeaderPartitions>,
@@ -117,22 +130,40 @@ impl FetcherPartitions {
         self.lane
     }
 
-    /// The current partitions, after handing over those that belong to another lane now. Clears
-    /// the pending wakeup, since the result includes all additions.
-    pub(super) fn all(&self) -> Vec<(Key, Arc<Partition>)> {
+    /// The set in which partitions report their changes to this fetcher.
+    pub(super) fn changed(&self) -> &Arc<ChangedPartitions> {
+        &self.shared.changed[self.lane.index()]
+    }
+
+    /// The keys of all partitions of the leader.
+    pub(super) fn keys(&self) -> BTreeSet<Key> {
+        self.shared.entries().keys().copied().collect()
+    }
+
+    /// Looks up `keys` and the partitions that have changed since the last call, after handing over
+    /// those that belong to another lane now. A partition is `None` if it is not this fetcher's.
+    /// Clears the pending wakeup, since the result includes all additions.
+    pub(super) fn take_changed(
+        &self,
+        mut keys: BTreeSet<Key>,
+    ) -> Vec<(Key, Option<Arc<Partition>>)> {
         let mut entries = self.shared.entries();
         let _cleared = self.wait_for_added().now_or_never();
-        let (mut kept, mut woken) = (Vec::with_capacity(entries.len()), [false; Lane::COUNT]);
-        for (key, entry) in entries.iter_mut().filter(|(_, entry)| entry.lane == self.lane) {
+        keys.extend(self.changed().take());
+        let mut woken = [false; Lane::COUNT];
+        let mut look_up = |key| {
+            let entry = entries.get_mut(&key).filter(|entry| entry.lane == self.lane)?;
             entry.lane = entry.policy.lane(&entry.progress);
-            if entry.lane == self.lane {
-                kept.push((*key, Arc::clone(&entry.partition)));
-            } else {
+            if entry.lane != self.lane {
+                self.shared.mark(entry.lane, key);
                 woken[entry.lane.index()] = true;
+                return None;
             }
-        }
+            Some(Arc::clone(&entry.partition))
+        };
+        let changed = keys.into_iter().map(|key| (key, look_up(key))).collect();
         self.shared.wake(woken);
-        kept
+        changed
     }
 
     /// Records a response of `leader_epoch` that was applied, and charges it to its throttle.
@@ -157,6 +188,7 @@ impl FetcherPartitions {
         if !entry.policy.is_in_isr && entry.leader_epoch == leader_epoch {
             let log_end_offset = entry.partition.state().replica.log().log_end_offset;
             entry.progress.record(response.high_watermark, log_end_offset);
+            self.shared.mark(entry.lane, key);
         }
     }
 
@@ -168,7 +200,7 @@ impl FetcherPartitions {
     }
 
     /// Waits until a partition is added after the last call of this method or
-    /// [`FetcherPartitions::all`].
+    /// [`FetcherPartitions::take_changed`].
     pub(super) async fn wait_for_added(&self) {
         self.shared.added[self.lane.index()].notified().await;
     }

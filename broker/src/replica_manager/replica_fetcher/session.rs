@@ -4,7 +4,7 @@
 //! This is a state machine without I/O. It assumes one request at a time: each gets a response, or
 //! is declared lost, before the next.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
     ErrorCode, PartitionIndex, TopicId,
@@ -25,36 +25,43 @@ pub(super) struct FetchSessionHandler {
     id: i32,
     /// The epoch of the next request. 0 creates a session.
     epoch: i32,
-    /// The leader's cached partitions, once it has received the last request.
-    cached: BTreeMap<Key, FollowerFetch>,
+    /// The partitions to fetch.
+    partitions: BTreeMap<Key, FollowerFetch>,
+    /// The keys at which `partitions` differs from the leader's cache, once it has received the last
+    /// request.
+    changed: BTreeSet<Key>,
 }
 
 impl FetchSessionHandler {
-    /// Fills in the session fields of a request, and the changes that make the leader's cache equal
-    /// to `partitions`.
-    pub(super) fn build_request(
-        &mut self,
-        partitions: BTreeMap<Key, FollowerFetch>,
-        partition_bytes_max: i32,
-        request: &mut FetchRequest,
-    ) {
-        if self.epoch == EPOCH_INITIAL {
-            self.cached.clear();
+    /// Adds a partition to the following requests, or updates it.
+    pub(super) fn set(&mut self, key: Key, fetch: FollowerFetch) {
+        // A changed high watermark alone is not sent: the leader caches the one that it returned.
+        if self.partitions.insert(key, fetch).is_none_or(|cached| !is_unchanged(&cached, &fetch)) {
+            self.changed.insert(key);
         }
+    }
+
+    /// Leaves a partition out of the following requests.
+    pub(super) fn remove(&mut self, key: Key) {
+        if self.partitions.remove(&key).is_some() {
+            self.changed.insert(key);
+        }
+    }
+
+    /// Fills in the session fields of a request, and the changes since the last one.
+    pub(super) fn build_request(&mut self, partition_bytes_max: i32, request: &mut FetchRequest) {
         request.session_id = self.id;
         request.session_epoch = self.epoch;
-        for (key, fetch) in &partitions {
-            let cached = self.cached.get(key);
-            // A changed high watermark alone is not sent: the leader caches the one that it
-            // returned.
-            if cached.is_none_or(|cached| !is_unchanged(cached, fetch)) {
-                add_partition(&mut request.topics, *key, fetch, partition_bytes_max);
+        let mut changed = std::mem::take(&mut self.changed);
+        if self.epoch == EPOCH_INITIAL {
+            changed = self.partitions.keys().copied().collect();
+        }
+        for key in changed {
+            match self.partitions.get(&key) {
+                Some(fetch) => add_partition(&mut request.topics, key, fetch, partition_bytes_max),
+                None => add_forgotten(&mut request.forgotten_topics_data, key.0, key.1),
             }
         }
-        for (topic_id, index) in self.cached.keys().filter(|key| !partitions.contains_key(key)) {
-            add_forgotten(&mut request.forgotten_topics_data, *topic_id, *index);
-        }
-        self.cached = partitions;
     }
 
     /// Advances the session, and pairs each partition in the response with its fetch parameters.
@@ -88,7 +95,7 @@ impl FetchSessionHandler {
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                if let Some(requested) = self.cached.get(&key) {
+                if let Some(requested) = self.partitions.get(&key) {
                     responses.push((key, *requested, data));
                 }
             }
@@ -100,6 +107,7 @@ impl FetchSessionHandler {
     /// unknown. The next request is a full fetch that replaces the session.
     pub(super) fn reset(&mut self) {
         self.epoch = EPOCH_INITIAL;
+        self.changed.clear();
     }
 }
 
@@ -161,14 +169,19 @@ mod tests {
         }
     }
 
-    /// Builds a request. Returns it with the indexes of the partitions that it lists.
+    /// Builds a request for some of the partitions 0 and 1. Returns it with the indexes of the partitions that it lists.
     fn build_request(
         session: &mut FetchSessionHandler,
         partitions: &[(i32, FollowerFetch)],
     ) -> (FetchRequest, Vec<i32>) {
         let mut request = FetchRequest::default();
-        let partitions = partitions.iter().map(|(index, fetch)| (key(*index), *fetch)).collect();
-        session.build_request(partitions, 1 << 20, &mut request);
+        for index in 0..2 {
+            match partitions.iter().find(|(wanted, _)| *wanted == index) {
+                Some((_, fetch)) => session.set(key(index), *fetch),
+                None => session.remove(key(index)),
+            }
+        }
+        session.build_request(1 << 20, &mut request);
         let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
         let listed = partitions.map(|partition| partition.partition.0).collect();
         (request, listed)
@@ -247,6 +260,17 @@ mod tests {
             assert_eq!((request.session_id, request.session_epoch), (id_after, 0));
             assert_eq!(listed, [0]);
         }
+    }
+
+    #[test]
+    fn full_request_lists_the_unchanged_partitions_too() {
+        let mut session = FetchSessionHandler::default();
+        build_request(&mut session, &[(0, fetch(5, 1)), (1, fetch(5, 1))]);
+        // The leader has no slot for a session.
+        session.handle_response(fetch_response(0, &[])).unwrap();
+        let mut request = FetchRequest::default();
+        session.build_request(1 << 20, &mut request);
+        assert_eq!((request.session_epoch, request.topics[0].partitions.len()), (0, 2));
     }
 
     #[test]
