@@ -11,7 +11,7 @@
 //! A partition that a session watches reaches that session's waiter through the watch.
 
 use std::sync::{
-    Arc, Weak,
+    Arc, Mutex, MutexGuard, PoisonError, Weak,
     atomic::{AtomicI64, Ordering},
 };
 
@@ -26,17 +26,50 @@ pub(crate) struct FetchWaiter {
     missing_bytes: AtomicI64,
     wake: Notify,
     high_watermark_moved: Notify,
+    relay: Mutex<Relay>,
+}
+
+/// The largest append after which the followers' fetches are woken in turn. A larger response takes
+/// longer to send than another worker takes to wake.
+const RELAY_BYTES_MAX: usize = 64 << 10;
+
+/// Whether a fetch can wake another when its own wait ends.
+#[derive(Debug, Default)]
+enum Relay {
+    /// The fetch is not waiting, and may be busy with a slow read.
+    #[default]
+    Closed,
+    Open,
+    To(Arc<FetchWaiter>),
+}
+
+/// Closes the relay when a wait ends or is cancelled, and wakes the next fetch.
+struct Waiting<'a>(&'a FetchWaiter);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let relay = std::mem::take(&mut *self.0.relay());
+        if let Relay::To(next) = relay {
+            next.wake.notify_one();
+        }
+    }
 }
 
 impl FetchWaiter {
     /// A waiter that wakes after `missing_bytes` more bytes become readable.
     pub(crate) fn new(missing_bytes: i64) -> Arc<Self> {
-        let missing_bytes = AtomicI64::new(missing_bytes);
-        Arc::new(Self { missing_bytes, wake: Notify::new(), high_watermark_moved: Notify::new() })
+        Arc::new(Self {
+            missing_bytes: AtomicI64::new(missing_bytes),
+            wake: Notify::new(),
+            high_watermark_moved: Notify::new(),
+            relay: Mutex::default(),
+        })
     }
 
     /// Waits until enough bytes are readable, or a partition changes in another way.
     pub(crate) async fn woken(&self) {
+        *self.relay() = Relay::Open;
+        let _waiting = Waiting(self);
         self.wake.notified().await;
     }
 
@@ -56,6 +89,20 @@ impl FetchWaiter {
         if self.missing_bytes.fetch_sub(bytes, Ordering::AcqRel) <= bytes {
             self.wake.notify_one();
         }
+    }
+
+    /// Makes this fetch, which is about to wake, wake `next`. Returns false if it cannot.
+    fn try_relay_to(&self, next: &Arc<Self>) -> bool {
+        let mut relay = self.relay();
+        let is_open = matches!(*relay, Relay::Open);
+        if is_open {
+            *relay = Relay::To(Arc::clone(next));
+        }
+        is_open
+    }
+
+    fn relay(&self) -> MutexGuard<'_, Relay> {
+        self.relay.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -110,13 +157,34 @@ impl FetchWaiters {
         self.waiters.push(registration);
     }
 
-    fn notify(&mut self, notify: impl Fn(&FetchWaiter)) {
-        self.waiters.retain(|waiter| waiter.changed().inspect(|waiter| notify(waiter)).is_some());
+    fn notify(&mut self, mut notify: impl FnMut(&Arc<FetchWaiter>)) {
+        self.waiters.retain(|waiter| waiter.changed().inspect(&mut notify).is_some());
     }
 
     /// Counts newly readable bytes towards each waiter.
     pub(crate) fn progress(&mut self, bytes: usize) {
         self.notify(|waiter| waiter.progress(bytes));
+    }
+
+    /// Like [`FetchWaiters::progress`], but after a small append each fetch wakes the next.
+    ///
+    /// Tokio runs one woken task next on the same worker, and wakes another worker for a second one.
+    /// That costs more than a small response, and delays it.
+    pub(super) fn progress_in_turn(&mut self, bytes: usize) {
+        if bytes > RELAY_BYTES_MAX {
+            return self.progress(bytes);
+        }
+        let bytes = i64::try_from(bytes).expect("a byte count fits in an i64");
+        let mut previous: Option<Arc<FetchWaiter>> = None;
+        self.notify(|waiter| {
+            // Only the append that reaches `min_bytes` wakes a fetch, so a later one keeps the turns.
+            if (1..=bytes).contains(&waiter.missing_bytes.fetch_sub(bytes, Ordering::AcqRel)) {
+                let previous = previous.replace(Arc::clone(waiter));
+                if !previous.is_some_and(|previous| previous.try_relay_to(waiter)) {
+                    waiter.wake.notify_one();
+                }
+            }
+        });
     }
 
     /// Makes the sessions read the partition in their next pass, after a change that completes no fetch.
@@ -134,7 +202,7 @@ impl FetchWaiters {
 
     /// Notifies the waiters that the high watermark moved. They stay registered.
     pub(crate) fn notify_high_watermark(&mut self) {
-        self.notify(FetchWaiter::notify_high_watermark);
+        self.notify(|waiter| waiter.notify_high_watermark());
     }
 
     /// Wakes and removes all waiters, after a change that each must see at once.
@@ -176,6 +244,42 @@ mod tests {
         waiters.progress(1);
         assert!(waiters.waiters.is_empty(), "an abandoned session costs appends nothing");
         assert_eq!(session.take_changed(&FetchWaiter::new(1)), [7]);
+    }
+
+    /// Three registered waiters, each of which one byte completes.
+    fn three_waiters() -> (FetchWaiters, [Arc<FetchWaiter>; 3]) {
+        let (mut waiters, three) = (FetchWaiters::default(), [1; 3].map(FetchWaiter::new));
+        three.iter().for_each(|waiter| waiters.register(waiter));
+        (waiters, three)
+    }
+
+    fn is_ready(wait: &mut (impl Future + Unpin)) -> bool {
+        wait.now_or_never().is_some()
+    }
+
+    #[test]
+    fn small_append_wakes_the_fetches_in_turn_even_if_one_is_cancelled() {
+        let (mut waiters, three) = three_waiters();
+        let mut waits = three.each_ref().map(|waiter| Box::pin(waiter.woken()));
+        assert!(!waits.iter_mut().any(is_ready));
+        waiters.progress_in_turn(100);
+        waiters.progress_in_turn(100);
+        let [first, mut second, mut third] = waits;
+        assert!(!is_ready(&mut third) && !is_ready(&mut second));
+        drop(first);
+        assert!(!is_ready(&mut third));
+        assert!(is_ready(&mut second) && is_ready(&mut third));
+    }
+
+    #[test]
+    fn no_fetch_waits_for_a_busy_one_or_after_a_large_append() {
+        for (bytes, busy) in [(100, 1), (RELAY_BYTES_MAX + 1, 0)] {
+            let (mut waiters, three) = three_waiters();
+            let mut waits: Vec<_> = three[busy..].iter().map(|it| Box::pin(it.woken())).collect();
+            assert!(!waits.iter_mut().any(is_ready));
+            waiters.progress_in_turn(bytes);
+            assert!(is_ready(&mut waits[1 - busy]), "the second fetch after {bytes} bytes");
+        }
     }
 
     #[test]

@@ -149,7 +149,7 @@ impl PartitionState {
         self.index_if_aborted(appended.completed);
         self.on_appended(header, true);
         self.unsynced_since.get_or_insert_with(Instant::now);
-        self.followers.progress(batch.len());
+        self.followers.progress_in_turn(batch.len());
         self.complete_delayed_requests(appended.advance);
         Ok(())
     }
