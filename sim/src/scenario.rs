@@ -18,6 +18,7 @@ mod full_disk;
 mod group_fixture;
 mod group_members;
 mod groups;
+mod idle_followers;
 mod interim_leader;
 mod late_requests;
 mod log_dir_moves;
@@ -108,6 +109,9 @@ scenarios! {
         failure_detection::early_fencing_needs_metadata_version_3,
         failure_detection::coordinator_lease_ends_before_early_fencing,
         failure_detection::stalled_disk_loses_its_leaders_within_10_s,
+    }
+    IDLE_FOLLOWERS on (idle_followers::three_brokers_with_long_lag) {
+        idle_followers::idle_followers_stay_in_sync_and_confirm_their_leader,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
@@ -332,6 +336,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     COMBINED_NODES,
     SEPARATE_CONTROLLERS,
     FULL_FOLLOWER,
+    IDLE_FOLLOWERS,
     LOG_DIR_MOVES,
     FAILURE_DETECTION_ON_COMBINED_NODES,
     FAILURE_DETECTION,

@@ -37,6 +37,7 @@ mod disk_faults;
 mod dynamic_keys;
 mod failover;
 mod fetch;
+mod fetch_cost;
 mod fetch_sessions;
 mod follower_reads;
 mod full_disk;

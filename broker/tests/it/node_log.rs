@@ -3,10 +3,7 @@
 use std::{
     fmt,
     io::{self, Write},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
@@ -20,21 +17,26 @@ const LINE_TIME_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeLog {
     text: Arc<Mutex<String>>,
-    is_tracing: Arc<AtomicBool>,
+    /// Replaces the default filter.
+    filter: Arc<OnceLock<String>>,
 }
 
 impl NodeLog {
     /// Captures every level of every logger, from the node's next start.
     pub(crate) fn trace_everything(&self) {
-        self.is_tracing.store(true, Ordering::Relaxed);
+        self.filter.get_or_init(|| "trace".to_owned());
+    }
+
+    /// Captures every level of one module and nothing else, from the node's next start.
+    pub(crate) fn trace_only(&self, module: &str) {
+        self.filter.get_or_init(|| format!("{module}=trace"));
     }
 
     /// Returns a thread-start hook that sends the thread's log output here.
     pub(crate) fn thread_start_hook(&self) -> impl Fn() + Send + Sync + 'static {
         let log = self.clone();
-        let is_tracing = self.is_tracing.load(Ordering::Relaxed);
         let subscriber = tracing_subscriber::fmt()
-            .with_env_filter(if is_tracing { "trace" } else { "info,openraft=error" })
+            .with_env_filter(self.filter.get().map_or("info,openraft=error", String::as_str))
             .with_ansi(false)
             .with_writer(move || log.clone())
             .finish();
