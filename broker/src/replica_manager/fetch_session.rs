@@ -229,6 +229,9 @@ pub(crate) struct FetchSessionCache {
     sessions: BTreeMap<i32, Session>,
     /// The number of partitions in all sessions.
     cached_partitions: usize,
+    /// No session is old enough for eviction until then. Each fetch of a client without a slot asks
+    /// for one, and must not search all sessions.
+    all_recent_until: Option<Instant>,
 }
 
 /// Removes duplicate partitions, keeping the position of the first and the parameters of the last.
@@ -252,7 +255,7 @@ fn deduplicate(partitions: Vec<FetchPartition>) -> Vec<FetchPartition> {
 impl FetchSessionCache {
     /// `slots_max` is `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn new(slots_max: usize) -> Self {
-        Self { slots_max, sessions: BTreeMap::new(), cached_partitions: 0 }
+        Self { slots_max, sessions: BTreeMap::new(), cached_partitions: 0, all_recent_until: None }
     }
 
     /// Resolves a request's session. Epoch -1 closes the session and fetches without one. Epoch 0
@@ -356,6 +359,11 @@ impl FetchSessionCache {
         if self.sessions.len() < self.slots_max {
             return true;
         }
+        if !for_follower && self.all_recent_until.is_some_and(|until| now <= until) {
+            return false;
+        }
+        let least_recent = self.sessions.values().map(|session| session.last_used).min();
+        self.all_recent_until = least_recent.map(|last_used| last_used + EVICTION_AGE_MIN);
         let is_evictable = |session: &Session| {
             for_follower && !session.is_follower
                 || now.duration_since(session.last_used) > EVICTION_AGE_MIN
