@@ -11,6 +11,7 @@ mod os;
 
 use std::{
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -178,6 +179,12 @@ pub trait File: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// `WouldBlock` if the first byte is not cached, or another I/O error.
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
+
+    /// Whether all of a range, which is not empty, is in the page cache. Starts no I/O. `None` if
+    /// the disk can never tell. A file that wraps another must forward this.
+    fn is_cached(&self, _range: &Range<u64>) -> Option<bool> {
+        None
+    }
 
     /// Writes all bytes, extending the file where needed.
     ///

@@ -103,7 +103,7 @@ impl Segment {
         Self {
             base_offset: base,
             content: ContentId::default(),
-            log: file(LOG),
+            log: SegmentFile::log(dir, path.join(name(LOG)), Mode::Write, Arc::default()),
             offset_index: OffsetIndex::empty(file(INDEX), base),
             time_index: TimeIndex::empty(file(TIME_INDEX), base),
             txn_index: TxnIndex::empty(txn_index),
@@ -129,7 +129,7 @@ impl Segment {
     ) -> Self {
         let file = |extension| SegmentFile::readable(dir, path.join(file_name(base, extension)));
         Self {
-            log: file(LOG),
+            log: SegmentFile::log(dir, path.join(file_name(base, LOG)), Mode::Read, Arc::default()),
             offset_index: OffsetIndex::closed(file(INDEX), base),
             time_index: TimeIndex::closed(file(TIME_INDEX), base),
             size,
@@ -363,13 +363,24 @@ impl Segment {
         self.is_synced() && self.indexes_synced
     }
 
+    /// Forgets which bytes are verified, if the `.log` file was not read since the last call, and
+    /// returns whether it did. Another process, such as a backup, may read evicted pages back from
+    /// the device unnoticed.
+    pub(crate) fn expire_verification(&self) -> bool {
+        let is_idle = self.log.is_idle();
+        if is_idle {
+            self.log.pages().forget_from(0);
+        }
+        is_idle
+    }
+
     /// Closes the files of a closed, durable segment that were not read since the last call.
     pub(crate) fn close_idle_files(&mut self) {
         if !self.is_durable() {
             return;
         }
         // Check each file separately: a timestamp lookup may read only the index.
-        if self.log.is_idle() {
+        if self.expire_verification() {
             self.log = self.log.reopened(Mode::Read);
         }
         if self.offset_index.file().is_idle() {

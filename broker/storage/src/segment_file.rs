@@ -15,12 +15,21 @@ use crate::{
     Error, LogDir,
     disk::{File, Mode, TEMPORARY_SUFFIX},
     error::{lacks_descriptors, lacks_space},
+    page_tracker::{PageTracker, Residency},
 };
+
+/// The longest cache-only read of a `.log` file. A longer copy would delay the other tasks of an
+/// async worker.
+const CACHE_ONLY_BYTES_MAX: usize = 2 << 20;
+
+/// The same for unverified bytes. They have come from the device, and reading them may make the
+/// calling thread allocate and submit the next read-ahead window.
+const CACHE_ONLY_UNVERIFIED_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a read may wait for the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadMode {
-    /// Read from the page cache only.
+    /// Read from the page cache only, and no more than an async worker should copy at once.
     CacheOnly,
     /// Wait for the device if necessary.
     Blocking,
@@ -34,33 +43,50 @@ pub(crate) struct SegmentFile {
     mode: Mode,
     handle: OnceLock<Arc<dyn File>>,
     used: AtomicBool,
+    /// Set for the `.log` file of a segment.
+    pages: Option<Arc<PageTracker>>,
 }
 
 impl SegmentFile {
     /// A writable file, created if it is missing.
     pub(crate) fn writable(dir: &Arc<LogDir>, path: PathBuf) -> Arc<Self> {
-        Self::new(dir, path, Mode::Write)
+        Self::new(dir, path, Mode::Write, None)
     }
 
     /// A read-only file.
     pub(crate) fn readable(dir: &Arc<LogDir>, path: PathBuf) -> Arc<Self> {
-        Self::new(dir, path, Mode::Read)
+        Self::new(dir, path, Mode::Read, None)
     }
 
-    fn new(dir: &Arc<LogDir>, path: PathBuf, mode: Mode) -> Arc<Self> {
+    /// The `.log` file of a segment. All handles to one file must share their `pages`.
+    pub(crate) fn log(
+        dir: &Arc<LogDir>,
+        path: PathBuf,
+        mode: Mode,
+        pages: Arc<PageTracker>,
+    ) -> Arc<Self> {
+        Self::new(dir, path, mode, Some(pages))
+    }
+
+    fn new(
+        dir: &Arc<LogDir>,
+        path: PathBuf,
+        mode: Mode,
+        pages: Option<Arc<PageTracker>>,
+    ) -> Arc<Self> {
         let (dir, handle, used) = (Arc::clone(dir), OnceLock::new(), AtomicBool::new(true));
-        Arc::new(Self { dir, path, mode, handle, used })
+        Arc::new(Self { dir, path, mode, handle, used, pages })
     }
 
     /// A new, unopened handle to the same file. Existing readers keep the old handle.
     pub(crate) fn reopened(&self, mode: Mode) -> Arc<Self> {
-        Self::new(&self.dir, self.path.clone(), mode)
+        Self::new(&self.dir, self.path.clone(), mode, self.pages.clone())
     }
 
     /// An unopened handle to the file of the same name in the partition directory `path` of `dir`.
     pub(crate) fn relocated(&self, dir: &Arc<LogDir>, path: &Path) -> Arc<Self> {
         let name = self.path.file_name().expect("a segment's file has a name");
-        Self::new(dir, path.join(name), self.mode)
+        Self::new(dir, path.join(name), self.mode, self.pages.as_ref().map(|_| Arc::default()))
     }
 
     /// Creates an empty temporary file that will replace this one.
@@ -80,6 +106,12 @@ impl SegmentFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// # Panics
+    /// If this is not a `.log` file.
+    pub(crate) fn pages(&self) -> &Arc<PageTracker> {
+        self.pages.as_ref().expect("only the pages of a `.log` file are tracked")
     }
 
     /// Whether the file is open and was not read since the last call.
@@ -112,13 +144,45 @@ impl SegmentFile {
         position: u64,
     ) -> Result<Option<usize>, Error> {
         self.dir.ensure_online()?;
+        let handle = match (read_mode, self.handle.get()) {
+            (_, Some(handle)) => handle,
+            (ReadMode::Blocking, None) => self.handle()?,
+            (ReadMode::CacheOnly, None) => return Ok(None),
+        };
+        self.read_through(&**handle, read_mode, buffer, position)
+    }
+
+    /// Like [`SegmentFile::read`], through a given handle to this file.
+    pub(crate) fn read_through(
+        &self,
+        handle: &dyn File,
+        read_mode: ReadMode,
+        buffer: &mut [u8],
+        position: u64,
+    ) -> Result<Option<usize>, Error> {
         self.used.store(true, Ordering::Relaxed);
+        if let Some(pages) = self.pages.as_ref().filter(|_| !buffer.is_empty()) {
+            let range = position..position + buffer.len() as u64;
+            let residency = pages.residency(handle, &range);
+            let cache_only_bytes_max = match residency {
+                Residency::Verified | Residency::Unknown => CACHE_ONLY_BYTES_MAX,
+                Residency::Unverified => CACHE_ONLY_UNVERIFIED_BYTES_MAX,
+                // Even a read that does not wait would start the I/O, on this thread.
+                Residency::Uncached => 0,
+            };
+            if read_mode == ReadMode::CacheOnly && buffer.len() > cache_only_bytes_max {
+                return Ok(None);
+            }
+            if !matches!(
+                (residency, read_mode),
+                (Residency::Verified, _) | (Residency::Unknown, ReadMode::CacheOnly)
+            ) {
+                pages.before_read(handle, &range);
+            }
+        }
         let result = match read_mode {
-            ReadMode::Blocking => self.handle()?.read_at(buffer, position),
-            ReadMode::CacheOnly => match self.handle.get() {
-                Some(handle) => handle.try_read_at(buffer, position),
-                None => return Ok(None),
-            },
+            ReadMode::Blocking => handle.read_at(buffer, position),
+            ReadMode::CacheOnly => handle.try_read_at(buffer, position),
         };
         match result {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
@@ -128,10 +192,19 @@ impl SegmentFile {
 
     /// Appends at `len`, the current file length, or leaves the file unchanged.
     ///
-    /// A full disk only fails this write. Other I/O errors take the log directory offline.
+    /// A full disk only fails this write. Other I/O errors take the log directory offline. The bytes
+    /// for a `.log` file must be validated batches.
     pub(crate) fn append(&self, bytes: &[u8], len: u64) -> Result<(), Error> {
         let handle = self.handle()?;
-        let Err(error) = handle.write_all_at(bytes, len) else { return Ok(()) };
+        if let Some(pages) = &self.pages {
+            pages.before_append(&**handle, len);
+        }
+        let Err(error) = handle.write_all_at(bytes, len) else {
+            if let Some(pages) = &self.pages {
+                pages.mark_verified(len..len + bytes.len() as u64);
+            }
+            return Ok(());
+        };
         if lacks_space(&error)
             && let Err(undo) = handle.truncate(len)
         {
@@ -142,6 +215,11 @@ impl SegmentFile {
     }
 
     pub(crate) fn truncate(&self, len: u64) -> Result<(), Error> {
+        if let Some(pages) = &self.pages {
+            // Like an append, a truncation may read the last block back from the device.
+            pages.before_append(&**self.handle()?, len);
+            pages.forget_from(len);
+        }
         self.dir.check(&self.path, self.handle()?.truncate(len))
     }
 

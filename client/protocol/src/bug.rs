@@ -208,6 +208,10 @@ bugs! {
     ThrottledConnectionKeepsReading,
     /// A follower's fetch confirms the leadership as of the arrival of its previous fetch.
     QueuedFetchesConfirmLeadership,
+    /// Pages that a read brings back from the device still count as verified.
+    EvictedPagesStayVerified,
+    /// A truncation shortens a file in place, although a socket may hold its pages.
+    TruncationChangesSentBytes,
 }
 
 #[cfg(not(museum))]

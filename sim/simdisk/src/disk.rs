@@ -4,6 +4,7 @@ use std::{
     collections::BTreeSet,
     fmt,
     io::{self, ErrorKind},
+    ops::Range,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -146,7 +147,7 @@ impl SimDisk {
         self.lock_state().tree.evict();
     }
 
-    /// Flips one bit of a file on the device.
+    /// Flips one bit of a file on the device, and evicts its page.
     ///
     /// # Errors
     /// `NotFound`.
@@ -157,8 +158,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Corrupts the last byte of the next write to a file, both in the page cache and on the
-    /// device.
+    /// Corrupts the last byte of the next write to a file on the device, and evicts its page.
     ///
     /// # Errors
     /// `NotFound`.
@@ -400,17 +400,24 @@ impl File for SimFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut state = self.disk.begin(Call::Read)?;
         let image = state.tree.file_mut(self.inode)?;
-        image.is_resident = true;
+        image.cache.load_with_read_ahead(&indexes(position, buffer.len()));
         Ok(read(image.bytes(), buffer, position))
     }
 
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let state = self.disk.lock_if_alive()?;
         let (image, _) = state.tree.file(self.inode)?;
-        if !image.is_resident {
-            return Err(ErrorKind::WouldBlock.into());
+        match image.cache.cached_len(&indexes(position, buffer.len())) {
+            0 if !buffer.is_empty() => Err(ErrorKind::WouldBlock.into()),
+            len => Ok(read(image.bytes(), &mut buffer[..len], position)),
         }
-        Ok(read(image.bytes(), buffer, position))
+    }
+
+    fn is_cached(&self, range: &Range<u64>) -> Option<bool> {
+        let state = self.disk.lock_if_alive().ok()?;
+        let (image, _) = state.tree.file(self.inode).ok()?;
+        let range = usize::try_from(range.start).ok()?..usize::try_from(range.end).ok()?;
+        Some(range.end <= image.bytes().len() && image.cache.cached_len(&range) == range.len())
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
@@ -456,6 +463,11 @@ impl File for SimFile {
 struct SimPin;
 
 impl Pin for SimPin {}
+
+fn indexes(position: u64, len: usize) -> Range<usize> {
+    let start = usize::try_from(position).unwrap_or(usize::MAX);
+    start..start.saturating_add(len)
+}
 
 fn read(image: &[u8], buffer: &mut [u8], position: u64) -> usize {
     let start = usize::try_from(position).unwrap_or(usize::MAX).min(image.len());

@@ -1,6 +1,8 @@
 //! The content of one file: the current view that processes see, and the durable one.
 
-use crate::rng::Rng;
+use std::ops::Range;
+
+use crate::{page_cache::PageCache, rng::Rng};
 
 /// The unit of atomic writes, in bytes.
 const SECTOR: usize = 512;
@@ -11,8 +13,7 @@ pub(crate) struct Image {
     current: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Change>,
-    /// Whether the file is in the page cache.
-    pub(crate) is_resident: bool,
+    pub(crate) cache: PageCache,
     /// Whether to corrupt the next write.
     damages_next_write: bool,
 }
@@ -48,14 +49,16 @@ impl Image {
 
     pub(crate) fn write(&mut self, bytes: &[u8], position: usize) {
         let mut bytes = bytes.to_vec();
+        let end = position + bytes.len();
+        self.cache.load(&(position..end));
         if let Some(last) = bytes.last_mut()
             && std::mem::take(&mut self.damages_next_write)
         {
             *last ^= 1;
+            self.cache.evict(&(end - 1..end));
         }
         write(&mut self.current, &bytes, position);
         self.pending.push(Change::Write { position, bytes });
-        self.is_resident = true;
     }
 
     pub(crate) fn truncate(&mut self, len: usize) {
@@ -86,17 +89,26 @@ impl Image {
         if self.current.len() != len {
             self.truncate(len);
         }
-        self.is_resident = false;
+        self.mark_uncached();
     }
 
-    /// Flips one bit on the device, and marks the file as not cached.
+    /// Marks all pages as not cached, without changing their content.
+    pub(crate) fn mark_uncached(&mut self) {
+        self.cache.evict(&self.extent());
+    }
+
+    fn extent(&self) -> Range<usize> {
+        0..self.current.len()
+    }
+
+    /// Flips one bit on the device, and marks its page as not cached.
     pub(crate) fn flip_bit(&mut self, bit: usize) {
         for image in [&mut self.current, &mut self.durable] {
             if let Some(byte) = image.get_mut(bit / 8) {
                 *byte ^= 1 << (bit % 8);
             }
         }
-        self.is_resident = false;
+        self.cache.evict(&(bit / 8..bit / 8 + 1));
     }
 
     /// Models a power loss: `rng` decides which unsynced changes reached the device.
@@ -127,7 +139,7 @@ impl Image {
             self.durable.resize(self.durable.len() + extra, 0);
         }
         self.current.clone_from(&self.durable);
-        self.is_resident = false;
+        self.mark_uncached();
     }
 
     /// Models an interrupted, unordered write-back in which most sectors reached the device. Holes

@@ -5,6 +5,7 @@ mod directory;
 mod disk;
 mod fault;
 mod image;
+mod page_cache;
 mod rng;
 mod tree;
 

@@ -167,7 +167,7 @@ impl Tree {
     pub(crate) fn evict(&mut self) {
         for inode in self.inodes.values_mut() {
             if let Inode::File(image, _) = inode {
-                image.is_resident = false;
+                image.mark_uncached();
             }
         }
     }

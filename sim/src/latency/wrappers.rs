@@ -103,6 +103,10 @@ impl File for Delayed<dyn File> {
         self.inner.try_read_at(buffer, position)
     }
 
+    fn is_cached(&self, range: &Range<u64>) -> Option<bool> {
+        self.inner.is_cached(range)
+    }
+
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.inner.write_all_at(bytes, position)
     }

@@ -12,9 +12,9 @@
 //!   (4.17 and later) reports the error to the next sync, through any descriptor. A file that
 //!   cannot be pinned is synced before it is closed, and a failure fails all its later syncs.
 //! - **Blocking.** No shared lock is held during a disk call, and a call on an open file takes only
-//!   that file's lock. [`File::try_read_at`] never reopens. A write does, on the caller's thread:
-//!   a pinned file's inode is in memory; one that was idle and clean may cost an inode read, as its
-//!   last page may cost a read.
+//!   that file's lock. [`File::try_read_at`] and [`File::is_cached`] never reopen. A write does, on
+//!   the caller's thread: a pinned file's inode is in memory; one that was idle and clean may cost
+//!   an inode read, as its last page may cost a read.
 //! - **`EMFILE`.** A call that finds no free descriptor closes cached ones until it succeeds.
 
 mod file;

@@ -4,6 +4,7 @@
 use std::{
     fmt::Debug,
     io,
+    ops::Range,
     path::Path,
     sync::{Arc, OnceLock},
 };
@@ -117,6 +118,10 @@ impl File for Observed<dyn File> {
 
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.inner.try_read_at(buffer, position)
+    }
+
+    fn is_cached(&self, range: &Range<u64>) -> Option<bool> {
+        self.inner.is_cached(range)
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {

@@ -11,8 +11,11 @@ use protocol::{Offset, TopicId, TopicPartition, bug};
 
 use super::{DirChanges, Log};
 use crate::{
-    Error, LogDir, MoveDir, MoveRole, leader_epoch_cache,
+    Error, LogDir, MoveDir, MoveRole,
+    disk::Mode,
+    leader_epoch_cache,
     log_dir::CheckpointedOffsets,
+    page_tracker::PageTracker,
     segment::{ContentId, INDEX, LOG, SNAPSHOT, TIME_INDEX, corrupt, file_name},
     segment_file::{ReadMode, SegmentFile},
     txn_index,
@@ -38,6 +41,7 @@ pub struct CopySource {
 #[derive(Debug)]
 struct SegmentState {
     content: ContentId,
+    pages: Arc<PageTracker>,
     size: u64,
     offsets: u64,
     /// Whether none of its files changes as long as `content` is the same.
@@ -258,7 +262,8 @@ impl LogCopy {
             return Ok(0);
         }
         let name = file_name(base_offset, LOG);
-        let from = SegmentFile::readable(&source.dir, source.path.join(&name));
+        let pages = Arc::clone(&segment.pages);
+        let from = SegmentFile::log(&source.dir, source.path.join(&name), Mode::Read, pages);
         let to = copied.unsynced.get_or_insert_with(|| {
             SegmentFile::writable(self.future.log_dir(), self.future.path().join(&name))
         });
@@ -332,6 +337,7 @@ impl Log {
             let offsets = self.segment_end_offset(*base_offset).0 - base_offset.0;
             let state = SegmentState {
                 content: segment.content.clone(),
+                pages: Arc::clone(segment.log.pages()),
                 size: segment.size,
                 offsets: u64::try_from(offsets).unwrap_or(0),
                 is_final: *base_offset != active && segment.is_durable(),

@@ -129,7 +129,8 @@ impl Slice {
         Ok(found.expect("a blocking read always completes"))
     }
 
-    /// Reads the batches from the page cache. `None` if the read would block.
+    /// Reads the batches from the page cache. `None` if the read would block, or is too large for an
+    /// async worker.
     ///
     /// # Errors
     /// As [`Slice::read`].
@@ -282,9 +283,13 @@ impl Slice {
         };
         let at_end = position + bytes.len() as u64 == segment.size;
         let end_offset = at_end.then_some(segment.end_offset);
-        let len = self
-            .validate_batches(&bytes, max_bytes, end_offset)
-            .map_err(|(at, reason)| corrupt(&segment.log, position + at as u64, &reason))?;
+        let pages = segment.log.pages();
+        let len =
+            self.validate_batches(&bytes, max_bytes, end_offset).map_err(|(at, reason)| {
+                pages.forget_from(position);
+                corrupt(&segment.log, position + at as u64, &reason)
+            })?;
+        pages.mark_verified(position..position + len as u64);
         // A `Bytes` slice keeps the whole buffer alive until the response is sent, so copy a small
         // result.
         Ok(ReadOutcome::Batches(match len < bytes.len() / 2 {

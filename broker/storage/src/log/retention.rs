@@ -245,6 +245,7 @@ impl Log {
     }
 
     fn close_idle_files(&mut self) {
+        self.active().expire_verification();
         let active = self.active_base();
         for (_, segment) in self.segments.range_mut(..active) {
             segment.close_idle_files();

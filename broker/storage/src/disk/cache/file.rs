@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    ops::Range,
     sync::{Arc, PoisonError},
 };
 
@@ -124,6 +125,11 @@ impl File for CachedFile {
     fn try_read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let file = try_acquire(&self.slot).ok_or(io::ErrorKind::WouldBlock)?;
         file.descriptor.try_read_at(buffer, position)
+    }
+
+    fn is_cached(&self, range: &Range<u64>) -> Option<bool> {
+        // Asking would need a descriptor, and reopening may wait for the device.
+        try_acquire(&self.slot).map_or(Some(false), |file| file.descriptor.is_cached(range))
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
