@@ -190,6 +190,10 @@ pub struct BrokerConfig {
     pub request_bytes_queued_max: usize,
     /// The size limit of a Fetch response.
     pub fetch_bytes_max: usize,
+    /// `ottla.fetch.verify.every.read`.
+    pub fetch_verifies_every_read: bool,
+    /// The size from which a partition's batches are sent with `sendfile`.
+    pub fetch_zero_copy_bytes_min: usize,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
     /// The windows of client quotas.
@@ -405,6 +409,8 @@ impl BrokerConfig {
                 _ => settings.count("queued.max.request.bytes")?,
             },
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
+            fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
+            fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             quotas: QuotaSettings::from_settings(settings),
             described_partitions_max: settings.count("max.request.partition.size.limit")?,

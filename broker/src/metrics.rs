@@ -32,6 +32,8 @@ pub(crate) struct Metrics {
     /// ISR expansions of the partitions that this broker leads.
     pub(crate) isr_expands: Counter,
     pub(crate) traffic: Traffic,
+    /// The bytes of batches that responses left in their files, for `sendfile`.
+    pub(crate) zero_copy_bytes: Counter,
     pub(crate) requests: Requests,
     pub(crate) slow_request_log: SlowRequestLog,
     pub(crate) listeners: Listeners,
@@ -84,7 +86,7 @@ impl Counter {
         self.add(1);
     }
 
-    fn add(&self, amount: u64) {
+    pub(crate) fn add(&self, amount: u64) {
         // Relaxed is enough: no other memory access depends on the count.
         self.0.fetch_add(amount, Ordering::Relaxed);
     }

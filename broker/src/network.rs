@@ -2,9 +2,11 @@
 //! the Kafka APIs.
 
 mod address_rates;
+mod attachments;
 mod connection;
 mod connection_quotas;
 mod creation_rate;
+mod file_transfer;
 mod frame_reader;
 mod handler;
 mod listener;
@@ -13,6 +15,7 @@ mod response;
 mod response_writer;
 mod socket_server;
 
+pub(crate) use attachments::{Attachments, Part};
 pub(crate) use frame_reader::Frame;
 pub(crate) use handler::{
     ConnectionContext, Handler, Handling, ListenerKind, LoginLimits, Outcome,

@@ -4,9 +4,17 @@
 //! and delays.
 
 mod secure;
+#[cfg(target_os = "linux")]
+mod sendfile;
 mod tcp;
 
-use std::{fmt, io, net::SocketAddr};
+use std::{
+    any::Any,
+    fmt, io,
+    net::SocketAddr,
+    ops::Range,
+    task::{Context, Poll},
+};
 
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -37,8 +45,42 @@ pub trait Listener: Send + fmt::Debug {
     /// The next connection and its peer address. Cancel-safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 
+    /// Like [`Listener::accept`], with the connection's [`FileSender`] if the network has those.
+    fn accept_with_file_sender(&mut self) -> BoxFuture<'_, io::Result<Accepted>> {
+        let accepting = self.accept();
+        Box::pin(async move { accepting.await.map(|(stream, peer)| (stream, peer, None)) })
+    }
+
     /// The bound address, including a port that the system chose.
     fn local_addr(&self) -> SocketAddr;
+}
+
+/// A new connection, its peer address, and its file sender. It stays open until both its stream and
+/// its sender are dropped.
+pub type Accepted = (Stream, SocketAddr, Option<Box<dyn FileSender>>);
+
+/// Writes parts of files to a connection without copying them, in order with the writes to its
+/// [`Stream`]. Only the task that writes to the stream may use it.
+pub trait FileSender: Send + Sync + fmt::Debug {
+    /// Like a vectored write to the stream. The bytes may wait to share a packet with the file part
+    /// that follows.
+    fn poll_write_before_file(
+        &self,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>>;
+
+    /// Queues a prefix of the bytes at `positions`, and returns its length. The peer gets the bytes
+    /// that those pages hold when it reads them. A page that is not cached blocks the thread.
+    ///
+    /// The disk is injected separately, so `file` has that disk's type: [`std::fs::File`] for
+    /// [`Tcp`]. The error is `Unsupported` for a file that cannot be sent.
+    fn poll_send_file(
+        &self,
+        cx: &mut Context<'_>,
+        file: &dyn Any,
+        positions: Range<u64>,
+    ) -> Poll<io::Result<usize>>;
 }
 
 /// An ordered, bidirectional byte stream.

@@ -181,6 +181,8 @@ metrics! {
         REPLICATION_BYTES_IN: Counter = "kafka_server_brokertopicmetrics_replicationbytesin";
         /// Bytes of batches sent to followers.
         REPLICATION_BYTES_OUT: Counter = "kafka_server_brokertopicmetrics_replicationbytesout";
+        /// The part of the bytes for consumers and followers that was queued for `sendfile`.
+        ZERO_COPY_BYTES: Counter = "ottla_fetch_zero_copy_bytes";
         /// Bytes that have counted against a replication throttle. `side` is `leader` or `follower`.
         /// `throttle` is `replication` for those of KIP-73, or `reassignment`.
         THROTTLED_BYTES: Counter = "ottla_replication_throttled_bytes" { side, throttle };

@@ -27,8 +27,8 @@ use super::{
 use crate::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
-        ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling, LoginLimits,
-        MemoryPermit, Outcome,
+        Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling,
+        LoginLimits, Outcome,
     },
 };
 
@@ -39,8 +39,8 @@ const REQUEST_ELEMENTS_MAX: usize = 1_000_000;
 /// The result of a handler. Most return a plain response, which converts to [`Reply::Now`].
 pub(super) enum Reply<Response> {
     Now(Response),
-    /// A large response, with the memory permit that it holds until it is sent.
-    WithPermit(Response, MemoryPermit),
+    /// A large response, with the memory permit and the files that it holds until it is sent.
+    WithAttachments(Response, Attachments),
     /// The response follows later, and the connection's next request can start meanwhile.
     Later(BoxFuture<'static, Response>),
     /// The client expects no response (acks=0).
@@ -233,17 +233,16 @@ impl Call {
             Some(meter) => meter.finish(reply, waits),
             None => reply,
         };
-        let outcome =
-            match reply {
-                Reply::Now(response) => Outcome::Response(encode(response)),
-                Reply::WithPermit(response, permit) => Outcome::Response(
-                    EncodedResponse::with_permit(permit, correlation_id, version, &response),
-                ),
-                Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
-                Reply::None => Outcome::Nothing,
-                Reply::Close(reason) => Outcome::Close(reason),
-                Reply::Last(response) => Outcome::Last(response.map(encode)),
-            };
+        let outcome = match reply {
+            Reply::Now(response) => Outcome::Response(encode(response)),
+            Reply::WithAttachments(response, attachments) => Outcome::Response(
+                EncodedResponse::with_attachments(attachments, correlation_id, version, &response),
+            ),
+            Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
+            Reply::None => Outcome::Nothing,
+            Reply::Close(reason) => Outcome::Close(reason),
+            Reply::Last(response) => Outcome::Last(response.map(encode)),
+        };
         (outcome, waits)
     }
 }

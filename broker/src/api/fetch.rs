@@ -2,8 +2,8 @@
 //!
 //! The bounds of a read (high watermark, last stable offset, log end offset) are taken under the
 //! partition lock. The bytes are read outside it: from the page cache on this task, or from disk on
-//! the blocking pool. Only one fetch per connection waits at a time, since responses are sent in
-//! order.
+//! the blocking pool. Large, verified reads stay in their file until they are sent. Only one fetch
+//! per connection waits at a time, since responses are sent in order.
 //!
 //! All connections share one memory budget for responses. As it fills, responses shrink, down to
 //! the one batch that a consumer needs to make progress.
@@ -25,8 +25,8 @@ use tracing::{debug, warn};
 
 use crate::{
     api::{Broker, RequestContext, dispatch::Reply, throttling::limit_fetch},
-    metrics::Waits,
-    network::MemoryPermit,
+    metrics::{Waits, count},
+    network::Attachments,
     replica_manager::{
         fetch_session::{FetchContext, FetchPartition, FetchTopic, SessionRequest},
         partition::{FetchIsolation, Follower, Stall},
@@ -59,8 +59,9 @@ pub(super) async fn handle(
             FetchResponse { error_code: ErrorCode::InvalidRequest, ..Default::default() };
         return (Reply::Now(response), waits);
     }
-    let (permit, response) = fetch(&broker, &context, request, &mut waits).await;
-    (Reply::WithPermit(response, permit), waits)
+    let (attachments, response) = fetch(&broker, &context, request, &mut waits).await;
+    broker.metrics.zero_copy_bytes.add(count(attachments.file_bytes()));
+    (Reply::WithAttachments(response, attachments), waits)
 }
 
 fn partition_count(request: &FetchRequest) -> usize {
@@ -89,13 +90,13 @@ async fn fetch(
     context: &RequestContext,
     mut request: FetchRequest,
     waits: &mut Waits,
-) -> (MemoryPermit, FetchResponse) {
+) -> (Attachments, FetchResponse) {
     let error_response = |error_code| FetchResponse { error_code, ..FetchResponse::default() };
     let replica = request.replica_id.max(request.replica_state.replica_id);
     if replica >= BrokerId(0)
         && !context.allows(broker, Operation::ClusterAction, Resource::Cluster)
     {
-        return (MemoryPermit::default(), refuse_follower(request));
+        return (Attachments::default(), refuse_follower(request));
     }
     let isolation = FetchIsolation::for_request(replica, request.isolation_level);
     let follower = (replica >= BrokerId(0))
@@ -128,12 +129,12 @@ async fn fetch(
         .then(|| wait::linger_end(broker.config.replica_selector, now));
     let session_context = match begin_session(broker, context, request, follower.is_some(), now) {
         Ok(session_context) => session_context,
-        Err(error) => return (MemoryPermit::default(), error_response(error)),
+        Err(error) => return (Attachments::default(), error_response(error)),
     };
     if let Some(throttle_time_ms) = throttled {
         let session_id = session_context.session_id;
         let response = FetchResponse { throttle_time_ms, session_id, ..FetchResponse::default() };
-        return (MemoryPermit::default(), response);
+        return (Attachments::default(), response);
     }
     let fetch = Fetch {
         broker,
@@ -147,7 +148,7 @@ async fn fetch(
     };
     let pass = fetch.read_until(deadline, waits).await;
     let response = pass.and_then(|pass| fetch.respond(pass));
-    response.unwrap_or_else(|error| (MemoryPermit::default(), error_response(error)))
+    response.unwrap_or_else(|error| (Attachments::default(), error_response(error)))
 }
 
 /// The response to a fetch that claims to be a replica's, without ClusterAction. As in Kafka, each

@@ -107,14 +107,18 @@ impl Meter {
             }
         };
         let mut delay = None;
-        if let Reply::Now(response) | Reply::WithPermit(response, _) = &mut reply {
+        let attached_bytes = match &reply {
+            Reply::WithAttachments(_, attachments) => attachments.added_bytes(),
+            _ => 0,
+        };
+        if let Reply::Now(response) | Reply::WithAttachments(response, _) = &mut reply {
             delay = response.throttle_time_ms_mut().and_then(|millis| from_millis(*millis));
             // The next fetch is delayed for these bytes, and comes back empty: see `limit_fetch`.
             if M::KEY == ApiKey::Fetch
                 && delay.is_none()
                 && let Some(quota) = quotas.for_client(&client, QuotaKey::ConsumerByteRate)
             {
-                let bytes = response.size(M::context(self.context.api_version));
+                let bytes = response.size(M::context(self.context.api_version)) + attached_bytes;
                 manager.record(QuotaKey::ConsumerByteRate, &quota, count(bytes), now);
             }
         }
@@ -169,7 +173,9 @@ fn with_throttle_time<M: Message + Send + 'static>(reply: Reply<M>, delay: Durat
     };
     match reply {
         Reply::Now(response) => Reply::Now(set(response)),
-        Reply::WithPermit(response, permit) => Reply::WithPermit(set(response), permit),
+        Reply::WithAttachments(response, attached) => {
+            Reply::WithAttachments(set(response), attached)
+        }
         Reply::Later(response) => Reply::Later(Box::pin(response.map(set))),
         Reply::None | Reply::Close(_) | Reply::Last(_) => reply,
     }

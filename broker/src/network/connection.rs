@@ -15,7 +15,7 @@ use std::{
     collections::VecDeque, future::poll_fn, net::SocketAddr, pin::pin, task::Poll, time::Duration,
 };
 
-use client::net::Stream;
+use client::net::{FileSender, Stream};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use tokio::{
     io::{ReadHalf, WriteHalf},
@@ -86,6 +86,7 @@ impl<H: Handler> Connection<H> {
         context: ConnectionContext,
         new_handler: impl FnOnce(ConnectionContext) -> H,
         stream: Stream,
+        file_sender: Option<Box<dyn FileSender>>,
     ) -> Self {
         let (read, write) = tokio::io::split(stream);
         let ConnectionContext { peer, kind, .. } = context;
@@ -102,7 +103,8 @@ impl<H: Handler> Connection<H> {
             peer,
             idle_max,
             frames,
-            writer: ResponseWriter::new(write, idle_max, server.response_memory.clone()),
+            writer: ResponseWriter::new(write, idle_max, server.response_memory.clone())
+                .with_file_sender(file_sender),
             read_ahead: VecDeque::new(),
             starting: None,
             pending_responses: VecDeque::new(),

@@ -84,4 +84,6 @@ pub(crate) struct ConnectionContext {
     pub(crate) listener: String,
     /// The principal, unless the listener uses SASL.
     pub(crate) principal: Principal,
+    /// Whether a response may have parts that are sent from files. TLS needs them in memory.
+    pub(crate) sends_files: bool,
 }

@@ -85,9 +85,9 @@ impl Acceptor {
                 () = server.dynamic.changed_from(&values) => continue,
                 () = quotas.released(), if is_full => continue,
                 () = async { sleep(delay).await }, if !delay.is_zero() => continue,
-                accepted = self.listener.accept(), if !is_full && delay.is_zero() => accepted,
+                accepted = self.listener.accept_with_file_sender(), if !is_full && delay.is_zero() => accepted,
             };
-            let (stream, peer) = match accepted {
+            let (stream, peer, file_sender) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     warn!(listener = self.name, %error, "accept failed");
@@ -115,16 +115,18 @@ impl Acceptor {
             if limits.broker_rate_max.is_some() {
                 server.creation_rate.record(limits.broker_rate_max, Instant::now());
             }
+            let file_sender = file_sender.filter(|_| self.tls.is_none());
             let mut context = ConnectionContext {
                 sequence: server.next_connection_sequence(),
                 peer,
                 kind: self.kind,
                 listener: self.name.clone(),
                 principal: Principal::anonymous(),
+                sends_files: file_sender.is_some(),
             };
             let (shutdown, open) = (shutdown.clone(), metrics.accept());
             let Some(tls) = self.tls.clone() else {
-                let connection = Connection::new(server, context, new_handler, stream);
+                let connection = Connection::new(server, context, new_handler, stream, file_sender);
                 connections.add(tokio::spawn(async move {
                     connection.run(shutdown, open).await;
                     drop(permit);
@@ -142,7 +144,8 @@ impl Acceptor {
                 if let Some((stream, principal)) = accepted {
                     context.principal = principal.unwrap_or_else(Principal::anonymous);
                     let (server, new_handler) = &*shared;
-                    Connection::new(server, context, new_handler, stream).run(shutdown, open).await;
+                    let connection = Connection::new(server, context, new_handler, stream, None);
+                    connection.run(shutdown, open).await;
                 }
                 drop(permit);
             }));

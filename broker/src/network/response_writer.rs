@@ -3,15 +3,25 @@
 //! The timeout is short only under memory pressure: an application may legitimately prefetch, and
 //! leave the response unread while it processes earlier records.
 
-use std::{collections::VecDeque, io, io::IoSlice, pin::pin, time::Duration};
+use std::{
+    collections::VecDeque,
+    future::poll_fn,
+    io::{self, IoSlice},
+    pin::{Pin, pin},
+    task::{Context, Poll, ready},
+    time::Duration,
+};
 
 use bytes::{Buf, Bytes};
+use client::net::FileSender;
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt},
     time::{Instant, timeout},
 };
 
-use super::{MemoryBudget, memory_budget::MemoryPermit, response::EncodedResponse};
+use super::{
+    MemoryBudget, Part, file_transfer::Step, memory_budget::MemoryPermit, response::EncodedResponse,
+};
 
 /// How long a write may make no progress while response memory is low.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -28,14 +38,14 @@ const UNSENT_RESPONSES_MAX: usize = 1024;
 /// The most slices per vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
+/// The most bytes per write. The page cache is asked for all of them before each `sendfile`.
+const BYTES_PER_WRITE_MAX: usize = 1 << 20;
+
 /// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
 /// resumes where the last one stopped. Each response has a tag `T`, which is handed back once its
 /// last byte is written.
 pub(crate) struct ResponseWriter<W, T> {
-    stream: W,
-    /// Each chunk has its own permit, released once it is sent, so that a slow client holds memory
-    /// only for unsent bytes.
-    unsent: VecDeque<(Bytes, MemoryPermit)>,
+    queue: Queue<W>,
     unsent_bytes: usize,
     /// The tag of each unsent response, and the number of its bytes that remain.
     tags: VecDeque<(T, usize)>,
@@ -46,10 +56,26 @@ pub(crate) struct ResponseWriter<W, T> {
     memory: MemoryBudget,
 }
 
+/// The unsent parts of all responses, and their destination.
+struct Queue<W> {
+    stream: W,
+    file_sender: Option<Box<dyn FileSender>>,
+    /// Each part has its own permit, released once it is sent, so that a slow client holds memory
+    /// only for unsent bytes.
+    parts: VecDeque<(Part, MemoryPermit)>,
+}
+
 impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
     pub(crate) fn new(stream: W, stall_timeout: Duration, memory: MemoryBudget) -> Self {
-        let (unsent, tags) = (VecDeque::new(), VecDeque::new());
-        Self { stream, unsent, unsent_bytes: 0, tags, last_progress: None, stall_timeout, memory }
+        let queue = Queue { stream, file_sender: None, parts: VecDeque::new() };
+        let tags = VecDeque::new();
+        Self { queue, unsent_bytes: 0, tags, last_progress: None, stall_timeout, memory }
+    }
+
+    /// Sets the sender of the parts that are in files. Without one they are read into memory.
+    pub(crate) fn with_file_sender(mut self, file_sender: Option<Box<dyn FileSender>>) -> Self {
+        self.queue.file_sender = file_sender;
+        self
     }
 
     /// Whether any bytes remain to be written or flushed.
@@ -64,36 +90,38 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
 
     /// Queues a response, with its length prefix.
     pub(crate) fn push(&mut self, response: EncodedResponse, tag: T, now: Instant) {
-        let EncodedResponse { chunks, mut permit, .. } = response;
-        let size: usize = chunks.iter().map(Bytes::len).sum();
+        let EncodedResponse { parts, mut permit, .. } = response;
+        let size: usize = parts.iter().map(Part::len).sum();
         let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
         let uncounted = size.saturating_sub(permit.bytes());
         if uncounted > UNCOUNTED_BYTES_MAX {
             permit.merge(self.memory.acquire_up_to(uncounted));
         }
-        self.unsent.push_back((Bytes::copy_from_slice(&length), MemoryPermit::default()));
-        for chunk in chunks {
-            let chunk_permit = permit.split(chunk.len());
-            self.unsent.push_back((chunk, chunk_permit));
+        self.queue
+            .parts
+            .push_back((Part::Bytes(Bytes::copy_from_slice(&length)), MemoryPermit::default()));
+        for part in parts {
+            let part_permit = permit.split(part.len());
+            self.queue.parts.push_back((part, part_permit));
         }
-        // The rest of the permit is released with the last chunk.
-        self.unsent.back_mut().expect("pushed above").1.merge(permit);
+        // The rest of the permit is released with the last part.
+        self.queue.parts.back_mut().expect("pushed above").1.merge(permit);
         self.unsent_bytes += length.len() + size;
         self.tags.push_back((tag, length.len() + size));
         self.last_progress.get_or_insert(now);
     }
 
-    /// Takes the tags of the responses that will never be sent, because the connection has ended.
+    /// Drops the responses that will never be sent, because the connection has ended, and takes their
+    /// tags.
     pub(crate) fn take_unsent_tags(&mut self) -> impl Iterator<Item = T> {
+        self.queue.parts.drain(..).for_each(|(part, _)| close(part));
         self.tags.drain(..).map(|(tag, _)| tag)
     }
 
     /// Writes and flushes all queued responses. Fails with `TimedOut` if the client stops reading.
     pub(crate) async fn write(&mut self, mut on_sent: impl FnMut(T, Instant)) -> io::Result<()> {
-        while !self.unsent.is_empty() {
-            let slices = self.unsent.iter().take(SLICES_PER_WRITE_MAX);
-            let slices: Vec<_> = slices.map(|(chunk, _)| IoSlice::new(chunk)).collect();
-            let writing = self.stream.write_vectored(&slices);
+        while !self.queue.parts.is_empty() {
+            let writing = poll_fn(|cx| self.queue.poll_write(cx));
             let written =
                 with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, writing);
             let written = written.await?;
@@ -101,11 +129,11 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             let now = Instant::now();
-            self.advance(written);
+            self.unsent_bytes -= written;
             self.release_tags(written, |tag| on_sent(tag, now));
             self.last_progress = Some(now);
         }
-        let flushing = self.stream.flush();
+        let flushing = self.queue.stream.flush();
         with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, flushing).await?;
         self.last_progress = None;
         Ok(())
@@ -121,17 +149,67 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
             on_sent(self.tags.pop_front().expect("it is the front").0);
         }
     }
+}
+
+impl<W: AsyncWrite + Unpin> Queue<W> {
+    /// Writes from the front, which must exist, and removes the written bytes.
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let written = match self.parts.front_mut() {
+            Some((Part::File(transfer), _)) => {
+                match ready!(transfer.poll_step(
+                    cx,
+                    self.file_sender.as_deref(),
+                    BYTES_PER_WRITE_MAX
+                ))? {
+                    Step::Sent(sent) => sent,
+                    Step::Read(rest) => {
+                        close(std::mem::replace(&mut self.parts[0].0, Part::Bytes(rest)));
+                        ready!(self.poll_write_bytes(cx))?
+                    }
+                }
+            }
+            _ => ready!(self.poll_write_bytes(cx))?,
+        };
+        self.advance(written);
+        Poll::Ready(Ok(written))
+    }
+
+    /// Writes the parts before the first one that is in a file.
+    fn poll_write_bytes(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_PER_WRITE_MAX));
+        let mut bytes_left = BYTES_PER_WRITE_MAX;
+        for (part, _) in self.parts.iter().take(SLICES_PER_WRITE_MAX) {
+            match (part, &self.file_sender) {
+                _ if bytes_left == 0 => break,
+                (Part::Bytes(bytes), _) => {
+                    let slice = &bytes[..bytes.len().min(bytes_left)];
+                    bytes_left -= slice.len();
+                    slices.push(IoSlice::new(slice));
+                }
+                (Part::File(_), Some(sender)) => return sender.poll_write_before_file(cx, &slices),
+                (Part::File(_), None) => break,
+            }
+        }
+        Pin::new(&mut self.stream).poll_write_vectored(cx, &slices)
+    }
 
     fn advance(&mut self, mut written: usize) {
-        self.unsent_bytes -= written;
-        while let Some((chunk, _)) = self.unsent.front_mut() {
-            if written < chunk.len() {
-                chunk.advance(written);
-                return;
+        while let Some((part, _)) = self.parts.front_mut() {
+            if written < part.len() {
+                return match part {
+                    Part::Bytes(bytes) => bytes.advance(written),
+                    Part::File(transfer) => transfer.advance(written),
+                };
             }
-            written -= chunk.len();
-            self.unsent.pop_front();
+            written -= part.len();
+            close(self.parts.pop_front().expect("it is the front").0);
         }
+    }
+}
+
+fn close(part: Part) {
+    if let Part::File(transfer) = part {
+        transfer.close();
     }
 }
 
@@ -172,7 +250,7 @@ mod tests {
 
     fn response(chunks: &[&'static [u8]], permit: MemoryPermit) -> EncodedResponse {
         EncodedResponse {
-            chunks: chunks.iter().map(|chunk| Bytes::from_static(chunk)).collect(),
+            parts: chunks.iter().map(|chunk| Part::Bytes(Bytes::from_static(chunk))).collect(),
             permit,
             errors: Default::default(),
         }

@@ -30,6 +30,7 @@ mod session_watch;
 mod stall;
 mod state;
 mod status;
+mod stored_batches;
 mod transactions;
 mod truncation;
 mod uncommitted_batches;
@@ -69,11 +70,12 @@ pub(crate) use observer::ReplicaObserver;
 use produced_batch::ProducedBatch;
 pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use read::{FetchIsolation, LogReadInfo, OffsetSpec, ReadSpec, TimestampAndOffset};
-pub(crate) use records::{LocatedRecords, Records};
+pub(crate) use records::{LocatedRecords, ReadShortcuts, Records};
 pub(crate) use session_watch::{PartitionWatch, Reader, SessionWatcher};
 pub(crate) use stall::Stall;
 pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
 pub(crate) use status::ReplicaStatus;
+pub(crate) use stored_batches::StoredBatches;
 pub(crate) use usage::ReplicaUsage;
 
 use crate::{

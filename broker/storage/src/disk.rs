@@ -10,6 +10,7 @@ pub(crate) mod observed;
 mod os;
 
 use std::{
+    any::Any,
     io,
     ops::Range,
     path::{Path, PathBuf},
@@ -218,6 +219,28 @@ pub trait File: Send + Sync + std::fmt::Debug {
     /// `Unsupported`, too many pins, or another I/O error.
     fn pin(&self) -> io::Result<Box<dyn Pin>> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Keeps the file open for a socket to send from. Does no I/O. `None` if it is closed, or too
+    /// many files are held, or the disk has no such files. A file that wraps another must forward
+    /// this.
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        None
+    }
+}
+
+/// A file that stays readable until this is dropped, even if it is removed or replaced.
+pub trait HeldFile: Send + Sync + std::fmt::Debug {
+    /// The file.
+    fn file(&self) -> &dyn File;
+
+    /// The object that the network sends from: a [`std::fs::File`] in production.
+    fn native(&self) -> &dyn Any;
+
+    /// Whether the file is known to be removed or replaced. Dropping it may then free its blocks,
+    /// which waits for the device.
+    fn is_unlinked(&self) -> bool {
+        false
     }
 }
 

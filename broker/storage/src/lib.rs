@@ -6,6 +6,7 @@ mod config;
 mod deleted_files;
 pub mod disk;
 mod error;
+mod file_range;
 pub mod formats;
 mod leader_epoch_cache;
 mod log;
@@ -31,10 +32,12 @@ pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
 pub use config::LogConfig;
 pub use deleted_files::DeletedFiles;
 pub use error::Error;
+pub use file_range::FileRange;
 pub use leader_epoch_cache::EpochEntry;
 pub use log::{
-    AgeLookup, CleanerBacklog, CopyProgress, CopySource, DeletionJob, FirstBatch, Log, LogCopy,
-    RollJob, Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
+    AgeLookup, CleanerBacklog, CopyProgress, CopySource, DeletionJob, Fetched, FirstBatch, Log,
+    LogCopy, RollJob, Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
+    ZeroCopy,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir,

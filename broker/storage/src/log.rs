@@ -20,6 +20,7 @@ mod sync;
 mod timestamp;
 mod transactions;
 mod truncation;
+mod zero_copy;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,7 +40,8 @@ use crate::{
 
 pub use cleaning::{CleanerBacklog, SwapJob};
 pub use copy::{CopyProgress, CopySource, LogCopy, SwitchFailure};
-pub use read::{FirstBatch, Slice};
+pub(crate) use read::check_epoch;
+pub use read::{Fetched, FirstBatch, Slice};
 pub use retention::DeletionJob;
 pub use roll::RollJob;
 pub use segment_age::AgeLookup;
@@ -47,6 +49,7 @@ pub(crate) use swap::remove_cleaned;
 pub use sync::SyncJob;
 pub use timestamp::{TimestampOffset, TimestampSearch};
 pub(crate) use truncation::TruncationWatch;
+pub use zero_copy::ZeroCopy;
 
 /// The log of one partition.
 #[derive(Debug)]

@@ -1,4 +1,5 @@
-//! The bytes of a `.log` file that are known to be intact in the page cache.
+//! The bytes of a `.log` file that are known to be intact in the page cache, and those that were
+//! given to sockets.
 //!
 //! Bytes are *verified* once this process has appended them, or has read them and checked their
 //! batches. The device may damage its copy at any time, so they stay verified only until their
@@ -42,6 +43,10 @@ pub(crate) struct PageTracker(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     verified: RangeSet,
+    /// The end of the last byte that a socket may have been given.
+    shared_end: u64,
+    /// The start of the range that a follower was last given.
+    replicated_from: Option<u64>,
 }
 
 impl PageTracker {
@@ -81,6 +86,23 @@ impl PageTracker {
         if position > 0 && file.is_cached(&(position - 1..position)) == Some(false) {
             self.forget_from(position.saturating_sub(BLOCK_BYTES_MAX));
         }
+    }
+
+    /// Records that a socket may refer to the pages below `end`, from now on and without a time
+    /// limit: the kernel does not report when the peer has read them.
+    pub(crate) fn share(&self, end: u64) {
+        let mut state = self.state();
+        state.shared_end = state.shared_end.max(end);
+    }
+
+    /// Whether a socket may refer to a byte at or after `position`.
+    pub(crate) fn is_shared_from(&self, position: u64) -> bool {
+        position < self.state().shared_end
+    }
+
+    /// Records a follower's read from `position`, and returns whether the last one started there too.
+    pub(crate) fn repeats_replication(&self, position: u64) -> bool {
+        self.state().replicated_from.replace(position) == Some(position)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

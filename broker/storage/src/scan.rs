@@ -63,6 +63,10 @@ impl Scan {
         Self { read_mode, read_bytes, ..self }
     }
 
+    pub(crate) fn read_mode(&self) -> ReadMode {
+        self.read_mode
+    }
+
     /// The position of the next batch.
     pub(crate) fn position(&self) -> u64 {
         self.position

@@ -554,6 +554,15 @@ impl Segment {
         }
     }
 
+    /// Renames a temporary file over the `.log` file, durably. Readers keep the old file.
+    pub(crate) fn replace_log(&mut self, with: &SegmentFile) -> Result<(), Error> {
+        let (dir, path) = (with.dir(), self.log.path().to_owned());
+        with.replace(&self.log)?;
+        dir.sync_dir(path.parent().expect("a segment is in a partition directory"))?;
+        self.log = SegmentFile::log(dir, path, Mode::Write, Arc::default());
+        Ok(())
+    }
+
     /// Truncates the `.log` file and the indexes, durably. Old bytes that reappeared after a crash
     /// would be mistaken for later appends.
     pub(crate) fn truncate_to(&mut self, position: u64, offset: Offset) -> Result<(), Error> {

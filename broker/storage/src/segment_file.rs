@@ -13,7 +13,7 @@ use protocol::bug;
 
 use crate::{
     Error, LogDir,
-    disk::{File, Mode, TEMPORARY_SUFFIX},
+    disk::{File, HeldFile, Mode, TEMPORARY_SUFFIX},
     error::{lacks_descriptors, lacks_space},
     page_tracker::{PageTracker, Residency},
 };
@@ -130,6 +130,15 @@ impl SegmentFile {
     /// Opens the file now. A writable file is created if it is missing.
     pub(crate) fn open(&self) -> Result<(), Error> {
         self.handle().map(|_| ())
+    }
+
+    /// See [`File::hold_open`].
+    pub(crate) fn hold_open(&self) -> Option<Arc<dyn HeldFile>> {
+        Arc::clone(self.handle.get()?).hold_open()
+    }
+
+    pub(crate) fn dir(&self) -> &Arc<LogDir> {
+        &self.dir
     }
 
     pub(crate) fn len(&self) -> Result<u64, Error> {

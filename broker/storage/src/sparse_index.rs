@@ -251,9 +251,18 @@ pub(crate) struct IndexView<E> {
 impl<E: IndexEntry> IndexView<E> {
     /// The last entry that satisfies `before`.
     pub(crate) fn floor(&self, before: impl Fn(&E) -> bool) -> Result<Option<E>, Error> {
+        Ok(self.try_floor(ReadMode::Blocking, before)?.flatten())
+    }
+
+    /// Like [`IndexView::floor`]. `None` if the read would block.
+    pub(crate) fn try_floor(
+        &self,
+        read_mode: ReadMode,
+        before: impl Fn(&E) -> bool,
+    ) -> Result<Option<Option<E>>, Error> {
         match self.tail.partition_point(&before).checked_sub(1) {
-            Some(index) => Ok(Some(self.tail[index])),
-            None => Ok(self.reader.floor(ReadMode::Blocking, before)?.flatten()),
+            Some(index) => Ok(Some(Some(self.tail[index]))),
+            None => self.reader.floor(read_mode, before),
         }
     }
 

@@ -167,7 +167,7 @@ impl Wire for Bytes {
     plain_from_nullable!();
 
     fn encode_nullable(value: Option<&Self>, out: &mut impl Sink, cx: Context) {
-        Length::Long.encode(value.map(Self::len), out, cx);
+        Length::Long.encode(value.map(|value| out.shared_len(value)), out, cx);
         if let Some(value) = value {
             out.put_shared(value);
         }

@@ -9,6 +9,12 @@ pub trait Sink {
     /// Appends bytes by copying them.
     fn put(&mut self, bytes: &[u8]);
 
+    /// The number of bytes that [`Sink::put_shared`] appends for `bytes`. It differs from their
+    /// length only in a sink that replaces a placeholder with data from elsewhere.
+    fn shared_len(&self, bytes: &Bytes) -> usize {
+        bytes.len()
+    }
+
     /// Appends shared bytes, without a copy if the sink supports that.
     fn put_shared(&mut self, bytes: &Bytes) {
         self.put(bytes);

@@ -121,14 +121,30 @@ struct TcpAcceptor {
     local_addr: SocketAddr,
 }
 
+impl TcpAcceptor {
+    async fn accept_socket(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        let (stream, from) = self.listener.accept().await?;
+        stream.set_nodelay(true)?;
+        // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
+        Ok((stream, SocketAddr::new(from.ip().to_canonical(), from.port())))
+    }
+}
+
 impl Listener for TcpAcceptor {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         async move {
-            let (stream, from) = self.listener.accept().await?;
-            stream.set_nodelay(true)?;
-            // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
-            let from = SocketAddr::new(from.ip().to_canonical(), from.port());
+            let (stream, from) = self.accept_socket().await?;
             Ok((Box::new(stream) as Stream, from))
+        }
+        .boxed()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn accept_with_file_sender(&mut self) -> BoxFuture<'_, io::Result<super::Accepted>> {
+        async move {
+            let (stream, from) = self.accept_socket().await?;
+            let (stream, sender) = super::sendfile::share(stream);
+            Ok((stream, from, Some(sender)))
         }
         .boxed()
     }

@@ -56,6 +56,7 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     page.family(&catalog::CLEANER_BACKLOG).value(stats.dirty_bytes);
     page.family(&catalog::CLEANER_DIRTY_PERCENT).value(stats.dirty_percent_max);
     page.family(&catalog::COMPACTIONS).value(broker.metrics.compactions.get());
+    page.family(&catalog::ZERO_COPY_BYTES).value(broker.metrics.zero_copy_bytes.get());
     page.family(&catalog::LAST_STABLE_OFFSET_LAG).value(stats.unstable_records_max);
 }
 

@@ -7,7 +7,6 @@ use protocol::{
     BrokerId, ErrorCode, Offset, PartitionIndex,
     api::fetch::{EpochEndOffset, PartitionData},
     bug,
-    records::Batches,
 };
 use tokio::time::Instant;
 
@@ -21,9 +20,13 @@ use crate::{
         topic_access::{TopicRef, authorize_named},
     },
     metrics::Waits,
+    network::Attachments,
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
-        partition::{FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadSpec, Records},
+        partition::{
+            FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadShortcuts, ReadSpec, Records,
+            StoredBatches,
+        },
     },
     security::Operation,
 };
@@ -34,7 +37,9 @@ const WITHOUT_STORAGE_ERRORS_UP_TO: i16 = 5;
 pub(super) struct PartitionResult {
     /// `None` if the read failed.
     pub(super) partition: Option<Arc<Partition>>,
+    /// Lacks the records, which [`PartitionResult::into_data`] adds.
     pub(super) data: PartitionData,
+    pub(super) batches: StoredBatches,
     pub(super) offsets: Option<CachedOffsets>,
     /// The offset up to which this fetch may read.
     pub(super) readable_end: Offset,
@@ -44,9 +49,16 @@ pub(super) struct PartitionResult {
 impl PartitionResult {
     /// Whether readable records follow the returned batches.
     pub(super) fn has_unread_records(&self, requested: &FetchPartition) -> bool {
-        let records = self.data.records.as_deref().unwrap_or_default();
-        let last = Batches::new(records).filter_map(Result::ok).last();
-        last.map_or(requested.fetch_offset, |(header, _)| header.next_offset()) < self.readable_end
+        self.batches.next_offset().unwrap_or(requested.fetch_offset) < self.readable_end
+    }
+
+    /// The partition's entry in the response.
+    pub(super) fn into_data(self, attachments: &mut Attachments) -> PartitionData {
+        let records = match self.batches {
+            StoredBatches::Buffer(bytes) => bytes,
+            StoredBatches::Parts { parts, .. } => attachments.attach(parts),
+        };
+        PartitionData { records: Some(records), ..self.data }
     }
 
     /// Whether the client must continue at another offset or on another replica.
@@ -110,6 +122,7 @@ impl<'a> Fetch<'a> {
             log_start_offset: requested.log_start_offset,
             current_leader_epoch: requested.current_leader_epoch,
             last_fetched_epoch: requested.last_fetched_epoch,
+            shortcuts: ReadShortcuts::new(&self.broker.config, self.context.connection.sends_files),
         };
         if let Some(follower) = self.follower {
             return self.read_for_follower(&partition, spec, requested, follower, throttles).await;
@@ -147,11 +160,11 @@ impl<'a> Fetch<'a> {
         // Skip the empty batches that compaction leaves. Followers need them, but some consumers,
         // such as KafkaJS, advance only past a record.
         while self.follower.is_none()
-            && let Some(next) = end_of_empty_batches(&records.batches)
+            && let Some(next) = records.batches.end_if_all_empty()
             && next < readable_end
         {
             match partition.read_more(spec, next..readable_end).await? {
-                more if more.batches.is_empty() => break,
+                more if more.batches.size_in_bytes() == 0 => break,
                 more => records = more,
             }
         }
@@ -167,14 +180,14 @@ impl<'a> Fetch<'a> {
             aborted_transactions: (spec.isolation == FetchIsolation::ReadCommitted)
                 .then_some(records.aborted),
             preferred_read_replica: BrokerId(-1),
-            records: Some(records.batches),
             ..PartitionData::default()
         };
         let partition = Some(Arc::clone(partition));
         // A diverging fetcher truncates and ignores these offsets, so the session must not cache
         // them.
         let offsets = diverging.is_none().then_some(offsets);
-        Ok(PartitionResult { partition, data, offsets, readable_end, throttling: Throttling::None })
+        let (batches, throttling) = (records.batches, Throttling::None);
+        Ok(PartitionResult { partition, data, batches, offsets, readable_end, throttling })
     }
 
     pub(super) fn error_result(
@@ -199,6 +212,7 @@ impl<'a> Fetch<'a> {
         PartitionResult {
             partition: None,
             data,
+            batches: StoredBatches::default(),
             offsets: None,
             readable_end: Offset(-1),
             throttling: Throttling::None,
@@ -215,13 +229,4 @@ pub(super) fn failure(partition_index: PartitionIndex, error_code: ErrorCode) ->
         records: Some(Bytes::new()),
         ..PartitionData::default()
     }
-}
-
-/// The offset after the last batch, if there are batches and all of them are empty.
-fn end_of_empty_batches(batches: &[u8]) -> Option<Offset> {
-    let mut headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
-    let first = headers.next().filter(|first| first.record_count == 0)?;
-    headers.try_fold(first.next_offset(), |_, header| {
-        (header.record_count == 0).then(|| header.next_offset())
-    })
 }

@@ -4,7 +4,6 @@
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use protocol::{
     ErrorCode,
     api::fetch::{FetchResponse, FetchableTopicResponse},
@@ -21,7 +20,7 @@ use super::{
 use crate::{
     api::current_leaders::add_to_fetch,
     metrics::Waits,
-    network::MemoryPermit,
+    network::{Attachments, MemoryPermit},
     replica_manager::{
         fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
         partition::{FetchWaiter, FollowerFetch, Reader},
@@ -209,7 +208,7 @@ impl<'a> Fetch<'a> {
                     self.error_result(requested, error)
                 }
             };
-            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
+            let bytes = result.batches.size_in_bytes();
             pass.bytes += bytes;
             drop(reserved);
             pass.permit.merge(memory.acquire_up_to(bytes));
@@ -252,13 +251,14 @@ impl<'a> Fetch<'a> {
     pub(super) fn respond(
         &self,
         pass: ReadPass<'_>,
-    ) -> Result<(MemoryPermit, FetchResponse), ErrorCode> {
+    ) -> Result<(Attachments, FetchResponse), ErrorCode> {
+        let mut attachments = Attachments::new(pass.permit);
         let mut session = self.session_context.session()?;
         let mut topics: Vec<FetchableTopicResponse> = Vec::new();
         let mut topic_indexes: BTreeMap<FetchTopic, usize> = BTreeMap::new();
         for (requested, result) in pass.partitions.iter().zip(pass.results) {
             let key = requested.key();
-            let bytes = result.data.records.as_ref().map_or(0, Bytes::len);
+            let bytes = result.batches.size_in_bytes();
             let (has_records, redirects) = (bytes > 0, result.redirects());
             if let Some(partition) = result.partition.as_ref().filter(|_| has_records) {
                 partition.count_sent(bytes, self.follower.is_some());
@@ -281,7 +281,7 @@ impl<'a> Fetch<'a> {
                 topics.push(topic);
                 topics.len() - 1
             });
-            topics[topic_index].partitions.push(result.data);
+            topics[topic_index].partitions.push(result.into_data(&mut attachments));
         }
         drop(session);
         let mut response = FetchResponse {
@@ -290,6 +290,6 @@ impl<'a> Fetch<'a> {
             ..FetchResponse::default()
         };
         add_to_fetch(&self.broker.image(), &self.context.connection.listener, &mut response);
-        Ok((pass.permit, response))
+        Ok((attachments, response))
     }
 }

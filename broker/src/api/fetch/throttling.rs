@@ -3,7 +3,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode};
 
 use super::{Fetch, partition_read::PartitionResult};
@@ -138,10 +137,7 @@ impl<'a> Fetch<'a> {
         }
         let result = self.read_bytes(partition, &spec, requested).await?;
         if throttling == Throttling::Admitted(kind) {
-            let (left, bytes) = (
-                pass.bytes_left(kind, follower),
-                result.data.records.as_ref().map_or(0, Bytes::len),
-            );
+            let (left, bytes) = (pass.bytes_left(kind, follower), result.batches.size_in_bytes());
             // Once a batch has not fitted, reading the other partitions would rarely return any.
             let is_exhausted = spec.bytes_max == *left && result.has_unread_records(requested);
             *left = if is_exhausted { 0 } else { left.saturating_sub(bytes) };

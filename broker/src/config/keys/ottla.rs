@@ -19,6 +19,12 @@ metadata::config_keys! {
     /// consumer of a partition, and `max.decompressed.message.bytes` and the timestamp limits no
     /// longer hold for each record.
     "ottla.compressed.batch.validation.enable": Boolean = "true";
+    /// Whether every fetch reads its batches from the log into a buffer and verifies them. With
+    /// `false`, batches that were verified and have stayed in memory since are sent without that.
+    "ottla.fetch.verify.every.read": Boolean = "false";
+    /// The size from which the batches of one partition go to a plaintext connection with
+    /// `sendfile`. Smaller reads are cheaper to copy.
+    "ottla.fetch.zero.copy.min.bytes": Int = "65536", at_least(1);
     /// The limit on the bytes per second that a broker sends, and on those that it fetches, for the
     /// replicas that reassignments are adding. The partitions' own produce rate is allowed on top.
     /// -1 is no limit. It does not apply where a `replication.throttled.rate` does.

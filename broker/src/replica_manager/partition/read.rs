@@ -8,7 +8,7 @@ use replica::{ReadUpTo, Role};
 use storage::Slice;
 use tokio::time::{Instant, sleep};
 
-use super::{FetchWaiter, FollowerFetch, LocatedRecords, Partition, PartitionState};
+use super::{FetchWaiter, FollowerFetch, LocatedRecords, Partition, PartitionState, ReadShortcuts};
 use crate::{
     replica_manager::{fetch_session::CachedOffsets, served_by::ServedBy},
     runtime::{blocking, observer::Event},
@@ -83,6 +83,7 @@ pub(crate) struct ReadSpec {
     pub(crate) log_start_offset: Offset,
     pub(crate) current_leader_epoch: LeaderEpoch,
     pub(crate) last_fetched_epoch: LeaderEpoch,
+    pub(crate) shortcuts: ReadShortcuts,
 }
 
 impl ReadSpec {

@@ -4,12 +4,29 @@
 
 use std::{ops::Range, sync::Arc};
 
-use bytes::Bytes;
-use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, records::Batches};
-use storage::{AbortedLookup, AbortedTxn, FirstBatch, Slice};
+use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction};
+use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
-use super::{FetchIsolation, Partition, PartitionState, ReadSpec};
-use crate::runtime::blocking;
+use super::{FetchIsolation, Partition, PartitionState, ReadSpec, StoredBatches};
+use crate::{config::BrokerConfig, runtime::blocking};
+
+/// The ways in which a fetch may avoid copying and verifying batches again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadShortcuts {
+    /// The size from which batches stay in their file; `None` if they never do.
+    zero_copy_bytes_min: Option<usize>,
+}
+
+impl ReadShortcuts {
+    pub(crate) fn new(config: &BrokerConfig, connection_sends_files: bool) -> Self {
+        if config.fetch_verifies_every_read {
+            return Self::default();
+        }
+        Self {
+            zero_copy_bytes_min: connection_sends_files.then_some(config.fetch_zero_copy_bytes_min),
+        }
+    }
+}
 
 /// Records that are located but not read yet.
 #[derive(Debug)]
@@ -22,7 +39,7 @@ pub(crate) struct LocatedRecords {
 /// Batches as stored.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
-    pub(crate) batches: Bytes,
+    pub(crate) batches: StoredBatches,
     /// For `read_committed`, the aborted transactions that overlap the batches.
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
@@ -37,7 +54,13 @@ impl Partition {
     ) -> Result<LocatedRecords, ErrorCode> {
         let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
         let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
-        let slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
+        let mut slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
+        let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
+        if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min {
+            let high_watermark = state.replica.high_watermark();
+            let conditions = ZeroCopy { bytes_min, high_watermark, is_for_follower };
+            state.log.allow_zero_copy(&mut slice, conditions);
+        }
         let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
         let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
         Ok(LocatedRecords { slice, aborted })
@@ -67,12 +90,10 @@ impl Partition {
         LocatedRecords { slice, aborted }: LocatedRecords,
     ) -> Result<Records, ErrorCode> {
         let from = slice.offsets().start;
-        let batches = self.read_slice(slice, from).await?;
+        let batches = StoredBatches::from(self.fetch_slice(slice).await?);
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
-        let Some((last, _)) = Batches::new(&batches).map_while(Result::ok).last() else {
-            return Ok(Records::default());
-        };
-        let offsets = from..last.next_offset();
+        let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
+        let offsets = from..next_offset;
         let (found, lookup) = match lookup.find_cached(&offsets).transpose() {
             Some(found) => (found, lookup),
             None => {
@@ -89,5 +110,17 @@ impl Partition {
             first_offset,
         };
         Ok(Records { batches, aborted: found.into_iter().map(describe).collect() })
+    }
+
+    async fn fetch_slice(&self, slice: Slice) -> Result<Fetched, ErrorCode> {
+        let from = slice.offsets().start;
+        let fetched = match slice.fetch_cached().transpose() {
+            Some(fetched) => fetched,
+            None => {
+                let fetching = blocking::spawn(move || slice.fetch());
+                fetching.await.expect("reading a slice does not panic")
+            }
+        };
+        fetched.map_err(|error| self.handle_read_error(&error, from))
     }
 }

@@ -15,9 +15,12 @@
 //!   that file's lock. [`File::try_read_at`] and [`File::is_cached`] never reopen. A write does, on
 //!   the caller's thread: a pinned file's inode is in memory; one that was idle and clean may cost
 //!   an inode read, as its last page may cost a read.
+//! - **Held files.** [`File::hold_open`] keeps a descriptor open for as long as a client takes to read
+//!   a response. At most a quarter of the capacity is held at a time.
 //! - **`EMFILE`.** A call that finds no free descriptor closes cached ones until it succeeds.
 
 mod file;
+mod held;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -25,7 +28,7 @@ mod tests;
 use std::{
     fmt, io,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
 };
 
 use protocol::Timestamp;
@@ -43,6 +46,8 @@ pub struct CachedDisk {
     disk: Arc<dyn Disk>,
     capacity: usize,
     table: Arc<Mutex<Table>>,
+    /// The number of live results of [`File::hold_open`].
+    holds: Arc<AtomicUsize>,
 }
 
 impl CachedDisk {
@@ -52,7 +57,7 @@ impl CachedDisk {
     /// Keeps at most `capacity` files open, or as many as have a call in progress.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>, capacity: usize) -> Self {
-        Self { disk, capacity, table: Arc::default() }
+        Self { disk, capacity, table: Arc::default(), holds: Arc::default() }
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {

@@ -11,7 +11,7 @@ use std::{
 
 use protocol::Timestamp;
 
-use super::{Disk, Entry, File, Lock, Mode, Pin, Space};
+use super::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 /// Runs the syncs of a log directory.
 pub trait SyncObserver: Debug + Send + Sync {
@@ -142,5 +142,9 @@ impl File for Observed<dyn File> {
 
     fn pin(&self) -> io::Result<Box<dyn Pin>> {
         self.inner.pin()
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Arc::clone(&self.inner).hold_open()
     }
 }

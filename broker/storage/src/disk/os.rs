@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods)] // The lint directs all other code to this module.
 
 use std::{
+    any::Any,
     fs, io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
@@ -17,7 +18,7 @@ use memmap2::{MmapOptions, MmapRaw};
 use protocol::Timestamp;
 use rustix::fs::FlockOperation;
 
-use super::{Disk, Entry, File, Lock, Mode, Pin, Space};
+use super::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 /// Each pin is a memory mapping. Linux allows a process 65,530 by default (`vm.max_map_count`), and
 /// the allocator needs some of them.
@@ -202,6 +203,20 @@ impl File for OsFile {
                 Err(io::Error::other(format!("the limit of {PINS_MAX} pinned files is reached")))
             }
         }
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Some(self)
+    }
+}
+
+impl HeldFile for OsFile {
+    fn file(&self) -> &dyn File {
+        self
+    }
+
+    fn native(&self) -> &dyn Any {
+        &self.0
     }
 }
 

@@ -314,7 +314,12 @@ fn sync(file: &SegmentFile) -> Result<(), Error> {
     if bug!(SwitchBeforeCopyIsSynced) { Ok(()) } else { file.sync() }
 }
 
-fn copy_range(from: &SegmentFile, to: &SegmentFile, start: u64, end: u64) -> Result<(), Error> {
+pub(super) fn copy_range(
+    from: &SegmentFile,
+    to: &SegmentFile,
+    start: u64,
+    end: u64,
+) -> Result<(), Error> {
     let (mut buffer, mut position) = (Vec::new(), start);
     while position < end {
         let len = (end - position).min(BUFFER_BYTES);

@@ -1,9 +1,10 @@
 //! Reading batches by offset.
 //!
-//! **Corrupt data is never served.** Every read verifies each batch's CRC, and the fields outside
-//! the CRC: the base offset against the adjacent batches, and the leader epoch against the leader
-//! epoch cache. This includes follower fetches, although followers validate too: a leader must
-//! detect a bad disk while an in-sync replica can still take over.
+//! Every read into a buffer verifies each batch's CRC, and the fields outside the CRC: the base
+//! offset against the adjacent batches, and the leader epoch against the leader epoch cache. This
+//! includes follower fetches, although followers validate too: a leader must detect a bad disk while
+//! an in-sync replica can still take over. Batches that are verified and have stayed in the page
+//! cache may skip the buffer: see `zero_copy`.
 
 use std::{ops::Range, sync::Arc};
 
@@ -13,9 +14,9 @@ use protocol::{
     records::{BatchHeader, HEADER_SIZE, validate},
 };
 
-use super::{Log, TruncationWatch};
+use super::{Log, TruncationWatch, zero_copy::RangeFinder};
 use crate::{
-    Error,
+    Error, FileRange,
     leader_epoch_cache::LeaderEpochCache,
     offset_index::OffsetEntry,
     scan::{Scan, Step},
@@ -37,33 +38,45 @@ pub enum FirstBatch {
     Limited,
 }
 
+/// The batches of a read.
+#[derive(Debug)]
+pub enum Fetched {
+    /// The batches, in memory. There may be none.
+    Bytes(Bytes),
+    /// The batches, still in their file.
+    File(FileRange),
+}
+
 /// A range of batches, located under the partition lock and read outside it.
 #[derive(Clone, Debug)]
 pub struct Slice {
-    from: Offset,
-    up_to: Offset,
+    pub(super) from: Offset,
+    pub(super) up_to: Offset,
     max_bytes: usize,
     first_batch: FirstBatch,
     /// The segment that contains the offset, and the next non-empty one. In a compacted log, the
     /// first may have no batch at or after the offset.
-    segments: [Option<SegmentView>; 2],
-    epochs: LeaderEpochCache,
+    pub(super) segments: [Option<SegmentView>; 2],
+    pub(super) epochs: LeaderEpochCache,
     truncation_watch: TruncationWatch,
 }
 
 /// A slice's view of one segment.
 #[derive(Clone, Debug)]
-struct SegmentView {
-    base_offset: Offset,
+pub(super) struct SegmentView {
+    pub(super) base_offset: Offset,
     end_offset: Offset,
-    log: Arc<SegmentFile>,
-    size: u64,
-    floor: Floor<OffsetEntry>,
+    pub(super) log: Arc<SegmentFile>,
+    pub(super) size: u64,
+    pub(super) floor: Floor<OffsetEntry>,
+    /// Set if the read may yield a [`FileRange`].
+    pub(super) range_finder: Option<Box<RangeFinder>>,
 }
 
 /// The outcome of reading one segment.
 enum ReadOutcome {
     Batches(Bytes),
+    File(FileRange),
     /// All batches of the segment precede the requested offset.
     Exhausted,
     /// The data is not in the page cache.
@@ -114,6 +127,7 @@ impl Log {
             log: Arc::clone(&segment.log),
             size: segment.size,
             floor: segment.floor(from),
+            range_finder: None,
         }
     }
 }
@@ -124,8 +138,8 @@ impl Slice {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted the segment
     /// meanwhile), [`Error::LogDirOffline`].
-    pub fn read(&self) -> Result<Bytes, Error> {
-        let found = self.fetch(ReadMode::Blocking)?;
+    pub fn fetch(&self) -> Result<Fetched, Error> {
+        let found = self.fetch_with(ReadMode::Blocking)?;
         Ok(found.expect("a blocking read always completes"))
     }
 
@@ -133,9 +147,31 @@ impl Slice {
     /// async worker.
     ///
     /// # Errors
-    /// As [`Slice::read`].
+    /// As [`Slice::fetch`].
+    pub fn fetch_cached(&self) -> Result<Option<Fetched>, Error> {
+        self.fetch_with(ReadMode::CacheOnly)
+    }
+
+    /// Like [`Slice::fetch`], into memory.
+    ///
+    /// # Errors
+    /// As [`Slice::fetch`].
+    pub fn read(&self) -> Result<Bytes, Error> {
+        match self.fetch()? {
+            Fetched::Bytes(bytes) => Ok(bytes),
+            Fetched::File(range) => range.read(),
+        }
+    }
+
+    /// Like [`Slice::fetch_cached`], into memory.
+    ///
+    /// # Errors
+    /// As [`Slice::fetch`].
     pub fn read_cached(&self) -> Result<Option<Bytes>, Error> {
-        self.fetch(ReadMode::CacheOnly)
+        Ok(match self.fetch_cached()? {
+            Some(Fetched::Bytes(bytes)) => Some(bytes),
+            Some(Fetched::File(_)) | None => None,
+        })
     }
 
     /// The offsets that the batches lie in, apart from the start of the first batch.
@@ -151,7 +187,7 @@ impl Slice {
         self.truncation_watch.was_truncated()
     }
 
-    fn fetch(&self, read_mode: ReadMode) -> Result<Option<Bytes>, Error> {
+    fn fetch_with(&self, read_mode: ReadMode) -> Result<Option<Fetched>, Error> {
         let mut result = Ok(ReadOutcome::Exhausted);
         for segment in self.segments.iter().flatten() {
             result = self.fetch_segment(segment, read_mode);
@@ -162,11 +198,12 @@ impl Slice {
         // A concurrent truncation may have replaced these bytes, so return nothing. A reader above
         // the high watermark discovers the leader change with its next request.
         if self.is_outdated() {
-            return Ok(Some(Bytes::new()));
+            return Ok(Some(Fetched::Bytes(Bytes::new())));
         }
         Ok(match result? {
-            ReadOutcome::Batches(bytes) => Some(bytes),
-            ReadOutcome::Exhausted => Some(Bytes::new()),
+            ReadOutcome::Batches(bytes) => Some(Fetched::Bytes(bytes)),
+            ReadOutcome::File(range) => Some(Fetched::File(range)),
+            ReadOutcome::Exhausted => Some(Fetched::Bytes(Bytes::new())),
             ReadOutcome::WouldBlock => None,
         })
     }
@@ -204,7 +241,7 @@ impl Slice {
         mut scan: Scan,
         floor: Option<OffsetEntry>,
     ) -> Result<Option<ReadOutcome>, Error> {
-        let mut expected = floor;
+        let (mut expected, scanned_from) = (floor, scan.position());
         let mut previous: Option<(u64, BatchHeader)> = None;
         loop {
             let position = scan.position();
@@ -252,7 +289,9 @@ impl Slice {
             }
             return match next {
                 None => Ok(Some(ReadOutcome::Exhausted)),
-                Some(header) => self.read_batches(segment, scan, position, &header).map(Some),
+                Some(header) => {
+                    self.read_batches(segment, scan, scanned_from, position, &header).map(Some)
+                }
             };
         }
     }
@@ -262,6 +301,7 @@ impl Slice {
         &self,
         segment: &SegmentView,
         mut scan: Scan,
+        scanned_from: u64,
         position: u64,
         first: &BatchHeader,
     ) -> Result<ReadOutcome, Error> {
@@ -276,6 +316,15 @@ impl Slice {
         if first.next_offset() > self.up_to {
             // `up_to` is normally a batch boundary, so a batch that spans it is probably corrupt.
             return self.validate_spanning_batch(segment, scan, position, first);
+        }
+        if let Some(range) = self.find_file_range(
+            segment,
+            scan.read_mode(),
+            scanned_from,
+            (position, first),
+            max_bytes,
+        )? {
+            return Ok(ReadOutcome::File(range));
         }
         // Read one more header, to check the last batch against its successor.
         let Some(bytes) = scan.take_bytes(position, max_bytes.saturating_add(HEADER_SIZE))? else {
@@ -356,22 +405,22 @@ impl Slice {
             // device.
             if !bug!(FollowerSkipsCrcCheck) {
                 validate(batch).map_err(|error| (len, error.to_string()))?;
-                self.check_epoch(&header).map_err(|reason| (len, reason))?;
+                check_epoch(&self.epochs, &header).map_err(|reason| (len, reason))?;
             }
             len += size;
             next_offset = Some(header.next_offset());
         }
     }
+}
 
-    /// Checks a batch's leader epoch, which its CRC does not cover, against the leader epoch cache.
-    fn check_epoch(&self, header: &BatchHeader) -> Result<(), String> {
-        let stored = header.partition_leader_epoch;
-        match self.epochs.epoch_for_offset(header.base_offset) {
-            Some(epoch) if epoch != stored && stored != LeaderEpoch::default() => Err(format!(
-                "batch has leader epoch {stored}, but the leader epoch cache has {epoch}"
-            )),
-            _ => Ok(()),
+/// Checks a batch's leader epoch, which its CRC does not cover, against the leader epoch cache.
+pub(crate) fn check_epoch(epochs: &LeaderEpochCache, header: &BatchHeader) -> Result<(), String> {
+    let stored = header.partition_leader_epoch;
+    match epochs.epoch_for_offset(header.base_offset) {
+        Some(epoch) if epoch != stored && stored != LeaderEpoch::default() => {
+            Err(format!("batch has leader epoch {stored}, but the leader epoch cache has {epoch}"))
         }
+        _ => Ok(()),
     }
 }
 

@@ -5,18 +5,22 @@
 //!
 //! A truncation blocks many times, so the broker runs it on a working copy of the log outside the
 //! partition lock, and then swaps the copy in.
+//!
+//! `sendfile` queues references to a file's pages in a socket. Truncating that file zeroes the rest
+//! of its last page, and appends then overwrite it, also for a peer that has yet to read it. A file
+//! is therefore never truncated below a byte that a socket was given, but replaced with a copy.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-use protocol::{LeaderEpoch, Offset, Timestamp};
+use protocol::{LeaderEpoch, Offset, Timestamp, bug};
 
-use super::Log;
+use super::{Log, copy::copy_range};
 use crate::{
     Error, disk::replace_file_unsynced, error::is_resource_exhausted, leader_epoch_cache,
-    segment::Segment,
+    segment::Segment, segment_file::SegmentFile,
 };
 
 /// Detects whether a log was truncated after this value was created.
@@ -89,6 +93,8 @@ impl Log {
         let (base_offset, (position, end)) = (*base_offset, segment.truncation_point(offset)?);
 
         self.lower_checkpoints(end, end)?;
+        let copy = self.copy_if_shared(base_offset, position)?;
+        self.is_partially_truncated = true;
         let was_active = self.active().base_offset == base_offset;
         // Remove the newest segments first, so that a crash leaves a prefix of the log.
         while self.active().base_offset > base_offset {
@@ -99,6 +105,9 @@ impl Log {
         let segment = self.active_mut();
         if !was_active {
             segment.activate()?;
+        }
+        if let Some(copy) = copy {
+            segment.replace_log(&copy)?;
         }
         segment.truncate_to(position, end)?;
         segment.txn_index.truncate_to(&dir, end)?;
@@ -118,7 +127,9 @@ impl Log {
         now: Timestamp,
     ) -> Result<(), Error> {
         self.lower_checkpoints(Offset(0), offset)?;
-        self.empty_first_segment()?;
+        let copy = self.copy_if_shared(self.first_base_offset(), 0)?;
+        self.is_partially_truncated = true;
+        self.empty_first_segment(copy)?;
         // Remove the emptied first segment last. While it exists, recovery drops the later
         // segments; without it, they would look like a valid log.
         while self.segments.len() > 1 {
@@ -174,14 +185,37 @@ impl Log {
 
     /// Truncates the first segment to zero bytes, durably. Recovery then drops everything after the
     /// gap.
-    fn empty_first_segment(&mut self) -> Result<(), Error> {
+    fn empty_first_segment(&mut self, copy: Option<Arc<SegmentFile>>) -> Result<(), Error> {
         let is_active = self.segments.len() == 1;
         let mut first = self.segments.first_entry().expect("a log has at least one segment");
         let base_offset = *first.key();
         if !is_active {
             first.get_mut().activate()?;
         }
+        if let Some(copy) = copy {
+            first.get_mut().replace_log(&copy)?;
+        }
         first.get_mut().truncate_to(0, base_offset)
+    }
+
+    /// Copies the first `len` bytes of a segment to a temporary file, if a socket may refer to a
+    /// later byte. Readers must already know of the truncation, so that they share no further bytes.
+    fn copy_if_shared(
+        &self,
+        base_offset: Offset,
+        len: u64,
+    ) -> Result<Option<Arc<SegmentFile>>, Error> {
+        let log = &self.segments[&base_offset].log;
+        if !log.pages().is_shared_from(len) || bug!(TruncationChangesSentBytes) {
+            return Ok(None);
+        }
+        let copy = log.temporary()?;
+        if let Err(error) = copy_range(log, &copy, 0, len).and_then(|()| copy.sync()) {
+            // After a failure to remove it, the next attempt or the next start does.
+            let _removed = self.dir.remove_if_exists(copy.path());
+            return Err(error);
+        }
+        Ok(Some(copy))
     }
 
     /// Whether a failed truncation only ran out of space or file descriptors before it removed
@@ -208,9 +242,7 @@ impl Log {
         // Records appended after the truncation may be uncommitted, so the old high watermark must
         // not cover them after a restart.
         let end = recovery_point.max(log_start_offset);
-        self.dir.lower_high_watermark(&self.topic_partition, end)?;
-        self.is_partially_truncated = true;
-        Ok(())
+        self.dir.lower_high_watermark(&self.topic_partition, end)
     }
 
     fn end_truncation(&mut self, end: Offset) -> Result<(), Error> {

@@ -8,10 +8,11 @@ use std::{
 
 use super::{
     CachedDisk,
+    held::Held,
     table::{Slot, SlotState},
 };
 use crate::{
-    disk::{File, Mode},
+    disk::{File, HeldFile, Mode},
     error::lacks_space,
 };
 
@@ -22,9 +23,10 @@ pub(super) struct CachedFile {
 }
 
 /// A descriptor that is not evicted while this value lives.
+#[derive(Debug)]
 pub(super) struct InUse {
-    slot: Arc<Slot>,
-    descriptor: Arc<dyn File>,
+    pub(super) slot: Arc<Slot>,
+    pub(super) descriptor: Arc<dyn File>,
 }
 
 impl InUse {
@@ -161,6 +163,10 @@ impl File for CachedFile {
 
     fn evict(&self) -> io::Result<()> {
         self.acquire()?.descriptor.evict()
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Some(Arc::new(Held::new(&self.disk, try_acquire(&self.slot)?)?))
     }
 }
 

@@ -1,0 +1,124 @@
+//! The [`FileSender`] of a TCP connection, on Linux's `sendfile`.
+
+use std::{
+    any::Any,
+    fs::File,
+    io::{self, ErrorKind, IoSlice},
+    num::NonZeroUsize,
+    ops::Range,
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::{Context, Poll, ready},
+};
+
+use socket2::SockRef;
+use system_tokio::{
+    io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
+    net::TcpStream,
+};
+
+use super::{FileSender, Stream};
+
+/// Makes a stream and a file sender of one socket.
+pub(super) fn share(stream: TcpStream) -> (Stream, Box<dyn FileSender>) {
+    let socket = Arc::new(Mutex::new(stream));
+    (Box::new(SharedSocket(Arc::clone(&socket))), Box::new(SharedSocket(socket)))
+}
+
+/// One task uses both handles, so the lock is never contended. It gives the stream exclusive access,
+/// with which tokio needs no second read to learn that the socket is empty.
+#[derive(Debug)]
+struct SharedSocket(Arc<Mutex<TcpStream>>);
+
+impl SharedSocket {
+    fn stream(&self) -> MutexGuard<'_, TcpStream> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn poll_send(
+        &self,
+        cx: &mut Context<'_>,
+        send: impl Fn(SockRef<'_>) -> io::Result<usize>,
+    ) -> Poll<io::Result<usize>> {
+        let stream = self.stream();
+        loop {
+            ready!(stream.poll_write_ready(cx))?;
+            match stream.try_io(Interest::WRITABLE, || send(SockRef::from(&*stream))) {
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
+                result => return Poll::Ready(result),
+            }
+        }
+    }
+}
+
+impl FileSender for SharedSocket {
+    fn poll_write_before_file(
+        &self,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let flags = libc::MSG_MORE | libc::MSG_NOSIGNAL;
+        self.poll_send(cx, |socket| socket.send_vectored_with_flags(slices, flags))
+    }
+
+    fn poll_send_file(
+        &self,
+        cx: &mut Context<'_>,
+        file: &dyn Any,
+        positions: Range<u64>,
+    ) -> Poll<io::Result<usize>> {
+        let start = usize::try_from(positions.start).ok();
+        let len = usize::try_from(positions.end - positions.start).ok().and_then(NonZeroUsize::new);
+        let (Some(file), Some(start), Some(len)) = (file.downcast_ref::<File>(), start, len) else {
+            return Poll::Ready(Err(ErrorKind::Unsupported.into()));
+        };
+        self.poll_send(cx, |socket| match socket.sendfile(file, start, Some(len)) {
+            // The file system has no `sendfile`, or a sandbox forbids it.
+            Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::EPERM)) => {
+                Err(ErrorKind::Unsupported.into())
+            }
+            result => result,
+        })
+    }
+}
+
+impl AsyncRead for SharedSocket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.stream()).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for SharedSocket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut *self.stream()).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut *self.stream()).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.stream()).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.stream()).poll_shutdown(cx)
+    }
+}
