@@ -16,6 +16,7 @@ use bytes::{Buf, Bytes};
 use client::net::FileSender;
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt},
+    task::yield_now,
     time::{Instant, timeout},
 };
 
@@ -38,7 +39,8 @@ const UNSENT_RESPONSES_MAX: usize = 1024;
 /// The most slices per vectored write: Linux's `IOV_MAX`.
 const SLICES_PER_WRITE_MAX: usize = 1024;
 
-/// The most bytes per write. The page cache is asked for all of them before each `sendfile`.
+/// The most bytes per write, and between two yields. A client that reads fast never fills its socket,
+/// and would otherwise keep a worker from all other connections for a whole response.
 const BYTES_PER_WRITE_MAX: usize = 1 << 20;
 
 /// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
@@ -120,7 +122,12 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
 
     /// Writes and flushes all queued responses. Fails with `TimedOut` if the client stops reading.
     pub(crate) async fn write(&mut self, mut on_sent: impl FnMut(T, Instant)) -> io::Result<()> {
+        let mut bytes_since_yield = 0;
         while !self.queue.parts.is_empty() {
+            if bytes_since_yield >= BYTES_PER_WRITE_MAX {
+                yield_now().await;
+                bytes_since_yield = 0;
+            }
             let writing = poll_fn(|cx| self.queue.poll_write(cx));
             let written =
                 with_stall_timeout(self.last_progress, self.stall_timeout, &self.memory, writing);
@@ -130,6 +137,7 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
             }
             let now = Instant::now();
             self.unsent_bytes -= written;
+            bytes_since_yield += written;
             self.release_tags(written, |tag| on_sent(tag, now));
             self.last_progress = Some(now);
         }
@@ -310,6 +318,19 @@ mod tests {
         drop(writer);
         client.read_to_end(&mut sent).await.unwrap();
         assert_eq!(sent, [&[0, 0, 0, 6][..], b"abcdef"].concat());
+    }
+
+    #[tokio::test]
+    async fn large_response_yields_although_the_socket_takes_it() {
+        static RECORDS: [u8; BYTES_PER_WRITE_MAX] = [0; BYTES_PER_WRITE_MAX];
+        let mut writer = ResponseWriter::new(Vec::new(), IDLE_MAX, MemoryBudget::new(1 << 20));
+        writer.push(response(&[&RECORDS[..]; 4], MemoryPermit::default()), (), Instant::now());
+        for turn in 1..=4 {
+            assert!(writer.write(|(), _| {}).now_or_never().is_none());
+            assert_eq!(writer.queue.stream.len(), turn * BYTES_PER_WRITE_MAX);
+        }
+        writer.write(|(), _| {}).await.unwrap();
+        assert!(!writer.is_busy());
     }
 
     #[tokio::test(start_paused = true)]
