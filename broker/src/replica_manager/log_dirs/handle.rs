@@ -17,7 +17,7 @@ use storage::{
     disk::{Space, SyncObserver},
 };
 use tokio::{
-    sync::{Notify, Semaphore, SemaphorePermit},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit},
     time::{Instant, sleep_until},
 };
 use tracing::{error, info, warn};
@@ -41,6 +41,10 @@ const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
 /// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
 const TIMESTAMP_LOOKUPS_MAX: usize = 4;
 
+/// The most concurrent reads for consumers on the blocking pool. More would only lengthen the
+/// device's queue for syncs and followers, and take threads from them.
+const CONSUMER_READS_MAX: usize = 8;
+
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
 const ROLLS_MAX: usize = 32;
 
@@ -56,6 +60,7 @@ pub(crate) struct LogDirHandle {
     sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
     timestamp_lookups: Semaphore,
+    consumer_reads: Arc<Semaphore>,
     rolls: Semaphore,
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
@@ -89,6 +94,7 @@ impl LogDirHandle {
             space: Mutex::default(),
             sync_queue: Mutex::default(),
             timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
+            consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
             rolls: Semaphore::new(ROLLS_MAX),
             deletes: DelayedDeletes::default(),
             wake: Notify::new(),
@@ -145,6 +151,12 @@ impl LogDirHandle {
     /// Waits for a permit to look up a timestamp in a log of this directory.
     pub(crate) async fn timestamp_lookup_permit(&self) -> SemaphorePermit<'_> {
         self.timestamp_lookups.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to read a log of this directory for a consumer, on the blocking pool.
+    pub(crate) async fn consumer_read_permit(&self) -> OwnedSemaphorePermit {
+        let acquiring = Arc::clone(&self.consumer_reads).acquire_owned();
+        acquiring.await.expect("the semaphore is never closed")
     }
 
     /// Waits for a permit to roll a log of this directory.

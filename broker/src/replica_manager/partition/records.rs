@@ -34,6 +34,7 @@ pub(crate) struct LocatedRecords {
     slice: Slice,
     /// Set for `read_committed`.
     aborted: Option<AbortedLookup>,
+    is_for_follower: bool,
 }
 
 /// Batches as stored.
@@ -63,7 +64,7 @@ impl Partition {
         }
         let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
         let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
-        Ok(LocatedRecords { slice, aborted })
+        Ok(LocatedRecords { slice, aborted, is_for_follower })
     }
 
     /// Continues a consumer's read in `offsets`, which end at the bound of its first read.
@@ -87,10 +88,10 @@ impl Partition {
     /// Reads located records: inline from the page cache, otherwise on the blocking pool.
     pub(crate) async fn read_records(
         self: &Arc<Self>,
-        LocatedRecords { slice, aborted }: LocatedRecords,
+        LocatedRecords { slice, aborted, is_for_follower }: LocatedRecords,
     ) -> Result<Records, ErrorCode> {
         let from = slice.offsets().start;
-        let batches = StoredBatches::from(self.fetch_slice(slice).await?);
+        let batches = StoredBatches::from(self.fetch_slice(slice, is_for_follower).await?);
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
         let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
         let offsets = from..next_offset;
@@ -112,12 +113,20 @@ impl Partition {
         Ok(Records { batches, aborted: found.into_iter().map(describe).collect() })
     }
 
-    async fn fetch_slice(&self, slice: Slice) -> Result<Fetched, ErrorCode> {
+    async fn fetch_slice(&self, slice: Slice, is_for_follower: bool) -> Result<Fetched, ErrorCode> {
         let from = slice.offsets().start;
         let fetched = match slice.fetch_cached().transpose() {
             Some(fetched) => fetched,
             None => {
-                let fetching = blocking::spawn(move || slice.fetch());
+                // Producers wait for followers, so those never queue behind consumers.
+                let permit = match is_for_follower {
+                    true => None,
+                    false => Some(self.log_dir.consumer_read_permit().await),
+                };
+                let fetching = blocking::spawn(move || {
+                    let _permit = permit;
+                    slice.fetch()
+                });
                 fetching.await.expect("reading a slice does not panic")
             }
         };
