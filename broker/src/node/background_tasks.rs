@@ -32,6 +32,9 @@ const REOPEN_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the free space of each log directory is checked.
 const FREE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A read buffer returns to the system once it has been idle for one to two of these.
+const BUFFER_RELEASE_INTERVAL: Duration = Duration::from_secs(3);
+
 /// Starts all background tasks. Most stop when the broker starts draining. The sync loops and
 /// supervised tasks run until it closes, since the last requests may wait for them.
 pub(super) fn start(
@@ -56,6 +59,7 @@ pub(super) fn start(
         ),
         every(broker, sync_interval.min(SYNC_CHECK_INTERVAL), blocking(sync_overdue)),
         every(broker, FREE_SPACE_CHECK_INTERVAL, blocking(check_free_space)),
+        every(broker, BUFFER_RELEASE_INTERVAL, blocking(|_| storage::release_idle_buffers())),
         every(broker, config.producer_id_expiration_check_interval, blocking(expire_producers)),
     ];
     let Broker { env, dynamic_config, metrics, shutdown, .. } = &**broker;
