@@ -58,6 +58,7 @@ pub(super) async fn handle(
 ) -> (Reply<ProduceResponse>, Waits) {
     let mut verification = Waits::default();
     let acks = Acks::try_from(request.acks);
+    let request_bytes = frame.len();
     let batches = reclaim(frame, &mut request);
     let mut verified = match (&request.transactional_id, acks) {
         // Boxed, to keep the future of a produce request small.
@@ -83,7 +84,10 @@ pub(super) async fn handle(
             let appended = match acks {
                 Ok(acks) => {
                     let verified = verified.next().unwrap_or_else(|| without_id(batch.as_ref()));
-                    let destination = Destination::new(&topic, partition.index, authorized);
+                    let destination = Destination {
+                        request_bytes,
+                        ..Destination::new(&topic, partition.index, authorized)
+                    };
                     append(&broker, &context, &destination, batch, acks, verified).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
@@ -151,6 +155,8 @@ struct Destination<'a> {
     partition: PartitionIndex,
     /// The result of [`authorize_topic`].
     authorized: Result<(), ErrorCode>,
+    /// The size of the whole request, which only an append needs.
+    request_bytes: usize,
 }
 
 impl<'a> Destination<'a> {
@@ -159,7 +165,13 @@ impl<'a> Destination<'a> {
         partition: PartitionIndex,
         authorized: Result<(), ErrorCode>,
     ) -> Self {
-        Self { topic: &topic.name, topic_id: topic.topic_id, partition, authorized }
+        Self {
+            topic: &topic.name,
+            topic_id: topic.topic_id,
+            partition,
+            authorized,
+            request_bytes: 0,
+        }
     }
 }
 
@@ -245,6 +257,7 @@ async fn try_append(
         follows_refused,
         protocol: transactional::protocol(context),
         verification: verified?,
+        request_bytes: destination.request_bytes,
     };
     partition
         .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())

@@ -34,6 +34,7 @@ mod stored_batches;
 mod transactions;
 mod truncation;
 mod uncommitted_batches;
+mod unreplicated_batches;
 mod usage;
 
 use std::{
@@ -145,6 +146,8 @@ pub(crate) struct ProduceContext {
     pub(crate) protocol: TransactionProtocol,
     /// The guard from [`Partition::start_verification`], once the coordinator has confirmed it.
     pub(crate) verification: Option<VerificationGuard>,
+    /// The size of the request, whose buffer holds the batch.
+    pub(crate) request_bytes: usize,
 }
 
 /// The result of an append, with a receiver if the acknowledgement is still pending.
@@ -225,19 +228,22 @@ impl Partition {
                  freed.";
             return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
         }
-        let ProduceContext { zstd_allowed, follows_refused, protocol, verification } = context;
+        let ProduceContext { zstd_allowed, follows_refused, protocol, verification, request_bytes } =
+            context;
         let batch = validator.check(batch, config, zstd_allowed, now).await?;
         let origin = AppendOrigin::Client { protocol, verification };
-        self.append_or_roll(batch, acks, origin, follows_refused, now).await
+        self.append_or_roll(batch, acks, origin, follows_refused, Some(request_bytes), now).await
     }
 
-    /// Appends a validated batch, after a roll if the log needs one.
+    /// Appends a validated batch, after a roll if the log needs one. A producer's batch comes with
+    /// the size of its request, and is kept for the followers.
     async fn append_or_roll(
         self: &Arc<Self>,
         mut batch: ProducedBatch,
         acks: Acks,
         origin: AppendOrigin,
         follows_refused: bool,
+        request_bytes: Option<usize>,
         now: Timestamp,
     ) -> Result<AppendResult, RefusedBatch> {
         loop {
@@ -247,9 +253,19 @@ impl Partition {
                     // The coordinator's queued batches have the next offsets.
                     return Err(ErrorCode::RequestTimedOut.into());
                 }
+                let base_offset = state.log.log_end_offset();
                 if let Some(append) =
                     self.try_append(&mut state, &mut batch, acks, origin, follows_refused, now)?
                 {
+                    // The range is empty for a duplicate.
+                    let offsets = base_offset..state.log.log_end_offset();
+                    if let Some(request_bytes) = request_bytes
+                        && !offsets.is_empty()
+                        && state.replica.high_watermark() < offsets.end
+                    {
+                        let budget = self.log_dir.unreplicated_memory();
+                        state.unreplicated.keep(offsets, batch.bytes, request_bytes, budget);
+                    }
                     return Ok(append);
                 }
             }

@@ -30,6 +30,7 @@ use super::{
 use crate::{
     config::Reserve,
     metrics::{Histogram, HistogramSnapshot},
+    network::MemoryBudget,
     replica_manager::partition::Partition,
     runtime::{Shutdown, blocking},
 };
@@ -44,6 +45,9 @@ const TIMESTAMP_LOOKUPS_MAX: usize = 4;
 /// The most concurrent reads for consumers on the blocking pool. More would only lengthen the
 /// device's queue for syncs and followers, and take threads from them.
 const CONSUMER_READS_MAX: usize = 8;
+
+/// The memory for the uncommitted batches that this directory's leaders keep for their followers.
+const UNREPLICATED_BYTES_MAX: usize = 64 << 20;
 
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
 const ROLLS_MAX: usize = 32;
@@ -61,6 +65,7 @@ pub(crate) struct LogDirHandle {
     wake: Notify,
     timestamp_lookups: Semaphore,
     consumer_reads: Arc<Semaphore>,
+    unreplicated_memory: MemoryBudget,
     rolls: Semaphore,
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
@@ -95,6 +100,7 @@ impl LogDirHandle {
             sync_queue: Mutex::default(),
             timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
             consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
+            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX),
             rolls: Semaphore::new(ROLLS_MAX),
             deletes: DelayedDeletes::default(),
             wake: Notify::new(),
@@ -157,6 +163,11 @@ impl LogDirHandle {
     pub(crate) async fn consumer_read_permit(&self) -> OwnedSemaphorePermit {
         let acquiring = Arc::clone(&self.consumer_reads).acquire_owned();
         acquiring.await.expect("the semaphore is never closed")
+    }
+
+    /// The budget for the uncommitted batches that leaders keep in memory.
+    pub(crate) fn unreplicated_memory(&self) -> &MemoryBudget {
+        &self.unreplicated_memory
     }
 
     /// Waits for a permit to roll a log of this directory.

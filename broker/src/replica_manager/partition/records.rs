@@ -15,6 +15,8 @@ use crate::{config::BrokerConfig, runtime::blocking};
 pub(crate) struct ReadShortcuts {
     /// The size from which batches stay in their file; `None` if they never do.
     zero_copy_bytes_min: Option<usize>,
+    /// Whether a follower gets uncommitted batches from memory.
+    uses_unreplicated: bool,
 }
 
 impl ReadShortcuts {
@@ -24,13 +26,22 @@ impl ReadShortcuts {
         }
         Self {
             zero_copy_bytes_min: connection_sends_files.then_some(config.fetch_zero_copy_bytes_min),
+            uses_unreplicated: true,
         }
     }
 }
 
 /// Records that are located but not read yet.
 #[derive(Debug)]
-pub(crate) struct LocatedRecords {
+#[allow(clippy::large_enum_variant, reason = "it lives briefly, and a box would cost each read")]
+pub(crate) enum LocatedRecords {
+    InLog(SliceRead),
+    InMemory(StoredBatches),
+}
+
+/// A read of the log.
+#[derive(Debug)]
+pub(crate) struct SliceRead {
     slice: Slice,
     /// Set for `read_committed`.
     aborted: Option<AbortedLookup>,
@@ -54,9 +65,15 @@ impl Partition {
         offsets: Range<Offset>,
     ) -> Result<LocatedRecords, ErrorCode> {
         let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
+        let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
+        if is_for_follower
+            && spec.shortcuts.uses_unreplicated
+            && let Some(batches) = state.unreplicated.read(&offsets, spec.bytes_max, first)
+        {
+            return Ok(LocatedRecords::InMemory(batches));
+        }
         let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
         let mut slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
-        let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
         if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min {
             let high_watermark = state.replica.high_watermark();
             let conditions = ZeroCopy { bytes_min, high_watermark, is_for_follower };
@@ -64,7 +81,7 @@ impl Partition {
         }
         let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
         let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
-        Ok(LocatedRecords { slice, aborted, is_for_follower })
+        Ok(LocatedRecords::InLog(SliceRead { slice, aborted, is_for_follower }))
     }
 
     /// Continues a consumer's read in `offsets`, which end at the bound of its first read.
@@ -88,8 +105,14 @@ impl Partition {
     /// Reads located records: inline from the page cache, otherwise on the blocking pool.
     pub(crate) async fn read_records(
         self: &Arc<Self>,
-        LocatedRecords { slice, aborted, is_for_follower }: LocatedRecords,
+        located: LocatedRecords,
     ) -> Result<Records, ErrorCode> {
+        let SliceRead { slice, aborted, is_for_follower } = match located {
+            LocatedRecords::InLog(read) => read,
+            LocatedRecords::InMemory(batches) => {
+                return Ok(Records { batches, aborted: Vec::new() });
+            }
+        };
         let from = slice.offsets().start;
         let batches = StoredBatches::from(self.fetch_slice(slice, is_for_follower).await?);
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };

@@ -19,7 +19,7 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     FetchIsolation, ReplicaObserver, ack_queue::AckQueue, changed_partitions::Fetchers,
     fetch_waiter::FetchWaiters, queued_appends::QueuedAppends, session_watch::IdleFollowers,
-    uncommitted_batches::UncommittedBatches,
+    uncommitted_batches::UncommittedBatches, unreplicated_batches::UnreplicatedBatches,
 };
 use crate::runtime::observer::{Event, ReplicaId};
 
@@ -44,6 +44,7 @@ pub(crate) struct PartitionState {
     pub(super) idle_followers: IdleFollowers,
     pub(super) fetchers: Fetchers,
     uncommitted: UncommittedBatches,
+    pub(super) unreplicated: UnreplicatedBatches,
     pub(super) opened_at: Instant,
     observed_high_watermark: Offset,
     observed_last_stable_offset: Offset,
@@ -101,6 +102,7 @@ impl PartitionState {
             idle_followers: IdleFollowers::new(),
             fetchers: Fetchers::default(),
             uncommitted: UncommittedBatches::default(),
+            unreplicated: UnreplicatedBatches::default(),
             opened_at: Instant::now(),
             sync_ended: Arc::default(),
             has_sync_failed: false,
@@ -362,6 +364,7 @@ impl PartitionState {
         }
         if self.replica.leader_epoch() != leader_epoch || self.replica.leader().is_err() {
             self.queued.clear();
+            self.unreplicated.clear();
         }
         if assigned.transition != Transition::None {
             // Waiting fetches must see the new role, as they may have to go to another leader.
@@ -432,6 +435,7 @@ impl PartitionState {
         }
         self.replica.mark_offline();
         self.queued.clear();
+        self.unreplicated.clear();
         self.acks.fail(error);
         self.mark_changed();
         self.wake_all_fetches();
@@ -483,6 +487,7 @@ impl PartitionState {
             completion
         });
         let Some(Advance { high_watermark, last_stable_offset }) = advance else { return };
+        self.unreplicated.release_committed(high_watermark);
         let bytes = self.uncommitted.advance(before, high_watermark);
         self.consumers.progress_or_wake(bytes);
         let stable_before =

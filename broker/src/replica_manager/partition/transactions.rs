@@ -38,7 +38,7 @@ impl Partition {
     ) -> Result<AppendResult, ErrorCode> {
         let batch = self.marker_batch(&marker, now);
         let origin = AppendOrigin::Marker(marker);
-        let appended = self.append_or_roll(batch, Acks::All, origin, false, now).await;
+        let appended = self.append_or_roll(batch, Acks::All, origin, false, None, now).await;
         appended.map_err(|refused| refused.error)
     }
 
