@@ -18,6 +18,9 @@ use crate::{
 /// log end need no I/O.
 const TAIL_ENTRIES_MAX: usize = 512;
 
+/// A search reads this many entries at once, which costs about as much as reading one.
+const SEARCH_BLOCK_ENTRIES: u64 = 512;
+
 /// An entry of an index.
 pub(crate) trait IndexEntry: Copy + Debug + PartialEq + Send + Sync + 'static {
     /// The encoded size, in bytes.
@@ -325,7 +328,7 @@ impl<E: IndexEntry> IndexReader<E> {
             return Ok(None);
         }
         let (mut low, mut high) = (0, self.count()?);
-        while low < high {
+        while high - low > SEARCH_BLOCK_ENTRIES {
             let middle = low + (high - low) / 2;
             match self.get(read_mode, middle)? {
                 None if read_mode == ReadMode::CacheOnly => return Ok(None),
@@ -336,7 +339,24 @@ impl<E: IndexEntry> IndexReader<E> {
                 Some(_) => high = middle,
             }
         }
-        Ok(Some(low))
+        if low == high {
+            return Ok(Some(low));
+        }
+        let mut block = vec![0; usize::try_from(high - low).expect("one block") * E::SIZE];
+        let read = self.file.read(read_mode, &mut block, low * E::SIZE as u64)?;
+        let read = read.unwrap_or(0);
+        if read < block.len() && read_mode == ReadMode::CacheOnly {
+            return Ok(None);
+        }
+        let (mut below, mut above) = (0, read / E::SIZE);
+        while below < above {
+            let middle = below.midpoint(above);
+            match before(&E::decode(self.base_offset, &block[middle * E::SIZE..][..E::SIZE])) {
+                true => below = middle + 1,
+                false => above = middle,
+            }
+        }
+        Ok(Some(low + below as u64))
     }
 
     fn get(&self, read_mode: ReadMode, index: u64) -> Result<Option<E>, Error> {
