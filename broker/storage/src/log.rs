@@ -405,3 +405,6 @@ mod job_tests;
 mod tests;
 #[cfg(test)]
 mod txn_index_tests;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod zero_copy_tests;

@@ -86,3 +86,4 @@ mod versions;
 mod voter_changes;
 mod wiped_disks;
 mod workers;
+mod zero_copy;

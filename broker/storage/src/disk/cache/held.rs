@@ -29,7 +29,7 @@ impl Held {
         let file = Arc::clone(&in_use.descriptor).hold_open()?;
         let held = Self { file, in_use, holds: Arc::clone(&disk.holds) };
         let others = held.holds.fetch_add(1, Ordering::Relaxed);
-        (others < disk.capacity / CAPACITY_PER_HOLD).then_some(held)
+        (others < disk.capacity.div_ceil(CAPACITY_PER_HOLD)).then_some(held)
     }
 }
 

@@ -251,3 +251,20 @@ fn open_handle_never_reads_a_replacement_file() {
         is_done.store(true, SeqCst);
     });
 }
+
+#[test]
+fn held_files_are_limited_and_stay_readable_after_their_removal() {
+    let root = tempfile::tempdir().unwrap();
+    let (disk, path) = (CachedDisk::new(Arc::new(OsDisk), 8), root.path().join("held"));
+    let file = disk.open(&path, Mode::CreateNew).unwrap();
+    file.write_all_at(b"abc", 0).unwrap();
+    let hold = || Arc::clone(&file).hold_open();
+    let (first, second) = (hold().unwrap(), hold().unwrap());
+    assert!(hold().is_none());
+    drop(second);
+    assert!(hold().is_some() && !disk.evict_above(0) && !first.is_unlinked());
+    disk.remove_file(&path).unwrap();
+    drop(file);
+    assert!(first.is_unlinked());
+    assert_eq!(first.file().read_at(&mut [0; 8], 0).unwrap(), 3);
+}
