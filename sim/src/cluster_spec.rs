@@ -36,6 +36,8 @@ const SETTINGS: &[&str] = &[
     "broker.heartbeat.interval.ms=500",
     "auto.create.topics.enable=false",
     "ottla.log.dir.free.bytes.min=1000000",
+    // Batches and segments are small here.
+    "ottla.fetch.zero.copy.min.bytes=300",
 ];
 
 /// The additional settings of a node in a multi-node cluster.
@@ -150,6 +152,7 @@ impl ClusterSpec {
         let free = if rng.gen_bool(0.5) { 1_000_000 } else { 0 };
         let spec = spec
             .with(format!("ottla.log.dir.free.bytes.min={free}"))
+            .with(format!("ottla.fetch.verify.every.read={}", rng.gen_bool(0.25)))
             .with(format!("replica.lag.time.max.ms={lag}"))
             .with(format!("broker.session.timeout.ms={session}"))
             .with_snapshots(rng.gen_range(5..200), rng.gen_range(0..50));

@@ -11,6 +11,7 @@
 mod api_faults;
 mod connection;
 mod end_txn;
+mod file_sender;
 mod partition;
 mod requests;
 
@@ -22,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use client::net::{Listener, Net, Stream};
+use client::net::{Accepted, Listener, Net, Stream};
 use futures_util::future::BoxFuture;
 use madsim::{
     rand::{Rng, thread_rng},
@@ -65,7 +66,7 @@ pub struct Network {
 
 #[derive(Default)]
 struct State {
-    listeners: BTreeMap<SocketAddr, mpsc::Sender<Arrival>>,
+    listeners: BTreeMap<SocketAddr, mpsc::Sender<Accepted>>,
     connections: Vec<Weak<Connection>>,
     /// The blocked one-way links, each with its number of active blocks.
     blocked_links: BTreeMap<Link, usize>,
@@ -94,8 +95,6 @@ type Link = (IpAddr, IpAddr);
 
 /// The client address and the server socket of a connection.
 type Service = (IpAddr, SocketAddr);
-
-type Arrival = (Stream, SocketAddr);
 
 impl Network {
     /// Creates a network whose delivery tasks run on `carrier`.
@@ -271,8 +270,10 @@ impl Network {
         let mut state = self.state();
         let listener = state.listeners.get(&to).cloned().ok_or(io::ErrorKind::ConnectionRefused)?;
         let near = SocketAddr::new(from, state.free_port());
-        let (connection, near_end, far_end) = Connection::open(near.ip(), to);
-        listener.try_send((far_end, near)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
+        let (connection, near_end, (far_end, file_sender)) = Connection::open(near.ip(), to);
+        listener
+            .try_send((far_end, near, Some(file_sender)))
+            .map_err(|_| io::ErrorKind::ConnectionRefused)?;
         state.connections.retain(|connection| connection.strong_count() > 0);
         state.connections.push(Arc::downgrade(&connection.shared));
         self.carrier.spawn(connection.carry(self.clone(), first_sent_at));
@@ -400,12 +401,17 @@ impl Net for MachineNet {
 
 #[derive(Debug)]
 struct SimListener {
-    arrivals: mpsc::Receiver<Arrival>,
+    arrivals: mpsc::Receiver<Accepted>,
     address: SocketAddr,
 }
 
 impl Listener for SimListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
+        let accepting = self.accept_with_file_sender();
+        Box::pin(async { accepting.await.map(|(stream, peer, _)| (stream, peer)) })
+    }
+
+    fn accept_with_file_sender(&mut self) -> BoxFuture<'_, io::Result<Accepted>> {
         Box::pin(async {
             self.arrivals.recv().await.ok_or_else(|| io::ErrorKind::ConnectionAborted.into())
         })

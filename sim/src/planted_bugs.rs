@@ -188,6 +188,8 @@ planted_bugs! {
     balancer_ignores_outage,
     throttled_connection_keeps_reading,
     queued_fetches_confirm_leadership,
+    evicted_pages_stay_verified,
+    truncation_changes_sent_bytes,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -128,6 +128,9 @@ properties! {
     INDEX_MATCHES_LOG: "index-matches-log" = "S3",
     /// No replica copies a corrupt batch.
     NO_CORRUPTION_REPLICATED: "no-corruption-replicated" = "S5",
+    /// A Fetch response has the batches that were appended, whatever happens to their file during
+    /// the send. If the device has damaged them, it has an error or is not completed.
+    FETCH_RESPONSE_INTACT: "fetch-response-intact" = "fetch-response-intact",
     /// Retention deletes only committed records below the last stable offset, and deleted records
     /// do not return.
     SAFE_RETENTION: "safe-retention" = "K1",

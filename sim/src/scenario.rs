@@ -52,6 +52,7 @@ mod transaction_swarms;
 mod unclean;
 mod upgrade;
 mod voter_changes;
+mod zero_copy;
 
 use anyhow::{Context, Result, bail};
 
@@ -158,6 +159,7 @@ scenarios! {
         new_topics::log_creation_is_retried_after_full_disk,
         new_topics::new_log_keeps_first_segment_after_power_loss,
         new_topics::late_leader_keeps_first_batches_in_order,
+        zero_copy::stalled_fetch_survives_truncation,
     }
     GROUPS_ON_COMBINED_NODES on (group_fixture::three_nodes_with_groups) {
         coordinators::committed_offset_survives_coordinator_crash,
@@ -328,6 +330,9 @@ scenarios! {
         single_node_faults::restart_after_failed_fsync_ignores_page_cache,
         single_node_faults::corrupt_batch_is_never_served,
         single_node_faults::corrupt_base_offset_is_not_served_after_restart,
+        zero_copy::stalled_fetch_survives_deletion_and_eviction,
+        zero_copy::damage_during_a_send_is_not_delivered,
+        zero_copy::read_ahead_does_not_bypass_verification,
     }
 }
 

@@ -1,6 +1,7 @@
 //! The simulated disk: state that survives crashes, and per-process handles that do not.
 
 use std::{
+    any::Any,
     collections::BTreeSet,
     fmt,
     io::{self, ErrorKind},
@@ -9,11 +10,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use storage::disk::{Disk, Entry, File, Lock, Mode, Pin, Space};
+use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 use crate::{
     fault::{Call, Faults, Outcome, device_error, machine_is_down},
     rng::Rng,
+    sent_pages::{References, SentPages},
     tree::{InodeId, Tree},
 };
 
@@ -45,6 +47,7 @@ struct State {
     rng: Rng,
     faults: Faults,
     locks: BTreeSet<PathBuf>,
+    sent: References,
     capacity_bytes: u64,
     /// The process that may use the disk. An odd number means that the machine is down.
     incarnation: u64,
@@ -60,6 +63,7 @@ impl SimDisk {
             rng: Rng::new(seed),
             faults: Faults::default(),
             locks: BTreeSet::new(),
+            sent: References::default(),
             capacity_bytes: CAPACITY_BYTES,
             incarnation: 0,
             changes: 0,
@@ -76,6 +80,8 @@ impl SimDisk {
         }
         state.faults = Faults::default();
         state.locks.clear();
+        // The broker promises nothing about the responses of a process that has died.
+        state.sent = References::default();
         state.incarnation |= 1;
         state.tree.collect_garbage();
     }
@@ -258,6 +264,7 @@ impl State {
         let written = usize::try_from(written).expect("the count is at most the buffer's length");
         if written > 0 {
             self.tree.file_mut(id)?.write(&bytes[..written], position);
+            self.sent.change(id, &(position..position + written), |at| bytes[at - position]);
         }
         result
     }
@@ -379,7 +386,7 @@ impl fmt::Debug for SimDisk {
 
 /// An open file.
 #[derive(Debug)]
-struct SimFile {
+pub(crate) struct SimFile {
     disk: SimDisk,
     inode: InodeId,
     writable: bool,
@@ -387,6 +394,17 @@ struct SimFile {
 }
 
 impl SimFile {
+    /// See [`SentPages::of`].
+    pub(crate) fn send(&self, positions: &Range<u64>) -> io::Result<SentPages> {
+        let len = usize::try_from(positions.end - positions.start).map_err(io::Error::other)?;
+        let mut bytes = vec![0; len];
+        if self.try_read_at(&mut bytes, positions.start)? < len {
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        let start = indexes(positions.start, len).start;
+        Ok(self.disk.lock_if_alive()?.sent.add(self.inode, start, bytes))
+    }
+
     fn check_writable(&self) -> io::Result<()> {
         if self.writable { Ok(()) } else { Err(ErrorKind::PermissionDenied.into()) }
     }
@@ -432,6 +450,7 @@ impl File for SimFile {
         let image = state.tree.file_mut(self.inode)?;
         if image.bytes().len() != len {
             image.truncate(len);
+            state.sent.change(self.inode, &(len..usize::MAX), |_| 0);
         }
         Ok(())
     }
@@ -455,6 +474,20 @@ impl File for SimFile {
 
     fn pin(&self) -> io::Result<Box<dyn Pin>> {
         Ok(Box::new(SimPin))
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Some(self)
+    }
+}
+
+impl HeldFile for SimFile {
+    fn file(&self) -> &dyn File {
+        self
+    }
+
+    fn native(&self) -> &dyn Any {
+        self
     }
 }
 

@@ -7,8 +7,10 @@ mod fault;
 mod image;
 mod page_cache;
 mod rng;
+mod sent_pages;
 mod tree;
 
 pub use disk::{Crash, SimDisk};
 pub use fault::Call;
 pub use rng::Rng;
+pub use sent_pages::SentPages;

@@ -6,7 +6,7 @@ use std::{io, ops::Range, path::Path, sync::Arc};
 use client::net::{Listener, Net, Stream};
 use futures_util::future::BoxFuture;
 use protocol::Timestamp;
-use storage::disk::{self, Disk, File, Lock, Mode, Space};
+use storage::disk::{self, Disk, File, HeldFile, Lock, Mode, Space};
 use store::{Batch, Durability, Order, Store, Stores};
 
 use super::Latency;
@@ -121,6 +121,10 @@ impl File for Delayed<dyn File> {
 
     fn evict(&self) -> io::Result<()> {
         self.inner.evict()
+    }
+
+    fn hold_open(self: Arc<Self>) -> Option<Arc<dyn HeldFile>> {
+        Arc::clone(&self.inner).hold_open()
     }
 }
 

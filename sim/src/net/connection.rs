@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use client::net::Stream;
+use client::net::{FileSender, Stream};
 use futures_util::future::try_join;
 use tokio::{
     io::{
@@ -24,11 +24,16 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Link, Network, Request, end_txn::DeliveryIndex, requests::Framing};
+use super::{
+    Link, Network, Request,
+    end_txn::DeliveryIndex,
+    file_sender::{SendQueue, ServerEnd},
+    requests::Framing,
+};
 use crate::trace::now;
 
 /// The size of the send buffer and of the receive buffer.
-const WINDOW_BYTES: usize = 64 << 10;
+pub(super) const WINDOW_BYTES: usize = 64 << 10;
 
 /// The largest segment of one delivery.
 const SEGMENT_BYTES_MAX: usize = 16 << 10;
@@ -44,6 +49,7 @@ pub(super) struct Connection {
     /// All data is dropped, and neither end is notified.
     is_silent: AtomicBool,
     next_response: Mutex<NextResponse>,
+    responses: Arc<SendQueue>,
 }
 
 /// The treatment of the next bytes from the server.
@@ -76,7 +82,10 @@ struct Reset;
 
 impl Connection {
     /// Creates a connection, and returns it with its client end and its server end.
-    pub(super) fn open(from: IpAddr, to: SocketAddr) -> (Opened, Stream, Stream) {
+    pub(super) fn open(
+        from: IpAddr,
+        to: SocketAddr,
+    ) -> (Opened, Stream, (Stream, Box<dyn FileSender>)) {
         let machine = |address| Machine { address, has_forgotten: AtomicBool::new(false) };
         let shared = Arc::new(Self {
             ends: [machine(from), machine(to.ip())],
@@ -85,12 +94,13 @@ impl Connection {
             reset: Notify::new(),
             is_silent: AtomicBool::new(false),
             next_response: Mutex::default(),
+            responses: Arc::default(),
         });
         let (near_end, near) = tokio::io::duplex(WINDOW_BYTES);
         let (far_end, far) = tokio::io::duplex(WINDOW_BYTES);
         let end = |stream| Box::new(End { stream, connection: Arc::clone(&shared) }) as Stream;
-        let ends = (end(near_end), end(far_end));
-        (Opened { shared, near, far }, ends.0, ends.1)
+        let (client, server) = (end(near_end), ServerEnd::new(end(far_end), &shared.responses));
+        (Opened { shared, near, far }, client, (Box::new(server.clone()), Box::new(server)))
     }
 
     pub(super) fn is_between(&self, one: IpAddr, other: IpAddr) -> bool {
@@ -223,7 +233,7 @@ async fn carry_one_way(
                 });
             }
             None if connection.next_response().is_lost => return Err(Reset),
-            None => {}
+            None => connection.responses.deliver(&mut buffer[..read]),
         }
         network.count_bytes(service, read);
         to.write_all(&buffer[..read]).await.map_err(|_| Reset)?;

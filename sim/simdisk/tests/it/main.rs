@@ -11,3 +11,4 @@ mod model;
 mod moves;
 mod read_committed;
 mod recovery_sync;
+mod zero_copy;
