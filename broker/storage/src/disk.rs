@@ -6,6 +6,8 @@
 //! is no other ordering guarantee.
 
 mod cache;
+#[cfg(target_os = "linux")]
+mod cachestat;
 pub(crate) mod observed;
 mod os;
 

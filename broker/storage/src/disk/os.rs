@@ -1,5 +1,5 @@
-//! [`Disk`] on the operating system's file API: the only module of this crate that makes system
-//! calls.
+//! [`Disk`] on the operating system's file API: with `cachestat`, the only module of this crate
+//! that does I/O.
 #![allow(clippy::disallowed_methods)] // The lint directs all other code to this module.
 
 use std::{
@@ -171,6 +171,11 @@ impl File for OsFile {
     #[cfg(not(target_os = "linux"))]
     fn try_read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
         Err(io::ErrorKind::WouldBlock.into())
+    }
+
+    #[cfg(target_os = "linux")]
+    fn is_cached(&self, range: &std::ops::Range<u64>) -> Option<bool> {
+        super::cachestat::is_cached(std::os::fd::AsFd::as_fd(&self.0), range)
     }
 
     fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
