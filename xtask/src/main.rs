@@ -61,8 +61,15 @@ cargo xtask COMMAND
                            whose names contain one of them, including steps of --full
   bench [--quick] [WORD..] benchmark a single node and the machine's own limits; WORDs select the
                            benchmarks whose names contain one of them; `bench list` lists them
+  bench --against kafka [--baseline FILE] [--quick] [WORD..]
+                           run the same workloads on Ottla and on Apache Kafka, in turns; writes a
+                           table and a chart
+  bench --baseline FILE [--quick] [WORD..]
+                           run those workloads on this build and on another build of Ottla
+  bench growth [--baseline FILE] [--quick] [WORD..]
+                           benchmark many partitions, segments, groups and connections
   bench cluster [--quick] [WORD..]
-                           benchmark a three-node cluster: throughput, failover, idle load
+                           benchmark a three-node cluster: throughput, failover, groups
   bench security [--quick] [--baseline FILE] [WORD..]
                            benchmark TLS, logins and ACLs beside plaintext, and plaintext beside
                            another build

@@ -1,16 +1,18 @@
-//! `bench run`: runs each selected cell, alternating between the stub and Ottla, and writes the
-//! report.
+//! `bench run`: runs each selected cell, and writes the report.
 
 use crate::cell::{Cell, CellResults};
 use crate::cells;
+use crate::chart;
 use crate::command_line::CommandLine;
+use crate::comparison::Comparisons;
 use crate::control::{self, Control};
+use crate::kafka::Kafka;
 use crate::machine::Machine;
 use crate::measure::{Measure, Quantity};
 use crate::namespaces;
 use crate::report::{CellReport, Report};
 use crate::server::Server;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use protocol::TopicName;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -35,6 +37,9 @@ pub(crate) struct Bench {
     pub(crate) ottla: PathBuf,
     /// Another build of Ottla to compare with, if one was given.
     pub(crate) baseline: Option<PathBuf>,
+    pub(crate) kafka: Option<Kafka>,
+    /// The franz-go client program, if it was built.
+    pub(crate) franz_go: Option<PathBuf>,
     /// The librdkafka client program, if it was built.
     pub(crate) rdkafka: Option<PathBuf>,
     /// The simulator program, if it was built.
@@ -42,14 +47,29 @@ pub(crate) struct Bench {
     directory: PathBuf,
     pub(crate) quick: bool,
     pub(crate) repeats: usize,
+    pub(crate) comparisons: Comparisons,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Side {
     /// The stub broker, which shows the machine's limit. In a security cell, the node without the
     /// feature.
     Ceiling,
     Ottla,
+    Kafka,
+    /// Another build of Ottla.
+    Baseline,
+}
+
+impl Side {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Ceiling => "ceiling",
+            Self::Ottla => "Ottla",
+            Self::Kafka => "Kafka",
+            Self::Baseline => "baseline",
+        }
+    }
 }
 
 /// The configuration of a broker under test.
@@ -67,6 +87,18 @@ impl Setup {
     pub(crate) fn partitions(partitions: i32) -> Self {
         Self { partitions, sync: false, keep_all: false }
     }
+
+    /// The arguments of `bench stub`.
+    pub(crate) fn stub_options(self) -> Vec<String> {
+        let mut options = vec!["--partitions".to_owned(), self.partitions.to_string()];
+        if self.sync {
+            options.push("--sync".to_owned());
+        }
+        if self.keep_all {
+            options.extend(["--wrap-mib".to_owned(), (1 << 20).to_string()]);
+        }
+        options
+    }
 }
 
 pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
@@ -76,6 +108,9 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
     let bench = Bench {
         ottla: line.required("ottla")?.into(),
         baseline: line.optional("baseline").map(PathBuf::from),
+        kafka: line.optional("kafka").map(Kafka::new),
+        franz_go: line.optional("franz-go").map(PathBuf::from),
+        comparisons: Comparisons::from_options(&mut line, quick)?,
         rdkafka: line.optional("rdkafka").map(PathBuf::from),
         sim: line.optional("sim").map(PathBuf::from),
         directory: parent.join(format!("{DATA_DIR_PREFIX}{}", std::process::id())),
@@ -89,21 +124,36 @@ pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
         bail!("no cell matches; run `bench list` for the names");
     }
     let group = filters.first().map(String::as_str);
+    ensure!(
+        bench.kafka.is_none() || group == Some(cells::COMPARE),
+        "only the cells of the group `{}` run on Kafka",
+        cells::COMPARE
+    );
+    for program in std::iter::once(&bench.ottla).chain(&bench.baseline) {
+        ensure!(program.is_file(), "{} is not a file", program.display());
+    }
     if group == Some(cells::NETWORK) {
         namespaces::isolate()?;
     }
-    // The network cells write too little for the first use of memory to matter, and the security
-    // cells touch the memory that they need.
-    let touches_memory = !matches!(group, Some(cells::NETWORK | cells::SECURITY));
+    // The network cells write too little for the first use of memory to matter, and the others
+    // here touch the memory that they need.
+    let touches_memory =
+        !matches!(group, Some(cells::NETWORK | cells::SECURITY | cells::COMPARE | cells::GROWTH));
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;
     let report = bench.run(selected, touches_memory);
+    bench.comparisons.stop_clusters();
     std::fs::remove_dir_all(&bench.directory).context("removing the data")?;
     let report = report?;
     let text = serde_json::to_string_pretty(&report.to_json()).context("writing the results")?;
     std::fs::write(&results, text + "\n").context("writing the results")?;
-    print!("{}", report.to_markdown());
+    let table = report.to_markdown();
+    print!("{table}");
+    std::fs::write(results.with_extension("md"), table).context("writing the table")?;
+    if let Some(chart) = chart::svg(&report) {
+        std::fs::write(results.with_extension("svg"), chart).context("writing the chart")?;
+    }
     Ok(if report.failed() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
@@ -112,6 +162,7 @@ impl Bench {
         raise_file_limit();
         let started_at = Instant::now();
         let machine = Machine::detect(&self.directory)?;
+        let kafka = self.kafka.as_ref().map(Kafka::version).transpose()?;
         let load_before = control::load_average()?;
         let touched = if touches_memory { control::touch_free_memory(&self.directory)? } else { 0 };
         eprintln!("{machine}; load {load_before}; {:.0} GB touched", touched as f64 / 1e9);
@@ -120,7 +171,14 @@ impl Bench {
             reports.push(self.run_cell(&cell)?);
         }
         let seconds = started_at.elapsed().as_secs_f64();
-        Ok(Report { machine, quick: self.quick, repeats: self.repeats, seconds, cells: reports })
+        Ok(Report {
+            machine,
+            kafka,
+            quick: self.quick,
+            repeats: self.repeats,
+            seconds,
+            cells: reports,
+        })
     }
 
     /// Runs one cell. A failure goes into the report and does not stop the run.
@@ -136,7 +194,7 @@ impl Bench {
         });
         let seconds = started_at.elapsed().as_secs_f64();
         match &outcome {
-            Ok(CellResults { measures, notes }) => {
+            Ok(CellResults { measures, notes, .. }) => {
                 eprintln!("{} ({seconds:.0} s)", cell.name);
                 for measure in measures {
                     eprintln!("    {}", crate::report::progress_line(measure));
@@ -186,17 +244,9 @@ impl Bench {
     /// directory.
     pub(crate) fn start(&self, side: Side, setup: Setup) -> Result<Server> {
         let server = match side {
-            Side::Ceiling => {
-                let mut options = vec!["--partitions".to_owned(), setup.partitions.to_string()];
-                if setup.sync {
-                    options.push("--sync".to_owned());
-                }
-                if setup.keep_all {
-                    options.extend(["--wrap-mib".to_owned(), (1 << 20).to_string()]);
-                }
-                Server::stub(&self.directory.join("stub"), &options)?
-            }
+            Side::Ceiling => Server::stub(&self.directory.join("stub"), &setup.stub_options())?,
             Side::Ottla => Server::ottla(&self.ottla, &self.ottla_directory(), &[])?,
+            Side::Kafka | Side::Baseline => bail!("only a comparison starts {}", side.name()),
         };
         let configs: &[(&str, &str)] = if setup.sync { &[("flush.messages", "1")] } else { &[] };
         server.create_topic(&TopicName::from(TOPIC), setup.partitions, configs)?;
@@ -210,7 +260,11 @@ impl Bench {
 
     /// The data directory for one of two nodes that run side by side.
     pub(crate) fn side_directory(&self, side: Side) -> PathBuf {
-        self.directory.join(format!("{side:?}").to_lowercase())
+        self.subdirectory(&side.name().to_lowercase())
+    }
+
+    pub(crate) fn subdirectory(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
     }
 
     /// The parent of the data directories of a cluster's nodes.
@@ -254,9 +308,10 @@ fn raise_file_limit() {
 
 /// The nodes' log files, which are next to their data directories.
 fn logs(directory: &Path) -> Vec<PathBuf> {
-    let directories = [directory.to_owned(), directory.join("cluster")];
-    let entries = directories.iter().filter_map(|directory| std::fs::read_dir(directory).ok());
-    let paths = entries.flatten().flatten().map(|entry| entry.path());
+    let entries = |directory: &Path| {
+        std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+    };
+    let paths = entries(directory).flat_map(|path| entries(&path).chain([path]));
     let mut logs: Vec<_> = paths.filter(|path| path.extension() == Some("log".as_ref())).collect();
     logs.sort();
     logs

@@ -1,8 +1,10 @@
 //! One cell of the benchmark matrix: a workload and its measurements.
 
-use crate::bench::Bench;
+use crate::bench::{Bench, Side};
+use crate::comparison::meter::Mark;
 use crate::measure::Measure;
 use anyhow::Result;
+use std::collections::BTreeSet;
 
 type Run = Box<dyn Fn(&Bench) -> Result<CellResults>>;
 
@@ -31,10 +33,12 @@ pub(crate) struct CellResults {
     pub(crate) measures: Vec<Measure>,
     /// Remarks printed below the table.
     pub(crate) notes: Vec<String>,
+    /// The conditions that limit the meaning of a side's figures.
+    pub(crate) marks: BTreeSet<(Side, Mark)>,
 }
 
 impl From<Vec<Measure>> for CellResults {
     fn from(measures: Vec<Measure>) -> Self {
-        Self { measures, notes: Vec::new() }
+        Self { measures, ..Self::default() }
     }
 }

@@ -1,6 +1,8 @@
 //! The benchmark matrix. Each submodule holds the cells of one subject.
 
 mod cluster;
+mod compare;
+mod growth;
 mod latency;
 mod librdkafka;
 mod memory;
@@ -21,14 +23,29 @@ pub(crate) const NETWORK: &str = "network";
 /// The first argument that selects the cells of TLS, logins and ACLs.
 pub(crate) const SECURITY: &str = "security";
 
-/// Selects cells by name, in table order: cluster, network or security cells if the first filter
-/// says so, otherwise single-node cells.
+/// The first argument that selects the cells that also run on Apache Kafka or on another build.
+pub(crate) const COMPARE: &str = "compare";
+
+/// The first argument that selects the cells of many partitions, segments, groups and connections.
+pub(crate) const GROWTH: &str = "growth";
+
+type Cells = fn() -> Vec<Cell>;
+
+const GROUPS: [(&str, Cells); 5] = [
+    (COMPARE, compare::cells),
+    (GROWTH, growth::cells),
+    (CLUSTER, cluster::cells),
+    (NETWORK, network::cells),
+    (SECURITY, security::cells),
+];
+
+/// Selects cells by name, in table order: those of a group if the first filter names one, otherwise
+/// single-node cells.
 pub(crate) fn select(filters: &[String]) -> Vec<Cell> {
-    let (mut cells, filters) = match filters.split_first() {
-        Some((first, filters)) if first == CLUSTER => (cluster::cells(), filters),
-        Some((first, filters)) if first == NETWORK => (network::cells(), filters),
-        Some((first, filters)) if first == SECURITY => (security::cells(), filters),
-        _ => (single_node_cells(), filters),
+    let group = GROUPS.iter().find(|(name, _)| filters.first().is_some_and(|first| first == name));
+    let (mut cells, filters) = match group {
+        Some((_, cells)) => (cells(), &filters[1..]),
+        None => (single_node_cells(), filters),
     };
     cells.retain(|cell| cell.matches(filters));
     cells
@@ -52,14 +69,10 @@ pub(crate) fn list() {
     for cell in single_node_cells() {
         println!("{}", cell.name);
     }
-    for cell in cluster::cells() {
-        println!("{CLUSTER}: {}", cell.name);
-    }
-    for cell in network::cells() {
-        println!("{NETWORK}: {}", cell.name);
-    }
-    for cell in security::cells() {
-        println!("{SECURITY}: {}", cell.name);
+    for (group, cells) in GROUPS {
+        for cell in cells() {
+            println!("{group}: {}", cell.name);
+        }
     }
 }
 
@@ -71,7 +84,9 @@ mod tests {
             let filters: Vec<String> = filters.iter().map(|&word| word.to_owned()).collect();
             super::select(&filters)
         };
-        for matrix in [&[][..], &["cluster"], &["network"], &["security"]] {
+        for matrix in
+            [&[][..], &["cluster"], &["network"], &["security"], &["compare"], &["growth"]]
+        {
             let all = select(matrix);
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();

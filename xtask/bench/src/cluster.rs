@@ -1,8 +1,9 @@
-//! A three-broker cluster: either Ottla nodes, or one stub that replicates to two others.
+//! A cluster of Ottla nodes, of Apache Kafka nodes, or of one stub that replicates to the others.
 
-use crate::bench::Side;
+use crate::bench::Setup;
 use crate::connection::Connection;
-use crate::server::{Server, node_options};
+use crate::kafka::Kafka;
+use crate::server::{Server, node_options, node_settings};
 use crate::topics;
 use anyhow::{Context, Result, ensure};
 use client::Endpoint;
@@ -14,7 +15,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// The node count, which is also every topic's replication factor.
+/// The usual node count, which is also every topic's replication factor.
 pub(crate) const NODES: i16 = 3;
 
 /// An arbitrary cluster id.
@@ -23,51 +24,79 @@ pub(crate) const CLUSTER_ID: &str = "b3R0bGEtYmVuY2gtMDAwMA";
 /// Below the ephemeral port range, so that a killed node finds its ports free when it restarts.
 const PORTS: Range<u16> = 20_000..30_000;
 
+/// A topic's partitions, grouped by the address of their leader.
+pub(crate) type Leaders = BTreeMap<SocketAddr, Vec<i32>>;
+
+/// The broker that a cluster's nodes run.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Broker<'a> {
+    Ottla(&'a Path),
+    Kafka(&'a Kafka),
+}
+
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    side: Side,
+    is_stub: bool,
     /// The nodes in id order, from 1. For stubs, the leader is first.
     nodes: Vec<Server>,
 }
 
 impl Cluster {
-    /// Starts three combined broker/controller nodes in new subdirectories of `directory`, and
-    /// waits until all are ready.
-    pub(crate) fn ottla(program: &Path, directory: &Path) -> Result<Self> {
+    /// Starts `count` combined broker/controller nodes in new subdirectories of `directory`, and
+    /// waits until all are ready. `more_settings` gets a node's client and controller ports.
+    pub(crate) fn start(
+        broker: Broker<'_>,
+        directory: &Path,
+        count: i16,
+        more_settings: impl Fn([u16; 2]) -> Vec<String>,
+    ) -> Result<Self> {
         std::fs::create_dir_all(directory).context("creating a directory")?;
-        let ports = free_ports()?;
+        let ports = free_ports(usize::try_from(count)?)?;
         let voters: Vec<String> = (1..)
             .zip(&ports)
             .map(|(id, [_, controller])| format!("{id}@127.0.0.1:{controller}"))
             .collect();
-        let mut nodes = Vec::new();
+        let mut cluster = Self { is_stub: false, nodes: Vec::new() };
         for (id, ports) in (1..).zip(ports) {
             let directory = directory.join(format!("node-{id}"));
-            let settings = settings(id, &voters.join(","));
-            format(program, &directory, ports, &settings)?;
-            nodes.push(Server::ottla_at(program, &directory, ports, &settings)?);
+            let settings = [settings(id, &voters.join(","), count), more_settings(ports)].concat();
+            cluster.nodes.push(match broker {
+                Broker::Ottla(program) => {
+                    format(program, &directory, ports, &settings)?;
+                    Server::ottla_at(program, &directory, ports, &settings)?
+                }
+                Broker::Kafka(kafka) => {
+                    let own = node_settings(ports[0], ports[1], &directory);
+                    kafka.format(&directory, &[&own[..], &settings].concat())?;
+                    Server::kafka_at(kafka, &directory, ports[0])?
+                }
+            });
         }
-        for node in &mut nodes {
-            node.wait_until_ready(usize::try_from(NODES)?)?;
+        for node in &mut cluster.nodes {
+            node.wait_until_ready(usize::try_from(count)?)?;
         }
-        Ok(Self { side: Side::Ottla, nodes })
+        Ok(cluster)
     }
 
-    /// Starts three stubs. The first leads every partition: on one machine, it does not matter
+    /// Starts `count` stubs. The first leads every partition: on one machine, it does not matter
     /// which process does the work.
-    pub(crate) fn stubs(directory: &Path, partitions: i32) -> Result<Self> {
-        let options = ["--partitions".to_owned(), partitions.to_string()];
+    pub(crate) fn stubs(directory: &Path, count: i16, setup: Setup) -> Result<Self> {
+        let options = setup.stub_options();
         let start = |number: i16, options: &[String]| {
             Server::stub(&directory.join(format!("stub-{number}")), options)
         };
-        let followers = (2..=NODES).map(|number| start(number, &options));
+        let followers = (2..=count).map(|number| start(number, &options));
         let followers: Vec<Server> = followers.collect::<Result<_>>()?;
         let addresses: Vec<String> =
             followers.iter().map(|stub| stub.address.to_string()).collect();
         let copying = ["--copy-to".to_owned(), addresses.join(",")];
         let leader = start(1, &[&options[..], &copying[..]].concat())?;
         let nodes = std::iter::once(leader).chain(followers).collect();
-        Ok(Self { side: Side::Ceiling, nodes })
+        Ok(Self { is_stub: true, nodes })
+    }
+
+    pub(crate) fn nodes(&self) -> &[Server] {
+        &self.nodes
     }
 
     /// Connects to the first node that accepts a connection.
@@ -91,35 +120,23 @@ impl Cluster {
         self.nodes.get_mut(index).with_context(|| format!("unknown node {id}"))
     }
 
-    /// Groups a topic's partitions by the address of their leader.
-    pub(crate) fn leaders(
-        &self,
-        topic: &TopicName,
-        partitions: Range<i32>,
-    ) -> Result<BTreeMap<SocketAddr, Vec<i32>>> {
-        let mut led: BTreeMap<_, Vec<i32>> = BTreeMap::new();
-        match self.side {
-            Side::Ceiling => drop(led.insert(self.nodes[0].address, partitions.collect())),
-            Side::Ottla => {
-                let addresses: BTreeMap<_, _> = self.addresses().into_iter().collect();
-                for (partition, leader) in topics::leaders(&mut self.connect()?, topic)? {
-                    let address = addresses
-                        .get(&leader)
-                        .context("the leader is not a node of this cluster")?;
-                    led.entry(*address).or_default().push(partition);
-                }
-            }
+    pub(crate) fn leaders(&self, topic: &TopicName, partitions: Range<i32>) -> Result<Leaders> {
+        if self.is_stub {
+            return Ok([(self.nodes[0].address, partitions.collect())].into());
+        }
+        let addresses: BTreeMap<_, _> = self.addresses().into_iter().collect();
+        let mut led = Leaders::new();
+        for (partition, leader) in topics::leaders(&mut self.connect()?, topic)? {
+            let address =
+                addresses.get(&leader).context("the leader is not a node of this cluster")?;
+            led.entry(*address).or_default().push(partition);
         }
         Ok(led)
     }
 
     /// The total CPU time of all nodes.
     pub(crate) fn cpu(&self) -> Result<Duration> {
-        self.cpu_per_node()?.into_iter().map(Ok).sum()
-    }
-
-    pub(crate) fn cpu_per_node(&self) -> Result<Vec<Duration>> {
-        self.nodes.iter().map(Server::cpu).collect()
+        self.nodes.iter().map(Server::cpu).sum()
     }
 
     /// The total heap and stack bytes of all nodes.
@@ -140,9 +157,8 @@ impl Drop for Cluster {
 }
 
 /// The settings that `ottla dev -n 3` uses. Everything else keeps its default.
-fn settings(id: i32, voters: &str) -> Vec<String> {
-    let replicas = NODES;
-    let in_sync = replicas - 1;
+fn settings(id: i32, voters: &str, replicas: i16) -> Vec<String> {
+    let in_sync = (replicas - 1).max(1);
     vec![
         format!("node.id={id}"),
         "process.roles=broker,controller".to_owned(),
@@ -170,10 +186,10 @@ fn format(program: &Path, directory: &Path, ports: [u16; 2], settings: &[String]
 }
 
 /// Finds two currently free ports for each node.
-fn free_ports() -> Result<Vec<[u16; 2]>> {
+fn free_ports(nodes: usize) -> Result<Vec<[u16; 2]>> {
     let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let free: Vec<u16> = PORTS.filter(is_free).take(2 * usize::try_from(NODES)?).collect();
+    let free: Vec<u16> = PORTS.filter(is_free).take(2 * nodes).collect();
     let pairs: Vec<[u16; 2]> = free.chunks_exact(2).map(|pair| [pair[0], pair[1]]).collect();
-    ensure!(pairs.len() == usize::try_from(NODES)?, "not enough free ports");
+    ensure!(pairs.len() == nodes, "not enough free ports");
     Ok(pairs)
 }

@@ -72,6 +72,22 @@ pub(crate) fn touch_memory(directory: &Path, bytes: u64) -> Result<u64> {
     Ok(touched)
 }
 
+/// Writes the files below `directory` to the disk, and evicts them from the page cache.
+pub(crate) fn evict(directory: &Path) -> Result<()> {
+    for entry in std::fs::read_dir(directory).context("listing a data directory")? {
+        let path = entry.context("listing a data directory")?.path();
+        if path.is_dir() {
+            evict(&path)?;
+        // The broker may have removed the file since the listing.
+        } else if let Ok(file) = File::open(&path) {
+            file.sync_data().context("syncing a data file")?;
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)
+                .context("evicting a file from the page cache")?;
+        }
+    }
+    Ok(())
+}
+
 fn page_cache_cost(directory: &Path) -> Result<f64> {
     let before = usage::cpu(std::process::id())?;
     let touched = touch_memory(directory, PROBE_BYTES)?;

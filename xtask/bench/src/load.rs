@@ -1,6 +1,7 @@
 //! Load generators: closed loops that saturate a broker, and an open loop that follows a schedule.
 
 pub(crate) mod commands;
+pub(crate) mod leaders;
 
 use crate::connection::Connection;
 use crate::fetcher::Fetcher;
@@ -19,6 +20,10 @@ pub(crate) const DEPTH: usize = 5;
 /// Longer latencies are clamped to this value.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
 
+/// The limit for a node that has just started, or just become a leader, to serve a request.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_micros(500);
+
 /// The amount of data acknowledged or read, and the time that it took.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Volume {
@@ -34,6 +39,12 @@ impl Volume {
 
     pub(crate) fn records_per_second(&self) -> f64 {
         self.records as f64 / self.elapsed.as_secs_f64()
+    }
+
+    /// Adds the records and bytes of `other`, but not its time.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.records += other.records;
+        self.bytes += other.bytes;
     }
 
     /// Divides `used` by the gigabytes of record data.
@@ -62,25 +73,57 @@ pub(crate) fn saturate_with(
     depth: usize,
     bytes: u64,
 ) -> Result<Volume> {
-    let started_at = Instant::now();
     let share = bytes.div_ceil(u64::try_from(connections)?);
-    let volumes = thread::scope(|scope| {
-        let spawn = |number: usize| {
-            // Each connection starts at a different partition, to avoid contention.
-            let mut requests = requests.to_vec();
-            let first = number * requests.len() / connections;
-            requests.rotate_left(first);
-            scope.spawn(move || saturate_connection(connect()?, requests, depth, share))
-        };
-        (0..connections).map(spawn).collect::<Vec<_>>().into_iter().map(join).collect::<Vec<_>>()
-    });
+    total_in_parallel(0..connections, |number| {
+        // Each connection starts at a different partition, to avoid contention.
+        let mut requests = requests.to_vec();
+        let first = number * requests.len() / connections;
+        requests.rotate_left(first);
+        saturate_connection(connect()?, requests, depth, share)
+    })
+}
+
+/// Runs `work` on each item, each on its own thread.
+pub(crate) fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
+    let work = &work;
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            items.into_iter().map(|item| scope.spawn(move || work(item))).collect();
+        threads.into_iter().map(join).collect()
+    })
+}
+
+/// Like [`in_parallel`]. Returns the sum of the volumes, with the time until the last has finished.
+pub(crate) fn total_in_parallel<I: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> Result<Volume> + Sync,
+) -> Result<Volume> {
+    let started_at = Instant::now();
     let mut total = Volume::default();
-    for volume in volumes {
-        let volume = volume?;
-        total.records += volume.records;
-        total.bytes += volume.bytes;
-    }
+    in_parallel(items, work)?.iter().for_each(|volume| total.add(volume));
     Ok(Volume { elapsed: started_at.elapsed(), ..total })
+}
+
+/// Sends a request, and waits for its acknowledgement.
+pub(crate) fn produce_once(connection: &mut Connection, request: &mut Prepared) -> Result<()> {
+    connection.sender.write_all(request.bytes(0)).context("sending a batch")?;
+    check_response(connection.receiver.next().context("waiting for an acknowledgement")?, 0)?;
+    Ok(())
+}
+
+/// Repeats `attempt` until it succeeds.
+pub(crate) fn retry(mut attempt: impl FnMut() -> Result<()>) -> Result<()> {
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    loop {
+        match attempt() {
+            Ok(()) => return Ok(()),
+            Err(error) if Instant::now() > deadline => return Err(error),
+            Err(_) => thread::sleep(RETRY_INTERVAL),
+        }
+    }
 }
 
 fn saturate_connection(
@@ -134,15 +177,7 @@ pub(crate) fn one_by_one(
         }
         Ok(latencies)
     };
-    thread::scope(|scope| {
-        let spawn = |number| scope.spawn(move || produce(number));
-        let producers: Vec<_> = (0..producers).map(spawn).collect();
-        let mut total = Latencies::default();
-        for producer in producers {
-            total.add(&join(producer)?);
-        }
-        Ok(total)
-    })
+    Ok(Latencies::merge(&in_parallel(0..producers, produce)?))
 }
 
 /// An open loop on one connection: each request is sent when due, without waiting for earlier
@@ -153,7 +188,17 @@ pub(crate) fn paced(
     schedule: &Schedule,
     starts_at: Instant,
 ) -> Result<Vec<Latencies>> {
-    let Connection { mut sender, mut receiver, .. } = Connection::open(address)?;
+    paced_on(&mut Connection::open(address)?, &mut requests, schedule, starts_at)
+}
+
+/// Like [`paced`], on an open connection.
+pub(crate) fn paced_on(
+    connection: &mut Connection,
+    requests: &mut [Prepared],
+    schedule: &Schedule,
+    starts_at: Instant,
+) -> Result<Vec<Latencies>> {
+    let Connection { sender, receiver, .. } = connection;
     let total = schedule.requests();
     thread::scope(|scope| {
         let sending = scope.spawn(move || -> Result<()> {
@@ -216,6 +261,12 @@ impl Latencies {
 
     pub(crate) fn add(&mut self, other: &Self) {
         self.0.add(&other.0).expect("histograms have the same bounds");
+    }
+
+    pub(crate) fn merge(parts: &[Self]) -> Self {
+        let mut all = Self::default();
+        parts.iter().for_each(|part| all.add(part));
+        all
     }
 
     pub(crate) fn count(&self) -> u64 {

@@ -5,14 +5,19 @@
 mod bench;
 mod cell;
 mod cells;
+mod chart;
 mod cluster;
 mod command_line;
+mod committers;
+mod comparison;
 mod connection;
 mod control;
 mod coordinators;
 mod failover;
 mod fetcher;
 mod frame;
+mod franz_go;
+mod kafka;
 mod load;
 mod machine;
 mod measure;
@@ -39,10 +44,12 @@ const HELP: &str = "\
 bench COMMAND
 
   run --ottla PROGRAM --dir DIR --results FILE [--rdkafka PROGRAM] [--sim PROGRAM] [--quick]
-      [--baseline PROGRAM] [cluster|network|security] [WORD..]
-      runs the single-node, cluster, network or security cells, and prints a table; with WORDs, runs
-      only the cells whose names contain one of them; the security cells compare plaintext with the
-      baseline, which is another build of ottla
+      [--baseline PROGRAM] [--kafka CLASS_PATH] [--franz-go PROGRAM] [--seconds N] [--warm-up N]
+      [compare|growth|cluster|network|security] [WORD..]
+      runs the single-node cells or those of a group, and prints a table; with WORDs, runs only the
+      cells whose names contain one of them; the baseline is another build of ottla, for the groups
+      compare, growth and security; compare also runs on Kafka, whose warm-up may take --warm-up
+      seconds a cell; compare and growth measure each cell for --seconds
   list
       lists the cells
   touch --dir DIR [--megabytes N]

@@ -12,6 +12,8 @@ pub(crate) enum Aim {
     TimesCeiling(f64),
     /// At least this fraction of the ceiling.
     FractionOfCeiling(f64),
+    /// At least this many times better than another side.
+    TimesBetterThan(Side, f64),
     AtMost(f64),
     AtLeast(f64),
 }
@@ -21,11 +23,17 @@ pub(crate) struct Quantity {
     pub(crate) name: &'static str,
     pub(crate) unit: &'static str,
     pub(crate) aim: Aim,
+    /// Whether a higher value is better, as for a throughput.
+    pub(crate) is_rate: bool,
 }
 
 impl Quantity {
     pub(crate) const fn new(name: &'static str, unit: &'static str) -> Self {
-        Self { name, unit, aim: Aim::None }
+        Self { name, unit, aim: Aim::None, is_rate: false }
+    }
+
+    pub(crate) const fn rate(name: &'static str, unit: &'static str) -> Self {
+        Self { is_rate: true, ..Self::new(name, unit) }
     }
 
     pub(crate) const fn aim(self, aim: Aim) -> Self {
@@ -38,8 +46,10 @@ impl Quantity {
 pub(crate) struct Measure {
     pub(crate) quantity: Quantity,
     pub(crate) ottla: Vec<f64>,
-    /// Empty if the stub is not measured.
+    /// The other sides are empty if they are not measured.
     pub(crate) ceiling: Vec<f64>,
+    pub(crate) kafka: Vec<f64>,
+    pub(crate) baseline: Vec<f64>,
 }
 
 /// Whether an aim was met, and the relative miss: 0.2 means missed by 20 %.
@@ -51,14 +61,40 @@ pub(crate) struct Verdict {
 
 impl Measure {
     pub(crate) fn new(quantity: Quantity) -> Self {
-        Self { quantity, ottla: Vec::new(), ceiling: Vec::new() }
+        Self { quantity, ottla: vec![], ceiling: vec![], kafka: vec![], baseline: vec![] }
     }
 
     pub(crate) fn add(&mut self, side: Side, value: f64) {
         match side {
             Side::Ceiling => self.ceiling.push(value),
             Side::Ottla => self.ottla.push(value),
+            Side::Kafka => self.kafka.push(value),
+            Side::Baseline => self.baseline.push(value),
         }
+    }
+
+    pub(crate) fn values(&self, side: Side) -> &[f64] {
+        match side {
+            Side::Ceiling => &self.ceiling,
+            Side::Ottla => &self.ottla,
+            Side::Kafka => &self.kafka,
+            Side::Baseline => &self.baseline,
+        }
+    }
+
+    /// How many times better Ottla's median is than that of `side`. Below 1, Ottla is worse.
+    pub(crate) fn times_better_than(&self, side: Side) -> Option<f64> {
+        let (ottla, other) = (median(&self.ottla)?, median(self.values(side))?);
+        let times = if self.quantity.is_rate { ottla / other } else { other / ottla };
+        times.is_finite().then_some(times)
+    }
+
+    /// The number of rounds in which Ottla was better than `side`.
+    pub(crate) fn rounds_better_than(&self, side: Side) -> usize {
+        let is_better = |(ottla, other): &(&f64, &f64)| {
+            if self.quantity.is_rate { ottla > other } else { ottla < other }
+        };
+        self.ottla.iter().zip(self.values(side)).filter(is_better).count()
     }
 
     pub(crate) fn ratio(&self) -> Option<f64> {
@@ -70,6 +106,7 @@ impl Measure {
             Aim::None => return None,
             Aim::TimesCeiling(times) => self.ratio()? / times - 1.0,
             Aim::FractionOfCeiling(fraction) => 1.0 - self.ratio()? / fraction,
+            Aim::TimesBetterThan(side, times) => 1.0 - self.times_better_than(side)? / times,
             Aim::AtMost(most) => median(&self.ottla)? / most - 1.0,
             Aim::AtLeast(least) => 1.0 - median(&self.ottla)? / least,
         };
@@ -78,22 +115,31 @@ impl Measure {
 
     pub(crate) fn to_json(&self) -> Value {
         let verdict = self.verdict();
+        let rival = |side| {
+            let (repeats, times) = (self.values(side), self.times_better_than(side));
+            json!({ "median": median(repeats), "repeats": repeats, "ottla_times_better": times })
+        };
         json!({
-            "name": self.quantity.name,
-            "unit": self.quantity.unit,
-            "ottla": { "median": median(&self.ottla), "repeats": self.ottla },
-            "ceiling": { "median": median(&self.ceiling), "repeats": self.ceiling },
-            "ratio": self.ratio(),
-            "aim": match self.quantity.aim {
-                Aim::None => Value::Null,
-                Aim::TimesCeiling(times) => json!({ "ratio_at_most": times }),
-                Aim::FractionOfCeiling(fraction) => json!({ "ratio_at_least": fraction }),
-                Aim::AtMost(most) => json!({ "at_most": most }),
-                Aim::AtLeast(least) => json!({ "at_least": least }),
-            },
-            "met": verdict.map(|verdict| verdict.met),
-            "missed_by": verdict.map(|verdict| verdict.missed_by),
-        })
+                    "name": self.quantity.name,
+                    "unit": self.quantity.unit,
+                    "ottla": { "median": median(&self.ottla), "repeats": self.ottla },
+                    "ceiling": { "median": median(&self.ceiling), "repeats": self.ceiling },
+                    "kafka": rival(Side::Kafka),
+                    "baseline": rival(Side::Baseline),
+                    "ratio": self.ratio(),
+                    "aim": match self.quantity.aim {
+                        Aim::None => Value::Null,
+                        Aim::TimesCeiling(times) => json!({ "ratio_at_most": times }),
+                        Aim::FractionOfCeiling(fraction) => json!({ "ratio_at_least": fraction }),
+                        Aim::TimesBetterThan(side, times) => {
+         json!({ "times_better": times, "than": side.name() })
+        }
+                        Aim::AtMost(most) => json!({ "at_most": most }),
+                        Aim::AtLeast(least) => json!({ "at_least": least }),
+                    },
+                    "met": verdict.map(|verdict| verdict.met),
+                    "missed_by": verdict.map(|verdict| verdict.missed_by),
+                })
     }
 }
 
@@ -112,10 +158,24 @@ pub(crate) fn median(values: &[f64]) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::{Aim, Measure, Quantity, Verdict, median};
+    use crate::bench::Side;
 
     fn measure(aim: Aim, ottla: &[f64], ceiling: &[f64]) -> Measure {
         let quantity = Quantity::new("throughput", "MB/s").aim(aim);
-        Measure { quantity, ottla: ottla.to_vec(), ceiling: ceiling.to_vec() }
+        Measure { ottla: ottla.to_vec(), ceiling: ceiling.to_vec(), ..Measure::new(quantity) }
+    }
+
+    #[test]
+    fn better_means_a_lower_cost_or_a_higher_rate() {
+        let aim = Aim::TimesBetterThan(Side::Kafka, 4.0);
+        let mut cost = measure(aim, &[1.0, 2.0, 9.0], &[]);
+        assert_eq!(cost.verdict(), None, "Kafka was not measured");
+        cost.kafka = vec![4.0, 4.0, 4.0];
+        assert_eq!(cost.verdict(), Some(Verdict { met: false, missed_by: 0.5 }));
+        assert_eq!(cost.rounds_better_than(Side::Kafka), 2);
+        let rate = Measure { quantity: Quantity::rate("throughput", "MB/s"), ..cost };
+        assert_eq!(rate.times_better_than(Side::Kafka), Some(0.5));
+        assert_eq!(rate.rounds_better_than(Side::Kafka), 1);
     }
 
     #[test]

@@ -148,7 +148,10 @@ pub(crate) fn log_in(connection: &mut Connection, password: &str) -> Result<bool
 
 /// The settings of a client without a certificate, and of one with. Neither resumes sessions, so
 /// every connection has a full handshake.
-fn client_configs(authority: &Authority, trusted: &str) -> Result<[Arc<ClientConfig>; 2]> {
+pub(crate) fn client_configs(
+    authority: &Authority,
+    trusted: &str,
+) -> Result<[Arc<ClientConfig>; 2]> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
         roots.add(certificate?)?;

@@ -1,6 +1,8 @@
-//! Runs a broker, Ottla or the stub, as a child process on an empty directory.
+//! Runs Ottla, Apache Kafka or the stub as a child process on an empty directory.
 
 use crate::connection::Connection;
+use crate::kafka::Kafka;
+use crate::namespaces;
 use crate::topics::{self, TopicLayout};
 use crate::usage::{self, Memory};
 use anyhow::{Context, Result, bail, ensure};
@@ -93,6 +95,17 @@ impl Server {
         Ok(Self { child, address, directory: directory.to_owned(), command })
     }
 
+    /// Starts a Kafka node on a formatted directory, without waiting.
+    pub(crate) fn kafka_at(kafka: &Kafka, directory: &Path, port: u16) -> Result<Self> {
+        let child = spawn_with_log(kafka.broker(directory)?, directory)?;
+        let address = (Ipv4Addr::LOCALHOST, port).into();
+        Ok(Self { child, address, directory: directory.to_owned(), command: Restart::Never })
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        kill_process(Pid::from_child(&self.child), signal).context("signalling a broker")
+    }
+
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -114,8 +127,7 @@ impl Server {
 
     /// Sends SIGTERM and waits for the process to exit.
     pub(crate) fn stop(&mut self) -> Result<()> {
-        let pid = Pid::from_child(&self.child);
-        kill_process(pid, Signal::TERM).context("stopping a broker")?;
+        self.signal(Signal::TERM)?;
         let deadline = Instant::now() + STOP_TIMEOUT;
         while self.child.try_wait().context("polling the broker process")?.is_none() {
             ensure!(Instant::now() < deadline, "the broker did not stop in time");
@@ -169,28 +181,23 @@ impl Server {
 impl Restart {
     fn spawn(&self, address: SocketAddr, directory: &Path) -> Result<Child> {
         let Self::Ottla { program, controller_port, settings } = self else {
-            bail!("a stub cannot be restarted");
+            bail!("only an Ottla node can be restarted");
         };
-        let log = directory.with_extension("log");
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(log)
-            .context("opening the node's log")?;
-        let mut command =
-            Command::new(std::env::current_exe().context("locating the bench executable")?);
-        command.arg(GUARDED).arg(program);
+        let mut command = namespaces::guarded(program)?;
         command.arg("start").args(node_options(address.port(), *controller_port, directory));
         for setting in settings {
             command.args(["--set", setting]);
         }
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().context("cloning the node's log file")?)
-            .stderr(log)
-            .spawn()
-            .context("starting a node")
+        spawn_with_log(command, directory)
     }
+}
+
+/// Starts a node, whose output goes to a file beside its data directory.
+fn spawn_with_log(mut command: Command, directory: &Path) -> Result<Child> {
+    let log = File::options().create(true).append(true).open(directory.with_extension("log"));
+    let log = log.context("opening the node's log")?;
+    command.stdin(Stdio::null()).stdout(log.try_clone().context("cloning the node's log file")?);
+    command.stderr(log).spawn().context("starting a node")
 }
 
 impl Drop for Server {
@@ -202,11 +209,17 @@ impl Drop for Server {
     }
 }
 
-/// The command-line options that set a node's listeners and log directory.
+/// The settings of a node's listeners and log directory.
+pub(crate) fn node_settings(port: u16, controller_port: u16, directory: &Path) -> [String; 2] {
+    [
+        format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}"),
+        format!("log.dirs={}", directory.display()),
+    ]
+}
+
+/// [`node_settings`] as command-line options.
 pub(crate) fn node_options(port: u16, controller_port: u16, directory: &Path) -> [String; 4] {
-    let listeners =
-        format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}");
-    let directories = format!("log.dirs={}", directory.display());
+    let [listeners, directories] = node_settings(port, controller_port, directory);
     ["--set".to_owned(), listeners, "--set".to_owned(), directories]
 }
 

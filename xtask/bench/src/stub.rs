@@ -16,6 +16,7 @@ use followers::Followers;
 use partition::{AppendSignal, Partition};
 use protocol::api::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use protocol::api::fetch::FetchRequest;
+use protocol::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use protocol::api::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
@@ -142,6 +143,15 @@ impl Stub {
                     let request: MetadataRequest = read(&header, &mut reader)?;
                     buffer.put_message(&self.metadata(&request), header.api_version);
                 }
+                Ok(ApiKey::InitProducerId) => {
+                    // The stub checks no sequence numbers, so all producers can share one id.
+                    let response = InitProducerIdResponse {
+                        producer_id: protocol::ProducerId(0),
+                        producer_epoch: protocol::ProducerEpoch(0),
+                        ..InitProducerIdResponse::default()
+                    };
+                    buffer.put_message(&response, header.api_version);
+                }
                 Ok(ApiKey::ApiVersions) => {
                     let _: ApiVersionsRequest = read(&header, &mut reader)?;
                     buffer.put_message(&api_versions(), header.api_version);
@@ -255,6 +265,7 @@ fn api_versions() -> ApiVersionsResponse {
             range::<ProduceRequest>(0..13),
             range::<FetchRequest>(FETCH_VERSIONS),
             range::<MetadataRequest>(0..13),
+            range::<InitProducerIdRequest>(0..6),
             range::<ApiVersionsRequest>(0..5),
         ],
         ..ApiVersionsResponse::default()

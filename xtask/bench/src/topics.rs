@@ -1,8 +1,9 @@
-//! Admin requests: topic creation, leader lookup and election, and waiting for metadata changes.
+//! Admin requests: topic creation and deletion, leader lookup and election, and waiting for metadata changes.
 
 use crate::connection::Connection;
 use anyhow::{Context, Result, bail, ensure};
 use protocol::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use protocol::api::delete_topics::DeleteTopicsRequest;
 use protocol::api::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
 };
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 
 const METADATA_VERSION: i16 = 9;
 const CREATE_TOPICS_VERSION: i16 = 5;
+const DELETE_TOPICS_VERSION: i16 = 5;
 const DESCRIBE_QUORUM_VERSION: i16 = 0;
 const ELECT_LEADERS_VERSION: i16 = 1;
 
@@ -76,6 +78,18 @@ pub(crate) fn create_topics(
         if topic.error_code != ErrorCode::None {
             bail!("creating {}: {:?}, {:?}", topic.name, topic.error_code, topic.error_message);
         }
+    }
+    Ok(())
+}
+
+pub(crate) fn delete_topic(connection: &mut Connection, topic: &TopicName) -> Result<()> {
+    let request = DeleteTopicsRequest {
+        topic_names: vec![topic.clone()],
+        timeout_ms: i32::try_from(TIMEOUT.as_millis())?,
+        ..DeleteTopicsRequest::default()
+    };
+    for result in connection.call(&request, DELETE_TOPICS_VERSION)?.responses {
+        ensure!(result.error_code.is_none(), "deleting {topic}: {:?}", result.error_code);
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
-//! CPU and memory use of processes, from `/proc`.
+//! CPU and memory use of processes and of the machine, from `/proc`.
 
 use anyhow::{Context, Result};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The user and system CPU time of a process, including threads that have exited.
@@ -14,6 +15,52 @@ pub(crate) fn cpu(pid: u32) -> Result<Duration> {
 pub(crate) fn cpu_of_exited_children() -> Result<Duration> {
     let text = std::fs::read_to_string("/proc/self/stat").context("reading /proc/self/stat")?;
     Ok(ticks_to_duration(ticks_in(&text, CHILDREN).context("parsing /proc/self/stat")?))
+}
+
+/// The CPU time of each live thread whose name passes `is_wanted`, by thread id. Unlike [`cpu`], it
+/// has a resolution of nanoseconds.
+pub(crate) fn thread_cpu(
+    pid: u32,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<u32, Duration>> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).context("listing threads")?;
+    // A thread may exit between the listing and the reads.
+    let read = |thread: std::fs::DirEntry| {
+        let text = |file| std::fs::read_to_string(thread.path().join(file)).ok();
+        text("comm").filter(|name| is_wanted(name))?;
+        let nanos = text("schedstat")?.split(' ').next()?.parse().ok()?;
+        Some((thread.file_name().to_str()?.parse().ok()?, Duration::from_nanos(nanos)))
+    };
+    Ok(threads.flatten().filter_map(read).collect())
+}
+
+/// The CPU time that threads used between two results of [`thread_cpu`].
+pub(crate) fn thread_cpu_between(
+    before: &BTreeMap<u32, Duration>,
+    after: &BTreeMap<u32, Duration>,
+) -> Duration {
+    let used = |(id, cpu): (&u32, &Duration)| {
+        cpu.saturating_sub(before.get(id).copied().unwrap_or_default())
+    };
+    after.iter().map(used).sum()
+}
+
+/// The number of cores that this process may run on, and their total idle time.
+pub(crate) fn idle_cores() -> Result<(u32, Duration)> {
+    let text = std::fs::read_to_string("/proc/stat").context("reading /proc/stat")?;
+    let allowed = rustix::thread::sched_getaffinity(None).context("reading the CPU affinity")?;
+    let idle = idle_ticks_in(&text).filter(|(core, _)| allowed.is_set(*core));
+    Ok((allowed.count(), ticks_to_duration(idle.map(|(_, ticks)| ticks).sum())))
+}
+
+/// Each core's number, with the sum of its `idle` and `iowait` fields.
+fn idle_ticks_in(stat: &str) -> impl Iterator<Item = (usize, u64)> {
+    stat.lines().filter_map(|line| {
+        let mut fields = line.split_whitespace();
+        let core = fields.next()?.strip_prefix("cpu")?.parse().ok()?;
+        let idle: Option<u64> = fields.skip(3).take(2).map(|field| field.parse::<u64>().ok()).sum();
+        Some((core, idle?))
+    })
 }
 
 fn ticks_to_duration(ticks: u64) -> Duration {
@@ -66,7 +113,21 @@ pub(crate) fn kilobytes_in(text: &str, name: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CHILDREN, Memory, OWN, memory_in, ticks_in};
+    use super::{CHILDREN, Memory, OWN, idle_ticks_in, memory_in, thread_cpu_between, ticks_in};
+    use std::time::Duration;
+
+    #[test]
+    fn idle_time_is_parsed_for_each_core() {
+        let stat = "cpu  9 9 9 90 9 0\ncpu0 1 2 3 40 5 0\ncpu1 1 2 3 50 4 0\nintr 7 7 7 7 7 7\n";
+        assert_eq!(idle_ticks_in(stat).collect::<Vec<_>>(), [(0, 45), (1, 54)]);
+    }
+
+    #[test]
+    fn exited_thread_does_not_lower_the_used_time() {
+        let threads = |times: [(u32, u64); 2]| times.map(|(id, s)| (id, Duration::from_secs(s)));
+        let (before, after) = (threads([(1, 10), (2, 50)]), threads([(1, 12), (3, 1)]));
+        assert_eq!(thread_cpu_between(&before.into(), &after.into()), Duration::from_secs(3));
+    }
 
     #[test]
     fn cpu_time_is_parsed_after_any_program_name() {

@@ -4,16 +4,16 @@
 mod failover;
 mod groups;
 mod latency;
-mod many_partitions;
+mod many_topics;
 mod produce;
 mod rebalance;
 mod simulation;
 mod transaction_failover;
 mod transactions;
 
-use crate::bench::{Bench, Side, TOPIC};
+use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::Cell;
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::{Broker, Cluster, NODES};
 use crate::topics::{TopicLayout, create_topic, wait_for_full_isr};
 use crate::{coordinators, transactional_ids};
 use anyhow::Result;
@@ -28,7 +28,7 @@ pub(super) fn cells() -> Vec<Cell> {
         rebalance::cells(),
         transactions::cells(),
         transaction_failover::cells(),
-        many_partitions::cells(),
+        many_topics::cells(),
         simulation::cells(),
     ]
     .into_iter()
@@ -41,9 +41,9 @@ pub(super) fn cells() -> Vec<Cell> {
 fn start(bench: &Bench, side: Side, partitions: i32) -> Result<Cluster> {
     let directory = bench.cluster_directory();
     if side == Side::Ceiling {
-        return Cluster::stubs(&directory, partitions);
+        return Cluster::stubs(&directory, NODES, Setup::partitions(partitions));
     }
-    let cluster = Cluster::ottla(&bench.ottla, &directory)?;
+    let cluster = Cluster::start(Broker::Ottla(&bench.ottla), &directory, NODES, |_| Vec::new())?;
     let topic = TopicName::from(TOPIC);
     let (_, address) = cluster.addresses()[0];
     create_topic(address, &topic, layout(partitions), &[])?;

@@ -1,17 +1,14 @@
-//! Fetch performance: from the page cache, from the disk, and at the log's tail.
+//! Fetch performance: from the page cache, and at the log's tail.
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::{Cell, CellResults};
 use crate::fetcher::Fetcher;
-use crate::load::{self, DEPTH, Latencies, Volume, paced, read_all, saturate};
+use crate::load::{self, DEPTH, Latencies, paced, read_all, saturate};
 use crate::measure::Quantity;
 use crate::prepared::Shape;
 use crate::schedule::Schedule;
 use crate::server::Server;
 use anyhow::{Context, Result};
-use rustix::fs::Advice;
-use std::fs::File;
-use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,12 +17,6 @@ const PARTITIONS: i32 = 6;
 const READ: [Quantity; 2] =
     [Quantity::new("broker CPU", "s/GB"), Quantity::new("throughput", "MB/s")];
 
-const COLD: [Quantity; 3] = [
-    Quantity::new("throughput", "MB/s"),
-    Quantity::new("a producer's p99 before", "ms"),
-    Quantity::new("a producer's p99 meanwhile", "ms"),
-];
-
 const FAN_OUT: [Quantity; 2] =
     [Quantity::new("broker CPU", "s/GB delivered"), Quantity::new("p99 of a batch", "ms")];
 
@@ -33,17 +24,8 @@ const FAN_OUT: [Quantity; 2] =
 const TAIL_BATCH_BYTES: usize = 64_000;
 const TAIL_BATCHES_PER_SECOND: u64 = 800;
 
-/// The rate of the single-record producer that runs during a cold read.
-const BACKGROUND_PER_SECOND: u64 = 500;
-/// That producer runs in slices of this length, and checks after each whether the read has
-/// finished.
-const SLICE: Duration = Duration::from_millis(250);
-
 pub(crate) fn cells() -> Vec<Cell> {
-    let mut cells = vec![
-        Cell::new("catch-up read, warm, 6 partitions", warm),
-        Cell::new("catch-up read, cold, 6 partitions", cold),
-    ];
+    let mut cells = vec![Cell::new("catch-up read, warm, 6 partitions", warm)];
     for consumers in [1, 3, 8] {
         let name = format!("tail at 50 MB/s, consumers: {consumers}");
         cells.push(Cell::new(name, move |bench| fan_out(bench, consumers)));
@@ -61,47 +43,6 @@ fn warm(bench: &Bench) -> Result<CellResults> {
         let used = server.cpu()? - before;
         Ok([volume.seconds_per_gigabyte(used), volume.megabytes_per_second()])
     })
-}
-
-/// Reads from the disk while a producer writes to a separate partition.
-fn cold(bench: &Bench) -> Result<CellResults> {
-    let bytes = bench.gigabytes(4);
-    bench.alternate(&COLD, |side| {
-        let server = start_filled(bench, side, bytes)?;
-        rustix::fs::sync();
-        drop_page_cache(server.directory())?;
-        bench.pretouch_memory(bytes)?;
-        let baseline = produce_in_background(&server, || false)?;
-        let (volume, meanwhile) = thread::scope(|scope| {
-            let reading = scope.spawn(|| -> Result<Volume> {
-                read_all(&mut Fetcher::open(server.address, TOPIC.into(), 0..PARTITIONS)?)
-            });
-            let meanwhile = produce_in_background(&server, || !reading.is_finished())?;
-            anyhow::Ok((load::join(reading)?, meanwhile))
-        })?;
-        let p99 = |latencies: &Latencies| latencies.milliseconds(0.99);
-        Ok([volume.megabytes_per_second(), p99(&baseline), p99(&meanwhile)])
-    })
-}
-
-/// Produces single records at a fixed rate to the last partition, for at least a second and while
-/// `keep_going` holds.
-fn produce_in_background(server: &Server, keep_going: impl Fn() -> bool) -> Result<Latencies> {
-    let shape =
-        Shape { partitions: PARTITIONS..PARTITIONS + 1, batch_bytes: 0, ..Shape::default() };
-    let requests = shape.requests();
-    let slice = Schedule::steady(BACKGROUND_PER_SECOND, SLICE);
-    let mut latencies = Latencies::default();
-    for number in 0.. {
-        let slices_min = 4;
-        if number >= slices_min && !keep_going() {
-            break;
-        }
-        for phase in paced(server.address, requests.clone(), &slice, Instant::now())? {
-            latencies.add(&phase);
-        }
-    }
-    Ok(latencies)
 }
 
 /// One producer at a fixed rate, and consumers that each read every record.
@@ -149,30 +90,11 @@ fn fan_out(bench: &Bench, consumers: usize) -> Result<CellResults> {
     })
 }
 
-/// Starts a broker with `bytes` of records in six partitions, plus one empty partition.
+/// Starts a broker with `bytes` of records in six partitions.
 fn start_filled(bench: &Bench, side: Side, bytes: u64) -> Result<Server> {
-    let setup = Setup { keep_all: true, ..Setup::partitions(PARTITIONS + 1) };
+    let setup = Setup { keep_all: true, ..Setup::partitions(PARTITIONS) };
     let server = bench.start(side, setup)?;
     bench.pretouch_memory(bytes)?;
     saturate(server.address, &Shape::default().requests(), 2, DEPTH, bytes)?;
     Ok(server)
-}
-
-/// Forces the next read to hit the disk. Without permission to drop the whole page cache, evicts
-/// the files under `directory` one by one.
-fn drop_page_cache(directory: &Path) -> Result<()> {
-    if std::fs::write("/proc/sys/vm/drop_caches", "1").is_ok() {
-        return Ok(());
-    }
-    for entry in std::fs::read_dir(directory).context("listing the data directory")? {
-        let path = entry.context("listing the data directory")?.path();
-        if path.is_dir() {
-            drop_page_cache(&path)?;
-        } else {
-            let file = File::open(&path).context("opening a data file")?;
-            rustix::fs::fadvise(&file, 0, None, Advice::DontNeed)
-                .context("evicting a file from the page cache")?;
-        }
-    }
-    Ok(())
 }

@@ -4,25 +4,19 @@ use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::{Cell, CellResults};
 use crate::connection::Connection;
 use crate::fetcher::Fetcher;
-use crate::load::{DEPTH, saturate};
+use crate::load::{DEPTH, produce_once, retry, saturate};
 use crate::measure::{Aim, Quantity};
-use crate::prepared::{Shape, check_response};
+use crate::prepared::Shape;
 use crate::server::Server;
 use crate::topics::{TopicLayout, create_topics, wait_for_leaders};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use protocol::TopicName;
-use std::io::Write;
-use std::thread;
 use std::time::{Duration, Instant};
 
 const START_REPEATS: usize = 5;
 const PARTITIONS: i32 = 1000;
 const TOPICS: usize = 1000;
 const SINGLE_PARTITION: TopicLayout = TopicLayout { partitions: 1, replicas: 1 };
-
-/// The limit for a node to serve a request after its start.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_INTERVAL: Duration = Duration::from_micros(500);
 
 const START_EMPTY: [Quantity; 2] = [
     Quantity::new("serves after", "ms").aim(Aim::AtMost(25.0)),
@@ -127,12 +121,7 @@ fn crash(bench: &Bench) -> Result<CellResults> {
 fn produce_one(server: &Server) -> Result<()> {
     let shape = Shape { partitions: 0..1, batch_bytes: 0, ..Shape::default() };
     let mut request = shape.requests().remove(0);
-    retry(|| {
-        let mut connection = Connection::open(server.address)?;
-        connection.sender.write_all(request.bytes(0)).context("sending a record")?;
-        check_response(connection.receiver.next().context("waiting for an acknowledgement")?, 0)?;
-        Ok(())
-    })
+    retry(|| produce_once(&mut Connection::open(server.address)?, &mut request))
 }
 
 fn fetch_first(server: &Server) -> Result<()> {
@@ -141,17 +130,6 @@ fn fetch_first(server: &Server) -> Result<()> {
         ensure!(fetched.records > 0, "the fetch returned no records");
         Ok(())
     })
-}
-
-fn retry(mut attempt: impl FnMut() -> Result<()>) -> Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match attempt() {
-            Ok(()) => return Ok(()),
-            Err(error) if Instant::now() > deadline => return Err(error),
-            Err(_) => thread::sleep(RETRY_INTERVAL),
-        }
-    }
 }
 
 fn milliseconds(duration: Duration) -> f64 {

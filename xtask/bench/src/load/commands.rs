@@ -1,7 +1,7 @@
 //! The `produce`, `paced` and `fetch` commands, which run a single load against any broker for
 //! profiling.
 
-use super::{DEPTH, Latencies, Volume, paced as run_paced, read_all, saturate};
+use super::{DEPTH, Latencies, Volume, paced as run_paced, read_all, saturate, total_in_parallel};
 use crate::command_line::CommandLine;
 use crate::fetcher::Fetcher;
 use crate::payload::Payload;
@@ -13,7 +13,6 @@ use anyhow::{Context, Result, bail};
 use protocol::TopicName;
 use protocol::records::Compression;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) fn produce(mut line: CommandLine) -> Result<()> {
@@ -60,18 +59,10 @@ pub(crate) fn fetch(mut line: CommandLine) -> Result<()> {
     let consumers: usize = line.number("consumers", 1)?;
     let cpu = Cpu::from_args(&mut line)?;
     line.finish()?;
-    let started_at = Instant::now();
     let before = cpu.used()?;
-    let volumes = thread::scope(|scope| {
-        let read = || read_all(&mut Fetcher::open(address, topic.clone(), 0..partitions)?);
-        let readers: Vec<_> = (0..consumers).map(|_| scope.spawn(read)).collect();
-        readers.into_iter().map(super::join).collect::<Result<Vec<_>>>()
+    let total = total_in_parallel(0..consumers, |_| {
+        read_all(&mut Fetcher::open(address, topic.clone(), 0..partitions)?)
     })?;
-    let total = Volume {
-        records: volumes.iter().map(|volume| volume.records).sum(),
-        bytes: volumes.iter().map(|volume| volume.bytes).sum(),
-        elapsed: started_at.elapsed(),
-    };
     report(&total, cpu.used()?.zip(before));
     Ok(())
 }

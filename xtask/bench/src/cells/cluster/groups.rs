@@ -4,8 +4,9 @@ use super::start;
 use crate::bench::{Bench, Side, TOPIC};
 use crate::cell::Cell;
 use crate::cluster::Cluster;
+use crate::committers::{COMMITTERS, Committers};
 use crate::connection::Connection;
-use crate::load::{Latencies, join};
+use crate::load::join;
 use crate::measure::{Aim, Quantity};
 use crate::offsets::{
     commit, connect, coordinators, groups, groups_in_one_partition, send, send_to_any_node,
@@ -15,9 +16,6 @@ use protocol::api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use protocol::{GroupId, MemberId, TopicName};
 use std::thread;
 use std::time::{Duration, Instant};
-
-/// The number of concurrent clients. Each has one commit in flight.
-const COMMITTERS: usize = 32;
 
 const PARTITIONS: i32 = 1000;
 
@@ -59,48 +57,10 @@ pub(super) fn cells() -> Vec<Cell> {
 
 fn commits(bench: &Bench, count: usize) -> Result<[f64; 2]> {
     let cluster = start(bench, Side::Ottla, 1)?;
-    let groups = groups(count);
+    let mut committers = Committers::connect(&cluster, TOPIC.into(), count)?;
     let duration = Duration::from_secs(if bench.quick { 1 } else { 5 });
-    let started_at = Instant::now();
-    let latencies = thread::scope(|scope| {
-        let spawn = |number: usize| {
-            let (cluster, groups) = (&cluster, &groups);
-            scope.spawn(move || commit_until(cluster, groups, number, started_at + duration))
-        };
-        let committers: Vec<_> = (0..COMMITTERS).map(spawn).collect();
-        let mut all = Latencies::default();
-        for committer in committers {
-            all.add(&join(committer)?);
-        }
-        anyhow::Ok(all)
-    })?;
+    let latencies = committers.commit_for(duration)?;
     Ok([latencies.count() as f64 / duration.as_secs_f64(), latencies.milliseconds(0.99)])
-}
-
-/// Commits one offset for each group in rotation, until the deadline.
-fn commit_until(
-    cluster: &Cluster,
-    groups: &[GroupId],
-    number: usize,
-    deadline: Instant,
-) -> Result<Latencies> {
-    let coordinators = coordinators(cluster, groups)?;
-    let mut connections = connect(&coordinators)?;
-    let topic = TopicName::from(TOPIC);
-    let mut latencies = Latencies::default();
-    // Each client starts at a different group, so that they do not all queue on one.
-    for group in groups.iter().cycle().skip(number * groups.len() / COMMITTERS) {
-        let started_at = Instant::now();
-        if started_at >= deadline {
-            break;
-        }
-        let (_, address) = coordinators[group];
-        let connection =
-            connections.get_mut(&address).context("no connection to the coordinator")?;
-        send(connection, &commit(group, &topic, 0..1, 1))?;
-        latencies.record(started_at);
-    }
-    Ok(latencies)
 }
 
 /// Commits offsets for `count` groups, kills their coordinator, and times the next commit.

@@ -61,7 +61,7 @@ fn failovers(bench: &Bench) -> Result<CellResults> {
         bench.repeats
     );
     let measures = vec![served, worst, created, empty, full, successor];
-    Ok(CellResults { measures, notes: vec![note] })
+    Ok(CellResults { measures, notes: vec![note], ..CellResults::default() })
 }
 
 struct Failover {

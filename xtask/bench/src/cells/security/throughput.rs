@@ -105,13 +105,13 @@ fn start(bench: &Bench, feature: Feature, side: Side) -> Result<Target> {
     let secured = |settings: &[&str]| SecuredNode::start(&bench.ottla, &directory, settings);
     Ok(match (feature, side) {
         (Feature::Tls, Side::Ottla) => (secured(&[])?, Listener::Tls),
-        (Feature::Tls, Side::Ceiling) => (secured(&[])?, Listener::Plaintext),
+        (Feature::Tls, _) => (secured(&[])?, Listener::Plaintext),
         (Feature::Acls, Side::Ottla) => {
             let node = secured(&AUTHORIZER)?;
             create_acls(&mut node.connect(Listener::Plaintext)?)?;
             (node, Listener::Sasl)
         }
-        (Feature::Acls, Side::Ceiling) => (secured(&[])?, Listener::Sasl),
+        (Feature::Acls, _) => (secured(&[])?, Listener::Sasl),
         (Feature::Build, side) => {
             let baseline = bench.baseline.as_ref().filter(|_| side == Side::Ceiling);
             let program = baseline.unwrap_or(&bench.ottla);

@@ -1,0 +1,188 @@
+//! Measures who used the CPU during a load, and marks the figures that this limits.
+
+use crate::cluster::Cluster;
+use crate::kafka::is_compiler_thread;
+use crate::usage;
+use anyhow::Result;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The time after a load in which the brokers' remaining work still counts.
+const DRAIN_TIME: Duration = Duration::from_millis(100);
+
+/// Cores that are busy for this share of the time are saturated.
+const SATURATED_SHARE: f64 = 0.9;
+
+/// The share of the machine above which other processes disturb a load. The kernel's own threads
+/// and interrupts stay below it.
+const OTHERS_SHARE_MAX: f64 = 0.25;
+
+/// A condition that limits the meaning of a figure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Mark {
+    Machine,
+    Generator,
+    Others,
+    Warming,
+}
+
+impl Mark {
+    pub(crate) fn letter(self) -> char {
+        match self {
+            Self::Machine => 'm',
+            Self::Generator => 'g',
+            Self::Others => 'o',
+            Self::Warming => 'w',
+        }
+    }
+
+    pub(crate) fn meaning(self) -> &'static str {
+        match self {
+            Self::Machine => "the machine was saturated",
+            Self::Generator => "the load generator limited the throughput",
+            Self::Others => "other processes used more than a quarter of the machine",
+            Self::Warming => "Kafka's warm-up reached its time limit",
+        }
+    }
+}
+
+/// The process that generates a load.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Generator {
+    pub(crate) pid: u32,
+    /// The number of cores that it can keep busy.
+    pub(crate) threads: u32,
+}
+
+impl Generator {
+    /// This process.
+    pub(crate) fn own(threads: usize) -> Self {
+        Self { pid: std::process::id(), threads: u32::try_from(threads).unwrap_or(u32::MAX) }
+    }
+}
+
+/// The CPU times of one load.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usage {
+    pub(crate) elapsed: Duration,
+    /// All nodes, without their JIT compilers: a JVM that has run for days compiles nothing.
+    pub(crate) brokers: Duration,
+    compilers: Duration,
+    generator: Duration,
+    generator_threads: u32,
+    idle: Duration,
+    cores: u32,
+}
+
+impl Usage {
+    /// The brokers' CPU time for each of `count` operations.
+    pub(crate) fn microseconds_each(&self, count: u64) -> f64 {
+        self.brokers.as_secs_f64() * 1e6 / count as f64
+    }
+
+    pub(crate) fn per_second(&self, count: u64) -> f64 {
+        count as f64 / self.elapsed.as_secs_f64()
+    }
+
+    pub(crate) fn percent_of_a_core(&self) -> f64 {
+        100.0 * self.brokers.div_duration_f64(self.elapsed)
+    }
+
+    /// The JIT compilers' share of the nodes' CPU time.
+    pub(super) fn compiler_share(&self) -> f64 {
+        self.compilers.div_duration_f64(self.brokers + self.compilers)
+    }
+
+    fn has(&self, mark: Mark) -> bool {
+        let share = |used: Duration, cores: u32| used.div_duration_f64(self.elapsed * cores);
+        let busy = 1.0 - share(self.idle, self.cores);
+        let own = share(self.brokers + self.compilers + self.generator, self.cores);
+        match mark {
+            Mark::Machine => busy >= SATURATED_SHARE,
+            Mark::Generator => {
+                share(self.generator, self.generator_threads.min(self.cores)) >= SATURATED_SHARE
+                    || (busy >= SATURATED_SHARE && self.generator > self.brokers)
+            }
+            Mark::Others => busy - own > OTHERS_SHARE_MAX,
+            Mark::Warming => false,
+        }
+    }
+}
+
+/// The marks that apply to at least half of the turns.
+pub(super) fn marks(turns: &[Usage]) -> impl Iterator<Item = Mark> {
+    [Mark::Machine, Mark::Generator, Mark::Others].into_iter().filter(|&mark| {
+        let count = turns.iter().filter(|usage| usage.has(mark)).count();
+        count > 0 && 2 * count >= turns.len()
+    })
+}
+
+/// Runs `load`, and measures the CPU times.
+pub(crate) fn metered<T>(
+    cluster: &Cluster,
+    generator: Generator,
+    load: impl FnOnce() -> Result<T>,
+) -> Result<(T, Usage)> {
+    let compilers_before = compiler_cpu(cluster)?;
+    let nodes_before = cluster.cpu()?;
+    let generator_before = usage::cpu(generator.pid)?;
+    let (cores, idle_before) = usage::idle_cores()?;
+    let started_at = Instant::now();
+    let result = load()?;
+    let elapsed = started_at.elapsed();
+    let idle = usage::idle_cores()?.1.saturating_sub(idle_before);
+    let generator_used = usage::cpu(generator.pid)? - generator_before;
+    thread::sleep(DRAIN_TIME);
+    let nodes = cluster.cpu()? - nodes_before;
+    let compilers = compiler_cpu(cluster)?.saturating_sub(compilers_before);
+    let usage = Usage {
+        elapsed,
+        brokers: nodes.saturating_sub(compilers),
+        compilers,
+        generator: generator_used,
+        generator_threads: generator.threads,
+        idle,
+        cores,
+    };
+    Ok((result, usage))
+}
+
+fn compiler_cpu(cluster: &Cluster) -> Result<Duration> {
+    let threads =
+        cluster.nodes().iter().map(|node| usage::thread_cpu(node.pid(), is_compiler_thread));
+    threads.map(|threads| Ok(threads?.values().sum::<Duration>())).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Mark, Usage, marks};
+    use std::time::Duration;
+
+    /// One second on two cores. The times are in milliseconds.
+    fn turn(brokers: u64, generator: u64, generator_threads: u32, idle: u64) -> Usage {
+        let [elapsed, brokers, compilers, generator, idle] =
+            [1000, brokers, 0, generator, idle].map(Duration::from_millis);
+        Usage { elapsed, brokers, compilers, generator, generator_threads, idle, cores: 2 }
+    }
+
+    fn marks_of(turns: &[Usage]) -> Vec<Mark> {
+        marks(turns).collect()
+    }
+
+    #[test]
+    fn saturation_is_attributed_to_the_machine_or_the_generator() {
+        assert_eq!(marks_of(&[turn(600, 200, 6, 1150)]), []);
+        assert_eq!(marks_of(&[turn(1600, 300, 6, 50)]), [Mark::Machine]);
+        assert_eq!(marks_of(&[turn(300, 950, 1, 700)]), [Mark::Generator]);
+        assert_eq!(marks_of(&[turn(700, 1200, 6, 50)]), [Mark::Machine, Mark::Generator]);
+        assert_eq!(marks_of(&[turn(400, 100, 6, 500)]), [Mark::Others]);
+    }
+
+    #[test]
+    fn one_disturbed_turn_of_three_leaves_no_mark() {
+        let (quiet, disturbed) = (turn(600, 200, 6, 1150), turn(600, 200, 6, 0));
+        assert_eq!(marks_of(&[quiet, disturbed, quiet]), []);
+        assert_eq!(marks_of(&[quiet, disturbed, disturbed]), [Mark::Machine, Mark::Others]);
+        assert_eq!(marks_of(&[]), []);
+    }
+}
