@@ -4,7 +4,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction};
+use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug};
 use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
 use super::{FetchIsolation, Partition, PartitionState, ReadSpec, StoredBatches};
@@ -68,6 +68,8 @@ impl Partition {
         let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
         if is_for_follower
             && spec.shortcuts.uses_unreplicated
+            // That bug lets a damaged write reach the followers, so they must read the log.
+            && !bug!(FollowerSkipsCrcCheck)
             && let Some(batches) = state.unreplicated.read(&offsets, spec.bytes_max, first)
         {
             return Ok(LocatedRecords::InMemory(batches));
