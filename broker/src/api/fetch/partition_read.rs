@@ -24,8 +24,8 @@ use crate::{
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
         partition::{
-            FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadShortcuts, ReadSpec, Records,
-            StoredBatches,
+            FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadShortcuts, ReadSpec,
+            Records, StoredBatches,
         },
     },
     security::Operation,
