@@ -176,7 +176,11 @@ impl Model<'_> {
         }
         let is_free_in_total =
             search.item == Item::Replica && search.cost == Cost::Free && search.topic.is_none();
-        is_free_in_total.then(|| self.change_of_source(search, from, to, dead_ends)).flatten()
+        if !is_free_in_total {
+            return None;
+        }
+        self.change_of_source(search, from, to, dead_ends)
+            .or_else(|| self.change_of_partition(search, from, to, dead_ends))
     }
 
     /// Whether the spread over racks keeps all replicas of `from` out of the rack of `to`.
@@ -223,6 +227,32 @@ impl Model<'_> {
                     return None;
                 }
                 Some(vec![back, self.best_shift(in_topic, from, receiver)?])
+            })
+        })
+    }
+
+    /// Cancels a move to `from` that cannot be redirected, because `to` has that partition. The
+    /// move's source gives another partition of the topic to `to` instead.
+    fn change_of_partition(
+        &self,
+        search: Search,
+        from: usize,
+        to: usize,
+        dead_ends: &mut DeadEnds,
+    ) -> Option<Vec<Shift>> {
+        let has_surplus = |topic| self.replicas.has_surplus(topic, from, to);
+        let mut added = self.scan(&self.brokers[from].added, self.partitions_of(None), has_surplus);
+        added.find_map(|index| {
+            self.spend(1);
+            let partition = &self.partitions[index];
+            let in_topic = Search { topic: Some(partition.topic), cost: Cost::Any, ..search };
+            let mut removed = partition.before.iter().filter(|it| !partition.replicas.contains(it));
+            removed.find_map(|&source| {
+                let back = Shift { partition: index, from, to: source };
+                if self.is_rack_closed(search, source, to, dead_ends) || !self.may_move(back) {
+                    return None;
+                }
+                Some(vec![back, self.best_shift(in_topic, source, to)?])
             })
         })
     }

@@ -239,3 +239,20 @@ fn hundred_brokers_with_100_000_partitions_fit_the_work_limit() {
         assert_eq!(copies(&planned), filled, "{topics} topics");
     }
 }
+
+#[test]
+fn move_that_cannot_be_redirected_is_replaced_without_a_further_copy() {
+    let mut layout = cluster("---");
+    for size in [25, 25, 16, 25, 9, 49, 0, 9] {
+        add(&mut layout, "a", &[1], size * GIB);
+    }
+    for size in [0, 9] {
+        add(&mut layout, "b", &[1], size * GIB);
+    }
+    let sizes = [16, 25, 9, 25, 25, 25, 16];
+    let replicas = [[1, 2], [1, 2], [2, 3], [1, 2], [3, 2], [1, 2], [2, 3]];
+    for (replicas, size) in replicas.iter().zip(sizes) {
+        add(&mut layout, "c", replicas, size * GIB);
+    }
+    assert_eq!(copies(&plan(&layout, &Goals { bytes_gap_min: None, ..Goals::REBALANCE })), 8);
+}
