@@ -65,7 +65,7 @@ pub(crate) use committed::CommitState;
 pub(crate) use fetch_waiter::FetchWaiter;
 use fetched_batches::FetchedBatches;
 pub(crate) use follower::{FetchBlocked, FetchOutcome, FollowerFetch};
-pub(crate) use leader::{Follower, FollowerFetch};
+pub(crate) use leader::{FetchOrigin, Follower};
 pub(crate) use moving::Switch;
 pub(crate) use observer::ReplicaObserver;
 use produced_batch::ProducedBatch;

@@ -24,8 +24,8 @@ use crate::{
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
         partition::{
-            FetchIsolation, FollowerFetch, LogReadInfo, Partition, ReadShortcuts, ReadSpec,
-            Records, StoredBatches,
+            FetchIsolation, FetchOrigin, LogReadInfo, Partition, ReadShortcuts, ReadSpec, Records,
+            StoredBatches,
         },
     },
     security::Operation,
@@ -106,7 +106,7 @@ impl<'a> Fetch<'a> {
         &self,
         requested: &FetchPartition,
         limits: ReadLimits,
-        follower_to_update: Option<FollowerFetch>,
+        follower_to_update: Option<FetchOrigin>,
         throttles: &mut PassThrottles<'a>,
         started_at: Instant,
         waits: &mut Waits,

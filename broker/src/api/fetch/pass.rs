@@ -23,7 +23,7 @@ use crate::{
     network::{Attachments, MemoryPermit},
     replica_manager::{
         fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
-        partition::{FetchWaiter, FollowerFetch, Reader},
+        partition::{FetchOrigin, FetchWaiter, Reader},
     },
     runtime::YieldBudget,
 };
@@ -62,7 +62,7 @@ impl<'a> Fetch<'a> {
         // Only the first read updates the follower's position on the leader.
         let sent_after = self.session_context.sent_after;
         let mut follower_to_update =
-            self.follower.map(|follower| FollowerFetch { follower, sent_after });
+            self.follower.map(|follower| FetchOrigin { follower, sent_after });
         let (mut has_reread, mut has_waited) = (false, false);
         loop {
             let bytes_min = i64::try_from(self.limits.bytes_min).expect("a message's size");
@@ -156,7 +156,7 @@ impl<'a> Fetch<'a> {
     async fn read(
         &self,
         partitions: Cow<'a, [FetchPartition]>,
-        follower_to_update: Option<FollowerFetch>,
+        follower_to_update: Option<FetchOrigin>,
         waits: &mut Waits,
     ) -> ReadPass<'a> {
         let started_at = Instant::now();

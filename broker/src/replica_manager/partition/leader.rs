@@ -17,9 +17,9 @@ pub(crate) struct Follower {
     pub(crate) epoch: BrokerEpoch,
 }
 
-/// One Fetch request of a follower.
+/// The follower that sent a Fetch request, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FollowerFetch {
+pub(crate) struct FetchOrigin {
     pub(crate) follower: Follower,
     /// A time after which the follower certainly sent the request.
     pub(crate) sent_after: Option<Instant>,
@@ -82,12 +82,12 @@ impl Partition {
     /// Records a follower's fetch offset. Returns whether the follower may now join the ISR.
     pub(super) fn update_follower_fetch_state(
         state: &mut super::PartitionState,
-        fetch: FollowerFetch,
+        origin: FetchOrigin,
         fetch_offset: protocol::Offset,
     ) -> Result<bool, ErrorCode> {
         state.record_idle_fetches();
         let now = state.age();
-        let FollowerFetch { follower: Follower { broker, epoch }, sent_after } = fetch;
+        let FetchOrigin { follower: Follower { broker, epoch }, sent_after } = origin;
         let advance = state.replica.follower_fetched(broker, epoch, fetch_offset, now)?;
         if let Some(sent_after) = sent_after.and_then(|at| now.checked_sub(at.elapsed())) {
             state.replica.follower_confirmed(broker, sent_after);

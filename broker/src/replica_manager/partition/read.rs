@@ -8,7 +8,7 @@ use replica::{ReadUpTo, Role};
 use storage::Slice;
 use tokio::time::{Instant, sleep};
 
-use super::{FetchWaiter, FollowerFetch, LocatedRecords, Partition, PartitionState, ReadShortcuts};
+use super::{FetchOrigin, FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts};
 use crate::{
     replica_manager::{fetch_session::CachedOffsets, served_by::ServedBy},
     runtime::{blocking, observer::Event},
@@ -78,7 +78,7 @@ pub(crate) struct ReadSpec {
     pub(crate) isolation: FetchIsolation,
     pub(crate) served_by: ServedBy,
     /// The follower that sent the fetch, whose fetch offset acknowledges the records before it.
-    pub(crate) follower: Option<FollowerFetch>,
+    pub(crate) follower: Option<FetchOrigin>,
     /// The follower's log start offset.
     pub(crate) log_start_offset: Offset,
     pub(crate) current_leader_epoch: LeaderEpoch,
@@ -180,12 +180,13 @@ impl Partition {
             }
         }
         bounds.check(spec.offset)?;
-        if let Some(follower) = spec.follower {
+        if let Some(origin) = spec.follower {
             // Count the fetch offset only now that the follower's log is known not to diverge
             // (KAFKA-8400).
-            read.may_join_isr =
-                Self::update_follower_fetch_state(&mut state, follower, spec.offset)?;
-            state.replica.update_follower_log_start_offset(follower.broker, spec.log_start_offset);
+            read.may_join_isr = Self::update_follower_fetch_state(&mut state, origin, spec.offset)?;
+            state
+                .replica
+                .update_follower_log_start_offset(origin.follower.broker, spec.log_start_offset);
             read.offsets.high_watermark = state.replica.high_watermark();
             read.offsets.last_stable_offset = state.replica.last_stable_offset();
         } else if is_follower_read || (!is_replica && state.replica.leader().is_ok()) {
