@@ -190,6 +190,7 @@ planted_bugs! {
     queued_fetches_confirm_leadership,
     evicted_pages_stay_verified,
     truncation_changes_sent_bytes,
+    offset_fetch_trusts_lease,
 }
 
 /// The bug with this name or code, ignoring case.

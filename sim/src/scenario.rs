@@ -175,6 +175,7 @@ scenarios! {
         coordinators::coordinator_deposed_while_loading_returns_not_coordinator,
         coordinators::paused_coordinator_serves_no_stale_offsets,
         coordinators::queued_fetches_do_not_renew_a_paused_coordinators_lease,
+        coordinators::moved_coordinator_serves_no_stale_offsets,
         coordinators::new_coordinator_loads_before_serving,
         coordinators::offset_fetch_returns_the_last_acknowledged_commit,
         rebalances::groups_in_every_state_survive_coordinator_failover,

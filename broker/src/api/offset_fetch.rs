@@ -18,6 +18,7 @@ use protocol::{
     },
     group_record::OffsetCommitValue,
 };
+use tokio::time::Instant;
 use tracing::error;
 
 use super::group_access::coordinator_of;
@@ -46,6 +47,7 @@ pub(super) async fn handle(
         context: &context,
         image: &broker.cluster.metadata.owned_image(),
         require_stable: request.require_stable,
+        arrived_at: Instant::now(),
     };
     if context.api_version >= GROUPS_FROM {
         // Duplicates are skipped: a result can be a thousand times larger than its group id.
@@ -69,6 +71,8 @@ struct OffsetReader<'a> {
     context: &'a RequestContext,
     image: &'a ClusterImage,
     require_stable: bool,
+    /// One confirmation of this broker's leaderships from after this time serves all groups.
+    arrived_at: Instant,
 }
 
 /// The source of one group's offsets.
@@ -215,7 +219,7 @@ impl OffsetReader<'_> {
     ) -> Result<GroupOffsets, ErrorCode> {
         let OffsetFetchRequestGroup { group_id, member_id, member_epoch, .. } = requested;
         let coordinator = coordinator_of(self.broker, self.context, group_id, Operation::Describe)?;
-        coordinator.confirm_leadership().await?;
+        coordinator.confirm_leadership_since(self.arrived_at).await?;
         coordinator.wait_for_view().await?;
         coordinator.serve(|shard, _| {
             shard.groups().check_offset_fetch(group_id, member_id.as_ref(), *member_epoch)?;

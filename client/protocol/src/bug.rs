@@ -212,6 +212,8 @@ bugs! {
     EvictedPagesStayVerified,
     /// A truncation shortens a file in place, although a socket may hold its pages.
     TruncationChangesSentBytes,
+    /// OffsetFetch relies on the coordinator's lease, which a reassignment does not wait for.
+    OffsetFetchTrustsLease,
 }
 
 #[cfg(not(museum))]

@@ -4,9 +4,12 @@
 use std::{slice, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Error, NewTopic};
+use client::{
+    Admin, Error, NewTopic,
+    admin::{ReassignmentOptions, ReassignmentTargets},
+};
 use madsim::rand::{Rng, thread_rng};
-use protocol::{ErrorCode, Offset};
+use protocol::{BrokerId, ErrorCode, Offset};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::group_fixture::{BROKER_SESSION_TIMEOUT, GroupFixture, require};
@@ -309,6 +312,48 @@ pub(super) async fn queued_fetches_do_not_renew_a_paused_coordinators_lease(
         }
         drop(without_metadata);
         world.wait_for_isr_size(&fixture.offsets_partition, 3).await?;
+    }
+    Ok(())
+}
+
+/// A reassignment removes a coordinator that has just lost its links to the controllers. Its
+/// successor accepts a commit before the old coordinator's lease has ended.
+pub(super) async fn moved_coordinator_serves_no_stale_offsets(world: World) -> Result<()> {
+    let fixture = GroupFixture::start(world.clone()).await?;
+    let at = &fixture.offsets_partition;
+    for round in 1..=3 {
+        let (moved, followers) = (world.leader(at).await?, world.followers(at).await?);
+        let (id, pool) = (moved.id(), fixture.pool(moved.id()).await?);
+        let (next, next_pool) = (followers[0].id(), fixture.pool(followers[0].id()).await?);
+        let admin = Admin::new(world.client_of(&followers[0]).await?);
+        let reassign = async |replicas: &[BrokerId]| {
+            let targets = ReassignmentTargets::from([(at.clone(), Some(replicas.to_vec()))]);
+            let options = ReassignmentOptions::default();
+            let mut results = admin.alter_partition_reassignments(&targets, options).await?;
+            anyhow::Ok(results.remove(at).context("no result for the partition")??)
+        };
+        let mut replicas: Vec<_> = followers.iter().map(Machine::id).collect();
+        fixture.commit(Offset(round * 10)).await?;
+
+        let without_metadata = world.isolate_from(&moved, world.controllers());
+        reassign(&replicas).await?;
+        let last = Offset(round * 10 + 1);
+        let committing = timeout(TIMEOUT, async {
+            while fixture.commit_at(&next_pool, next, last).await.is_err() {
+                sleep(Duration::from_millis(10)).await;
+            }
+        });
+        committing.await.context("timed out committing at the new coordinator")?;
+        if let Ok(reported) = fixture.fetch_offset_at(&pool, id).await {
+            let details = format!("{last} was committed after the move, but got {reported:?}");
+            require(reported == Some(last), COMMITTED_OFFSET_DURABLE, &details)?;
+        }
+
+        drop(without_metadata);
+        replicas.push(id);
+        reassign(&replicas).await?;
+        world.wait_for_isr_size(at, 3).await?;
+        world.wait_for_metadata_propagation().await?;
     }
     Ok(())
 }

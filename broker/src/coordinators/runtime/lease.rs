@@ -7,6 +7,9 @@
 //!
 //! On an idle cluster or a slow link, confirmations are less frequent than that. A request then waits
 //! for one, instead of failing.
+//!
+//! A preferred election or a reassignment moves a leadership without waiting for the lease. A read of
+//! committed offsets therefore needs a confirmation from after its arrival, like Raft's ReadIndex.
 
 use std::{
     sync::{
@@ -83,7 +86,18 @@ impl Lease {
         self.waiting.fetch_add(1, Ordering::SeqCst);
         let _waiting = Waiting(&self.waiting);
         let _first = self.queue.lock().await;
-        while !self.is_confirmed_within(lease + arrived_at.elapsed()) {
+        self.wait_for_confirmation(arrived_at, lease).await
+    }
+
+    /// Whether no other leader was elected before `arrived_at`. Waits outside the queue, so that a
+    /// read does not delay the commits of other clients.
+    pub(super) async fn confirm_since(&self, arrived_at: Instant) -> bool {
+        bug!(OffsetFetchTrustsLease) || self.wait_for_confirmation(arrived_at, Duration::ZERO).await
+    }
+
+    /// Waits for a confirmation from at most `age_max` before `arrived_at`.
+    async fn wait_for_confirmation(&self, arrived_at: Instant, age_max: Duration) -> bool {
+        while !self.is_confirmed_within(age_max + arrived_at.elapsed()) {
             // A broker that has been cut off for a whole session sends its clients away at once.
             if arrived_at.elapsed() >= WAIT_MAX || !self.is_confirmed_within_session() {
                 return false;

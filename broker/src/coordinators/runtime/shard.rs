@@ -214,6 +214,25 @@ impl<M: StateMachine> Shard<M> {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
     pub(crate) async fn confirm_leadership(&self) -> Result<(), ErrorCode> {
+        self.confirm_with(self.lease.confirm()).await
+    }
+
+    /// Also requires that no other coordinator was elected before `arrived_at`.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(crate) async fn confirm_leadership_since(
+        &self,
+        arrived_at: Instant,
+    ) -> Result<(), ErrorCode> {
+        self.confirm_leadership().await?;
+        self.confirm_with(self.lease.confirm_since(arrived_at)).await
+    }
+
+    async fn confirm_with(
+        &self,
+        is_confirmed: impl Future<Output = bool>,
+    ) -> Result<(), ErrorCode> {
         let leader_epoch = match &*self.state() {
             CoordinatorState::Active { coordinator, .. } => coordinator.leader_epoch,
             CoordinatorState::Loading if self.lease.is_confirmed_within_session() => {
@@ -223,7 +242,7 @@ impl<M: StateMachine> Shard<M> {
                 return Err(ErrorCode::NotCoordinator);
             }
         };
-        if !self.lease.confirm().await {
+        if !is_confirmed.await {
             return Err(self.refuse());
         }
         // The confirming metadata may have deposed this leader, before the shard's task has noticed.

@@ -1,0 +1,17 @@
+//! A coordinator serves OffsetFetch while its lease lasts.
+//!
+//! Only fencing waits for the lease. A reassignment moves the coordinator at once, so one that has
+//! not received the metadata returns offsets that its successor has replaced.
+
+use protocol::Bug;
+
+use super::{PlantedBug, Tier};
+use crate::property::COMMITTED_OFFSET_DURABLE;
+
+pub(super) const BUG: PlantedBug = PlantedBug {
+    bug: Bug::OffsetFetchTrustsLease,
+    title: "A coordinator that was moved serves offsets until its lease ends",
+    tier: Tier::Canary,
+    hunting_ground: "moved_coordinator_serves_no_stale_offsets",
+    properties: &[COMMITTED_OFFSET_DURABLE],
+};
