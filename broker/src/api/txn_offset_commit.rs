@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api::{Broker, RequestContext},
-    coordinators::transaction::AddPartitions,
+    coordinators::verification::GuardedPartition,
     replica_manager::partition::VerificationGuard,
     security::Operation,
 };
@@ -117,18 +117,14 @@ async fn verify(
         TransactionProtocol::of_request(version, TransactionProtocol::TXN_OFFSET_COMMIT_V2_FROM);
     let partition = broker.groups.partition_of(&broker.image(), &request.group_id)?;
     let now = broker.env.clock.now();
-    let guard = partition.start_verification(producer_id, producer_epoch, Sequence(0), now)?;
-    let Some(guard) = guard else { return Ok(None) };
-    let question = AddPartitions {
-        transactional_id: request.transactional_id.clone(),
-        producer_id,
-        producer_epoch,
-        partitions: [partition.name().clone()].into(),
-        protocol,
-        connection: None,
+    let producer = (producer_id, producer_epoch);
+    let Some(mut guarded) = GuardedPartition::start(partition, producer, Sequence(0), now)? else {
+        return Ok(None);
     };
-    match broker.verifier.verify(question, guard.coordinator_epoch()).await.pop_first() {
-        None => Ok(Some(guard)),
+    let id = request.transactional_id.as_str();
+    let mut rejections = broker.verifier.verify(id, producer, protocol, &mut [&mut guarded]).await;
+    match rejections.pop_first() {
+        None => Ok(Some(guarded.guard)),
         // The group's coordinator is fine, so the client should retry without looking for another.
         Some((_, ErrorCode::CoordinatorNotAvailable)) => Err(ErrorCode::CoordinatorLoadInProgress),
         Some((_, error)) => Err(error),

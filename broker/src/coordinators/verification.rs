@@ -12,7 +12,8 @@ use std::{
 
 use client::net::Net;
 use protocol::{
-    BrokerId, ErrorCode, TopicPartition,
+    BrokerId, ErrorCode, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition,
+    TransactionProtocol,
     api::add_partitions_to_txn::{
         AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
     },
@@ -24,10 +25,48 @@ use super::transaction::{AddPartitions, TransactionCoordinator, partition_for};
 use crate::{
     cluster::{BrokerChannel, ClusterView},
     config::BrokerConfig,
+    replica_manager::partition::{Partition, VerificationGuard},
 };
 
 /// The partitions that may not be written, with the reason.
 pub(crate) type Rejections = BTreeMap<TopicPartition, ErrorCode>;
+
+/// A partition on which a transaction is not open yet, with the guard for its first append.
+#[derive(Debug)]
+pub(crate) struct GuardedPartition {
+    partition: Arc<Partition>,
+    first_sequence: Sequence,
+    started: Timestamp,
+    pub(crate) guard: VerificationGuard,
+}
+
+impl GuardedPartition {
+    /// Takes a guard. `None` if the transaction is open on the partition.
+    ///
+    /// Errors: as [`Partition::start_verification`].
+    pub(crate) fn start(
+        partition: Arc<Partition>,
+        (id, epoch): (ProducerId, ProducerEpoch),
+        first_sequence: Sequence,
+        now: Timestamp,
+    ) -> Result<Option<Self>, ErrorCode> {
+        let guard = partition.start_verification(id, epoch, first_sequence, now)?;
+        Ok(guard.map(|guard| Self { partition, first_sequence, started: now, guard }))
+    }
+
+    pub(crate) fn name(&self) -> &TopicPartition {
+        self.partition.name()
+    }
+
+    /// Replaces a guard that is no longer valid, and returns whether it did.
+    fn renew(&mut self, id: ProducerId, epoch: ProducerEpoch) -> bool {
+        match self.partition.start_verification(id, epoch, self.first_sequence, self.started) {
+            Ok(Some(guard)) => std::mem::replace(&mut self.guard, guard) != guard,
+            // The append decides, with the old guard.
+            Ok(None) | Err(_) => false,
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct TransactionVerifier {
@@ -47,15 +86,48 @@ impl TransactionVerifier {
         Self { cluster, local, channel }
     }
 
-    /// Asks the coordinator, on whichever broker it runs. `marker_epoch` is the highest coordinator
-    /// epoch of the producer's markers in the partitions. A rejection is one of:
+    /// Asks the coordinator about the `guarded` partitions, on whichever broker it runs. A rejection
+    /// is one of:
     ///
     /// - TRANSACTION_ABORTABLE: the partition is not in the transaction;
     /// - INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_TXN_STATE: the coordinator
     ///   does not accept the producer;
     /// - CONCURRENT_TRANSACTIONS: the previous transaction is still completing;
     /// - COORDINATOR_NOT_AVAILABLE: there was no answer.
-    pub(crate) async fn verify(&self, request: AddPartitions, marker_epoch: i32) -> Rejections {
+    pub(crate) async fn verify(
+        &self,
+        transactional_id: &str,
+        (producer_id, producer_epoch): (ProducerId, ProducerEpoch),
+        protocol: TransactionProtocol,
+        guarded: &mut [&mut GuardedPartition],
+    ) -> Rejections {
+        let ask = |guarded: &[&mut GuardedPartition]| {
+            let marker_epoch =
+                guarded.iter().map(|it| it.guard.coordinator_epoch()).fold(-1, i32::max);
+            let request = AddPartitions {
+                transactional_id: transactional_id.into(),
+                producer_id,
+                producer_epoch,
+                partitions: guarded.iter().map(|it| it.name().clone()).collect(),
+                protocol,
+                connection: None,
+            };
+            self.ask_coordinator(request, marker_epoch)
+        };
+        let rejections = ask(guarded).await;
+        // The coordinator holds the question until the previous transaction has completed, whose
+        // markers void the guards. Asking again here saves the client a backoff and a metadata request.
+        let mut is_renewed = false;
+        if protocol.is_v2() && rejections.is_empty() {
+            for partition in &mut *guarded {
+                is_renewed |= partition.renew(producer_id, producer_epoch);
+            }
+        }
+        if is_renewed { ask(guarded).await } else { rejections }
+    }
+
+    /// `marker_epoch` is the highest coordinator epoch of the producer's markers in the partitions.
+    async fn ask_coordinator(&self, request: AddPartitions, marker_epoch: i32) -> Rejections {
         if !request.protocol.is_v2() && bug!(ProduceSkipsVerification) {
             return Rejections::new();
         }
@@ -64,7 +136,7 @@ impl TransactionVerifier {
                 let verify_only = !request.protocol.is_v2();
                 add_or_verify(&self.local, request, verify_only).await
             }
-            Ok(broker) => self.ask(broker, request).await,
+            Ok(broker) => self.ask_remote(broker, request).await,
             Err(error) => reject_all(request.partitions, error),
         };
         for error in rejections.values_mut() {
@@ -87,7 +159,7 @@ impl TransactionVerifier {
         current.and_then(|partition| partition.leader).ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 
-    async fn ask(&self, broker: BrokerId, request: AddPartitions) -> Rejections {
+    async fn ask_remote(&self, broker: BrokerId, request: AddPartitions) -> Rejections {
         let transaction = AddPartitionsToTxnTransaction {
             transactional_id: request.transactional_id,
             producer_id: request.producer_id,

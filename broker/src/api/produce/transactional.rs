@@ -5,14 +5,14 @@
 
 use bytes::BytesMut;
 use protocol::{
-    ErrorCode, ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol,
-    api::produce::ProduceRequest, records::BatchHeader,
+    ErrorCode, ProducerEpoch, ProducerId, TransactionProtocol, api::produce::ProduceRequest,
+    records::BatchHeader,
 };
 
 use super::{Destination, authorize_topic, writable_partition};
 use crate::{
     api::{Broker, RequestContext, metadata::is_internal, transaction_access},
-    coordinators::transaction::AddPartitions,
+    coordinators::verification::{GuardedPartition, Rejections},
     replica_manager::partition::{RefusedBatch, VerificationGuard},
     runtime::YieldBudget,
     security::Operation,
@@ -61,27 +61,19 @@ pub(super) async fn verify(
             start(broker, context, &destination, &header, &mut producer)
         }));
     }
-    let guards = || started.iter().flatten().flatten();
-    let marker_epoch = guards().map(|(_, guard)| guard.coordinator_epoch()).max();
-    let rejections = match producer.zip(marker_epoch) {
-        Some(((producer_id, producer_epoch), marker_epoch)) => {
-            let question = AddPartitions {
-                transactional_id: transactional_id.into(),
-                producer_id,
-                producer_epoch,
-                partitions: guards().map(|(partition, _)| partition.clone()).collect(),
-                protocol: protocol(context),
-                connection: None,
-            };
-            broker.verifier.verify(question, marker_epoch).await
+    let mut guarded: Vec<_> = started.iter_mut().flatten().flatten().collect();
+    let rejections = match producer.filter(|_| !guarded.is_empty()) {
+        Some(producer) => {
+            let protocol = protocol(context);
+            broker.verifier.verify(transactional_id, producer, protocol, &mut guarded).await
         }
-        None => Default::default(),
+        None => Rejections::new(),
     };
-    let finish = |started: Result<Option<(TopicPartition, VerificationGuard)>, _>| {
-        let Some((partition, guard)) = started? else { return Ok(None) };
-        match rejections.get(&partition) {
+    let finish = |started: Result<Option<GuardedPartition>, _>| {
+        let Some(partition) = started? else { return Ok(None) };
+        match rejections.get(partition.name()) {
             Some(&error) => Err(refusal(context, error)),
-            None => Ok(Some(guard)),
+            None => Ok(Some(partition.guard)),
         }
     };
     started.into_iter().map(finish).collect()
@@ -95,7 +87,7 @@ fn start(
     destination: &Destination<'_>,
     header: &BatchHeader,
     producer: &mut Option<(ProducerId, ProducerEpoch)>,
-) -> Result<Option<(TopicPartition, VerificationGuard)>, RefusedBatch> {
+) -> Result<Option<GuardedPartition>, RefusedBatch> {
     let partition = writable_partition(broker, context, destination)?;
     if is_internal(partition.topic()) {
         return Err(ErrorCode::InvalidTopicException.into());
@@ -108,9 +100,12 @@ fn start(
         let message = "The transactional batches of a request must have one producer id and epoch";
         return Err(RefusedBatch::new(ErrorCode::InvalidProducerIdMapping, message));
     }
-    let (sequence, now) = (header.base_sequence, broker.env.clock.now());
-    let guard = partition.start_verification(id, epoch, sequence, now)?;
-    Ok(guard.map(|guard| (partition.name().clone(), guard)))
+    Ok(GuardedPartition::start(
+        partition,
+        (id, epoch),
+        header.base_sequence,
+        broker.env.clock.now(),
+    )?)
 }
 
 /// Translates the coordinator's rejection into an error that the client's version handles.

@@ -2,16 +2,20 @@
 
 use protocol::{
     ErrorCode, Message, Offset, PartitionIndex,
-    TransactionProtocol::{V1, V2},
+    TransactionProtocol::{self, V1, V2},
     api::{
         describe_producers::{DescribeProducersRequest, TopicRequest},
         end_txn::EndTxnRequest,
         list_transactions::ListTransactionsRequest,
+        produce::ProduceRequest,
     },
 };
 
 use super::{PROTOCOLS, node_with_topic, producer::Producer, read_committed, stable_values};
-use crate::records::batch;
+use crate::{
+    client::produce_request,
+    records::{batch, batch_with},
+};
 
 #[tokio::test]
 async fn only_committed_records_are_read_also_after_a_crash() {
@@ -35,6 +39,24 @@ async fn only_committed_records_are_read_also_after_a_crash() {
         assert_eq!(stable_values(&node, &topic).await, ["a", "c", "plain"]);
         let node = node.restart().await;
         assert_eq!(stable_values(&node, &topic).await, ["a", "c", "plain"]);
+    }
+}
+
+#[tokio::test]
+async fn produce_right_after_end_txn_waits_for_the_marker_instead_of_failing() {
+    let (node, topic) =
+        node_with_topic(&["add.partitions.to.txn.retry.backoff.max.ms=20000"]).await;
+    let mut producer = Producer::init(&node, "shop", V2).await;
+    producer.send(&node, &topic, "first").await;
+    let mut leader = node.connect().await;
+    for _ in 0..50 {
+        producer.end(true).await;
+        let request = ProduceRequest {
+            transactional_id: Some(producer.transactional_id.clone()),
+            ..produce_request(-1, &topic, &[(0, batch_with(&["next"], &producer.batch_options()))])
+        };
+        let response = leader.call(TransactionProtocol::PRODUCE_V2_FROM, &request).await;
+        assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
     }
 }
 
