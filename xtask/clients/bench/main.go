@@ -12,6 +12,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +23,7 @@ import (
 const (
 	recordBytes = 1000
 	// The limit on the life of the process, whatever the brokers do.
-	timeout = 3 * time.Minute
+	timeout = time.Minute
 )
 
 var (
@@ -150,7 +151,10 @@ func main() {
 	if prepare == nil || *bootstrap == "" || *topic == "" || *partitions < 1 {
 		log.Fatal("usage: -bootstrap HOST:PORT -topic NAME [OPTION..] produce|consume|transact")
 	}
-	time.AfterFunc(timeout, func() { log.Fatalf("not finished after %v", timeout) })
+	time.AfterFunc(timeout, func() {
+		check("printing the goroutines", pprof.Lookup("goroutine").WriteTo(os.Stderr, 1))
+		log.Fatalf("not finished after %v", timeout)
+	})
 	rand.Read(value)
 
 	run := prepare()
