@@ -86,7 +86,8 @@ fn row(y: u32, name: &str, measure: &Measure, is_warming: bool) -> String {
         let (times, word, colour) =
             if times >= 1.0 { (times, "better", TEXT) } else { (1.0 / times, "worse", "#b3261e") };
         let style = format!(r#"fill="{colour}" font-weight="600" text-anchor="end""#);
-        out += &text(right, y + 30, &style, &format!("{times:.1}× {word}"));
+        let decimals = if times < 1.1 { 2 } else { 1 };
+        out += &text(right, y + 30, &style, &format!("{times:.decimals$}× {word}"));
     }
     out
 }
@@ -118,5 +119,7 @@ mod tests {
         let mut report = comparison();
         report.cells[0].outcome.as_mut().unwrap().measures[0].kafka = vec![0.3];
         assert!(svg(&report).unwrap().contains("1.5× worse"));
+        report.cells[0].outcome.as_mut().unwrap().measures[0].kafka = vec![0.44];
+        assert!(svg(&report).unwrap().contains("1.02× worse"));
     }
 }
