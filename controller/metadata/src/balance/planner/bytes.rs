@@ -70,24 +70,31 @@ impl Model<'_> {
         let mut large = movable(heavy, light);
         large.sort_by_key(|shift| Reverse(size(shift)));
         large.truncate(CANDIDATES_MAX);
-        // Sorted by topic, like all partitions.
-        let small = movable(light, heavy);
-        let smallest_surplus = small.iter().copied().filter(has_surplus).min_by_key(size);
+        let mut small = movable(light, heavy);
+        small.sort_by_key(|back| (topic(back), size(back)));
+        let mut surplus: Vec<Shift> = small.iter().copied().filter(has_surplus).collect();
+        surplus.sort_by_key(size);
+        let gap = self.brokers[heavy].bytes - self.brokers[light].bytes;
+        // The best return is one of the two whose sizes are nearest to closing the gap.
+        let nearest = |out: Shift, by_size: &[Shift]| {
+            let ideal = size(&out).saturating_sub(gap / 2);
+            let above = by_size.partition_point(|back| size(back) < ideal);
+            let nearest = &by_size[above.saturating_sub(1)..by_size.len().min(above + 1)];
+            nearest.iter().map(|back| (out, Some(*back))).collect::<Vec<_>>()
+        };
         let has_more = self.replicas.total(heavy) > self.replicas.total(light);
 
         let mut exchanges: Vec<(Shift, Option<Shift>)> = Vec::new();
         for out in large {
             let start = small.partition_point(|back| topic(back) < topic(&out));
             let end = small.partition_point(|back| topic(back) <= topic(&out));
-            self.spend(end - start);
-            let same_topic = small[start..end].iter().copied().min_by_key(size);
-            exchanges.extend(same_topic.map(|back| (out, Some(back))));
+            self.spend(1);
+            exchanges.extend(nearest(out, &small[start..end]));
             if has_surplus(&out) {
-                exchanges.extend(smallest_surplus.map(|back| (out, Some(back))));
+                exchanges.extend(nearest(out, &surplus));
                 exchanges.extend(has_more.then_some((out, None)));
             }
         }
-        let gap = self.brokers[heavy].bytes - self.brokers[light].bytes;
         let gains = exchanges.into_iter().filter_map(|(out, back)| {
             let returned = back.as_ref().map_or(0, size);
             let net = size(&out).checked_sub(returned)?;

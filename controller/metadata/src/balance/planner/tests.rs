@@ -256,3 +256,13 @@ fn move_that_cannot_be_redirected_is_replaced_without_a_further_copy() {
     }
     assert_eq!(copies(&plan(&layout, &Goals { bytes_gap_min: None, ..Goals::REBALANCE })), 8);
 }
+
+#[test]
+fn exchange_returns_a_larger_replica_if_the_smallest_would_only_reverse_the_gap() {
+    let mut layout = cluster("--");
+    for (broker, size) in [(1, 49), (1, 49), (2, 1), (2, 17), (1, 0), (2, 32)] {
+        add(&mut layout, "a", &[broker], size * GIB);
+    }
+    let planned = plan(&layout, &Goals::REBALANCE);
+    assert_eq!(loads(&planned, |load| load.bytes / GIB), [81, 67]);
+}
