@@ -1,8 +1,8 @@
 //! A coordinator's lease still assumes the full broker session.
 //!
-//! The controller fences an isolated broker within seconds, and its successor accepts offset commits.
-//! The old coordinator trusts its last confirmation for a whole session, and keeps returning the older
-//! offsets. A lease must end before the earliest time at which its holder can be replaced.
+//! The controller fences an isolated broker within seconds, and its successor rebalances the groups.
+//! The old coordinator trusts its last confirmation for a whole session, and keeps responding to their
+//! heartbeats. A lease must end before the earliest time at which its holder can be replaced.
 
 use protocol::Bug;
 

@@ -1,18 +1,18 @@
 //! Two fetches of a follower confirm a leadership as of the arrival of the first.
 //!
 //! A follower cancels its fetch and sends another when it is assigned a further partition. Both wait
-//! in the sockets of a paused leader, which resumes after its successor has accepted offset commits,
-//! and returns the older offsets. Only an incremental fetch is known to follow a response.
+//! in the sockets of a paused leader, which resumes after it has been replaced, and serves its groups
+//! for another lease. Only an incremental fetch is known to follow a response.
 
 use protocol::Bug;
 
 use super::{PlantedBug, Tier};
-use crate::property::COMMITTED_OFFSET_DURABLE;
+use crate::property::{COMMITTED_OFFSET_DURABLE, ONE_COORDINATOR};
 
 pub(super) const BUG: PlantedBug = PlantedBug {
     bug: Bug::QueuedFetchesConfirmLeadership,
     title: "Fetches that were queued during a pause renew a coordinator's lease",
     tier: Tier::Canary,
     hunting_ground: "queued_fetches_do_not_renew_a_paused_coordinators_lease",
-    properties: &[COMMITTED_OFFSET_DURABLE],
+    properties: &[ONE_COORDINATOR, COMMITTED_OFFSET_DURABLE],
 };

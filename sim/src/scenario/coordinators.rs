@@ -303,6 +303,9 @@ pub(super) async fn queued_fetches_do_not_renew_a_paused_coordinators_lease(
         let without_metadata = world.isolate_from(&paused, world.controllers());
         paused.resume();
         for _ in 0..20 {
+            let code = fixture.heartbeat_at(&pool, id).await?;
+            let details = format!("a replaced coordinator responded to Heartbeat with {code}");
+            require(code == ErrorCode::NotCoordinator, ONE_COORDINATOR, &details)?;
             if let Ok(reported) = fixture.fetch_offset_at(&pool, id).await {
                 let details =
                     format!("{last} was committed during the pause, but got {reported:?}");

@@ -259,6 +259,9 @@ pub(super) async fn coordinator_lease_ends_before_early_fencing(world: World) ->
 
     let isolation = world.isolate_from_nodes(&deposed);
     world.wait_for_new_leader(&fixture.offsets_partition, id).await?;
+    let code = fixture.heartbeat_at(&pool, id).await?;
+    let details = format!("a fenced coordinator responded to Heartbeat with {code}");
+    require(code == ErrorCode::NotCoordinator, ONE_COORDINATOR, &details)?;
     let reported = fixture.fetch_offset_at(&pool, id).await;
     let code = reported.as_ref().err().and_then(client::Error::code);
     let details = format!("a fenced coordinator responded to OffsetFetch with {reported:?}");

@@ -8,6 +8,7 @@ use client::{Admin, Cluster, Error, Offsets, cluster::Pool};
 use protocol::{
     BrokerId, ErrorCode, GenerationId, GroupId, Offset, PartitionIndex, TopicPartition,
     api::{
+        heartbeat::HeartbeatRequest,
         offset_commit::{
             OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         },
@@ -129,6 +130,13 @@ impl GroupFixture {
         check(group.error_code)?;
         let partitions = group.topics.into_iter().flat_map(|topic| topic.partitions);
         Ok(partitions.map(|committed| committed.committed_offset).next())
+    }
+
+    /// Sends a Heartbeat without a member to a specific broker. A coordinator returns
+    /// UNKNOWN_MEMBER_ID.
+    pub(super) async fn heartbeat_at(&self, pool: &Pool, broker: BrokerId) -> Result<ErrorCode> {
+        let request = HeartbeatRequest { group_id: self.group.clone(), ..Default::default() };
+        Ok(pool.connection(broker).await?.call(&request).await?.error_code)
     }
 
     /// Sends OffsetCommit to a specific broker.
