@@ -83,7 +83,7 @@ pub(super) async fn stalled_fetch_survives_deletion_and_eviction(world: World) -
     let faults = thread_rng().gen_range(1..4);
     if faults & 1 != 0 {
         let admin = Admin::new(fixture.cluster.clone());
-        admin.delete_topics(&[fixture.partition.topic.clone()]).await?;
+        admin.delete_topics(std::slice::from_ref(&fixture.partition.topic)).await?;
         sleep(DELETION_TIME).await;
     }
     if faults & 2 != 0 {
