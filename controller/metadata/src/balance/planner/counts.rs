@@ -219,14 +219,10 @@ impl Model<'_> {
         removed.find_map(|index| {
             self.spend(1);
             let partition = &self.partitions[index];
-            let in_topic = Search { topic: Some(partition.topic), cost: Cost::Any, ..search };
             let mut added = partition.replicas.iter().filter(|it| !partition.before.contains(it));
             added.find_map(|&receiver| {
                 let back = Shift { partition: index, from: receiver, to };
-                if self.is_rack_closed(search, from, receiver, dead_ends) || !self.may_move(back) {
-                    return None;
-                }
-                Some(vec![back, self.best_shift(in_topic, from, receiver)?])
+                self.replace_move(search, back, from, receiver, dead_ends)
             })
         })
     }
@@ -245,16 +241,29 @@ impl Model<'_> {
         added.find_map(|index| {
             self.spend(1);
             let partition = &self.partitions[index];
-            let in_topic = Search { topic: Some(partition.topic), cost: Cost::Any, ..search };
             let mut removed = partition.before.iter().filter(|it| !partition.replicas.contains(it));
             removed.find_map(|&source| {
                 let back = Shift { partition: index, from, to: source };
-                if self.is_rack_closed(search, source, to, dead_ends) || !self.may_move(back) {
-                    return None;
-                }
-                Some(vec![back, self.best_shift(in_topic, source, to)?])
+                self.replace_move(search, back, source, to, dead_ends)
             })
         })
+    }
+
+    /// Cancels a move with the shift `back`, and plans one of the same topic in its place.
+    fn replace_move(
+        &self,
+        search: Search,
+        back: Shift,
+        from: usize,
+        to: usize,
+        dead_ends: &mut DeadEnds,
+    ) -> Option<Vec<Shift>> {
+        if self.is_rack_closed(search, from, to, dead_ends) || !self.may_move(back) {
+            return None;
+        }
+        let topic = Some(self.partitions[back.partition].topic);
+        let in_topic = Search { topic, cost: Cost::Any, ..search };
+        Some(vec![back, self.best_shift(in_topic, from, to)?])
     }
 
     fn best_shift(&self, search: Search, from: usize, to: usize) -> Option<Shift> {
