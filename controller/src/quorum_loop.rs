@@ -16,7 +16,7 @@ use metadata::{
     ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
     Settings,
 };
-use protocol::{BrokerId, ErrorCode, bug};
+use protocol::{BrokerId, ErrorCode, bug, sometimes};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
@@ -276,6 +276,7 @@ impl QuorumLoop {
                 .map(drop)
                 .ok_or(ErrorCode::NotController);
         }
+        sometimes!("a controller proposes records");
         let outcome = tokio::select! {
             biased;
             outcome = self.quorum.propose(proposal) => outcome,
@@ -290,7 +291,13 @@ impl QuorumLoop {
                 Err(ErrorCode::NotController)
             }
             Ok(Outcome::Nothing) => unreachable!("a proposal has records"),
-            Err(Rejected::NotLeader | Rejected::Stopped) => Err(ErrorCode::NotController),
+            Err(rejected @ (Rejected::NotLeader | Rejected::Stopped)) => {
+                sometimes!(
+                    "a controller is deposed with a proposal in flight",
+                    matches!(rejected, Rejected::NotLeader)
+                );
+                Err(ErrorCode::NotController)
+            }
         }
     }
 }

@@ -9,8 +9,14 @@ const LINES_MAX: usize = 1000;
 
 /// Words that production code must not contain, and the only paths that may.
 const SIMULATOR_WORDS: [&str; 2] = ["madsim", "museum"];
-const SIMULATOR_PATHS: [&str; 5] =
-    ["Cargo.toml", "Cargo.lock", "sim/", "xtask/", "client/protocol/src/bug.rs"];
+const SIMULATOR_PATHS: [&str; 6] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "sim/",
+    "xtask/",
+    "client/protocol/src/bug.rs",
+    "client/protocol/src/coverage.rs",
+];
 
 /// File names that do not describe the contents.
 const VAGUE_NAMES: [&str; 5] = ["types", "utils", "util", "helpers", "misc"];

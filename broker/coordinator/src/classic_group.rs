@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use protocol::{
     Context, DecodeError, ErrorCode, GenerationId, GroupId, GroupInstanceId, MemberId, Reader,
-    Timestamp, TopicName, Wire, bug, consumer_protocol::ConsumerProtocolSubscription,
+    Timestamp, TopicName, Wire, bug, consumer_protocol::ConsumerProtocolSubscription, sometimes,
 };
 
 use crate::{consumer_group::ConsumerGroup, effects::EffectsBuilder, offset_expiry::OffsetExpiry};
@@ -229,6 +229,15 @@ impl ClassicGroup {
 
     /// Fails every pending JoinGroup and SyncGroup with `error`.
     pub(crate) fn fail_pending_requests(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
+        sometimes!(
+            "a coordinator resigns with a group in PreparingRebalance",
+            matches!(self.state, State::PreparingRebalance { .. })
+        );
+        sometimes!(
+            "a coordinator resigns with a group in CompletingRebalance",
+            matches!(self.state, State::CompletingRebalance { .. })
+        );
+        sometimes!("a coordinator resigns with a group in Stable", self.state == State::Stable);
         for (member_id, member) in &mut self.members {
             member.fail_pending_request(member_id.clone(), error, effects);
         }

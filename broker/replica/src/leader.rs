@@ -9,7 +9,9 @@ use std::{
     time::Duration,
 };
 
-use protocol::{BrokerEpoch, BrokerId, ErrorCode, Offset, bug, effective_min_insync_replicas};
+use protocol::{
+    BrokerEpoch, BrokerId, ErrorCode, Offset, bug, effective_min_insync_replicas, sometimes,
+};
 
 use crate::Assignment;
 use follower::Follower;
@@ -132,6 +134,7 @@ impl Leader {
         // A fetch from before the broker's last restart may claim records that it has lost
         // (KAFKA-15221).
         if broker_epoch < follower.broker_epoch {
+            sometimes!("a fetch from before a restart is refused");
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         follower.update_fetch_state(broker_epoch, fetch_offset, leader_end_offset, now);

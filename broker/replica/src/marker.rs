@@ -2,6 +2,7 @@
 
 use protocol::{
     ErrorCode, ProducerEpoch, ProducerId, TransactionProtocol, bug, records::EndTransactionMarker,
+    sometimes,
 };
 
 use crate::producer_state::TransactionStatus;
@@ -52,6 +53,7 @@ impl TransactionMarker {
             && !is_operator_abort
             && !bug!(MarkerSkipsCoordinatorEpochCheck)
         {
+            sometimes!("the marker of a deposed coordinator is refused");
             return Err(ErrorCode::TransactionCoordinatorFenced);
         }
         Ok(())

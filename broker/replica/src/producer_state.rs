@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use protocol::{
     ErrorCode, Offset, ProducerId, ProducerStateEntry, Sequence, Timestamp,
     records::{BatchHeader, EndTransactionMarker},
+    sometimes,
 };
 
 use entry::Producer;
@@ -119,6 +120,7 @@ impl ProducerStates {
             Sequence(0)
         };
         if header.base_sequence != next_sequence {
+            sometimes!("a produce gets OUT_OF_ORDER_SEQUENCE_NUMBER");
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
         let in_transaction = producer.transaction_first_offset.is_some();

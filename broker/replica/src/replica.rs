@@ -6,6 +6,7 @@ use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, Timestamp, bug,
     effective_min_insync_replicas,
     records::{BatchHeader, EndTransactionMarker},
+    sometimes,
 };
 
 use crate::{
@@ -264,10 +265,14 @@ impl Replica {
     pub fn completion(&self, wait: &ProduceWait) -> Option<Result<(), ErrorCode>> {
         let leader = match self.leader() {
             Ok(leader) => leader,
-            Err(error) => return Some(Err(error)),
+            Err(error) => {
+                sometimes!("a leader is deposed while a produce waits");
+                return Some(Err(error));
+            }
         };
         // After a leader election, the batch may have been truncated and replaced by another.
         if wait.leader_epoch != self.leader_epoch {
+            sometimes!("a leader starts a new epoch while a produce waits");
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         }
         match wait.acks {
@@ -279,6 +284,7 @@ impl Replica {
                 if !leader.has_min_isr(self.config.min_insync_replicas)
                     && !bug!(MinIsrCheckedOnlyOnAppend) =>
             {
+                sometimes!("a produce gets NOT_ENOUGH_REPLICAS_AFTER_APPEND");
                 Some(Err(ErrorCode::NotEnoughReplicasAfterAppend))
             }
             Acks::All => Some(Ok(())),

@@ -19,7 +19,7 @@ use controller::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
 };
 use metadata::{ClusterImage, MetadataRecord, RecordBatch};
-use protocol::{DecodeError, Stored, Uuid, bug};
+use protocol::{DecodeError, Stored, Uuid, bug, sometimes};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
@@ -199,6 +199,7 @@ impl MetadataFollower {
         let batches = response.entries.into_iter().map(|entry| entry.batch);
         let mut records = decode(response.snapshot.into_iter().chain(batches))?;
         if is_snapshot {
+            sometimes!("a running broker installs a snapshot", self.index >= 0);
             if bug!(SnapshotKeepsRevokedAcls) {
                 records.extend(self.image.acl_records());
             }

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
+use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, sometimes};
 use replica::ReadBounds;
 use tokio::time::Instant;
 
@@ -274,6 +274,7 @@ impl FetchSessionCache {
         let session = session.filter(|session| session.belongs_to(&request));
         let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.next_epoch != request.epoch {
+            sometimes!("a fetch has the wrong session epoch");
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
         if session.uses_topic_ids != request.uses_topic_ids {

@@ -49,6 +49,7 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
     TransactionProtocol, bug,
     records::{set_base_offset, set_partition_leader_epoch},
+    sometimes,
 };
 pub(crate) use replica::{
     Acks, ActiveBrokers, ActiveProducer, Assignment, TransactionMarker, VerificationGuard,
@@ -348,6 +349,7 @@ impl Partition {
             state.replica.stage_config(replica_config(config));
         }
         if state.log.is_truncating() && !state.is_offline() {
+            sometimes!("an assignment arrives during a truncation");
             state.deferred_assignment = Some(assignment.clone());
             return false;
         }

@@ -5,6 +5,7 @@ pub mod api;
 mod api_key;
 mod bug;
 pub mod consumer_protocol;
+pub mod coverage;
 mod deprecated;
 mod error_code;
 pub mod group_record;

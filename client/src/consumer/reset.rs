@@ -2,7 +2,7 @@
 
 use std::cmp::min;
 
-use protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition};
+use protocol::{ErrorCode, LeaderEpoch, Offset, TopicPartition, sometimes};
 
 use super::{
     Consumer,
@@ -96,6 +96,7 @@ impl Consumer {
             // next.
             return assigned.require_validation();
         }
+        sometimes!("a consumer detects a truncation");
         let Some(spec) = self.reset_spec() else {
             let FetchPosition { offset, epoch: leader_epoch } = from;
             let partition = at.clone();

@@ -13,7 +13,7 @@ use openraft::{
     EntryPayload, OptionalSend, RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
 };
-use protocol::{BrokerId, bug};
+use protocol::{BrokerId, bug, sometimes};
 
 use super::{
     fault_handler::FaultHandler,
@@ -274,6 +274,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         let snapshot = Snapshot { meta: meta.clone(), snapshot: image.clone() };
         let applied = snapshots::decode(snapshot)?;
+        sometimes!("a controller installs a snapshot");
+        sometimes!(
+            "a snapshot changes a controller's members",
+            self.membership != meta.last_membership
+        );
         self.snapshots.save(meta.clone(), image).await?;
         self.applied = applied;
         self.membership = meta.last_membership.clone();

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::{ErrorCode, GenerationId, MemberId};
+use protocol::{ErrorCode, GenerationId, MemberId, sometimes};
 
 use super::{
     ClassicGroup, Member, PendingMember,
@@ -132,6 +132,7 @@ impl ClassicGroup {
             effects.append(self.to_record());
             return;
         }
+        sometimes!("a group enters CompletingRebalance");
         self.transition_to(State::CompletingRebalance { assigned_by: None }, effects);
         self.sync_deadline = Some(effects.now.elapsed + self.rebalance_timeout());
         self.respond_to_joins(effects);

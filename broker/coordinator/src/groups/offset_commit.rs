@@ -7,6 +7,7 @@ use protocol::{
         OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
     group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    sometimes,
 };
 
 use super::Groups;
@@ -24,6 +25,11 @@ impl Groups {
     ) -> Effects {
         let mut effects = EffectsBuilder::new(now, self.config);
         if let Err(error) = self.check_offset_commit(api_version, &request, &effects) {
+            sometimes!(
+                "a commit has a stale generation or member epoch",
+                matches!(error, ErrorCode::IllegalGeneration | ErrorCode::StaleMemberEpoch)
+            );
+            sometimes!("a commit comes from a removed member", error == ErrorCode::UnknownMemberId);
             let response = respond(&request.topics, |_| error);
             effects.respond(request_id, Response::OffsetCommit(response));
             return effects.build();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use protocol::{ErrorCode, Timestamp, TransactionalId, bug};
+use protocol::{ErrorCode, Timestamp, TransactionalId, bug, sometimes};
 
 use super::{
     ConnectionId, Effects, Markers, Request, Response, TransactionMetadata, TransactionRecord,
@@ -178,6 +178,7 @@ impl Entry {
             draft.completed = Some(committed.completed(now.timestamp));
         } else if committed.state == TransactionState::Ongoing && self.times_out_at <= now.elapsed {
             draft.changed = Some(committed.fenced(settings.protocol, now.timestamp));
+            sometimes!("a transaction times out");
             draft.is_timeout = true;
         }
         draft
@@ -207,6 +208,7 @@ impl Entry {
                     continue;
                 }
                 Decision::Fence(aborted) => {
+                    sometimes!("InitProducerId aborts an ongoing transaction");
                     draft.changed = Some(aborted);
                     self.waiting.push(waiting);
                     continue;

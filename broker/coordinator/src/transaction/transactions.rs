@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, Timestamp, TransactionProtocol, TransactionalId};
+use protocol::{ErrorCode, Timestamp, TransactionProtocol, TransactionalId, sometimes};
 
 use super::{
     Effects, Outcome, Request, Response, StoredTransactions, TransactionConfig,
@@ -64,6 +64,18 @@ impl<S: StoredTransactions> Transactions<S> {
             expiration: Expiration::new(&config, now),
         };
         for (id, metadata) in open {
+            sometimes!(
+                "a coordinator loads a transaction in Ongoing",
+                metadata.state == TransactionState::Ongoing
+            );
+            sometimes!(
+                "a coordinator loads a transaction in PrepareCommit",
+                metadata.state == TransactionState::PrepareCommit
+            );
+            sometimes!(
+                "a coordinator loads a transaction in PrepareAbort",
+                metadata.state == TransactionState::PrepareAbort
+            );
             loaded.put(id, Entry::load(Some(metadata), &loaded.settings, now));
         }
         Ok(loaded)
@@ -204,6 +216,7 @@ impl<S: StoredTransactions> Transactions<S> {
         let responses = errors(failed, ErrorCode::CoordinatorNotAvailable);
         write.is_appended = true;
         let write = (write.kind != WriteKind::Confirmation).then_some(write);
+        sometimes!("a transaction coordinator's write times out");
         Effects { responses, write, ..Effects::default() }
     }
 

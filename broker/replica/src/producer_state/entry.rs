@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use protocol::{
     Offset, ProducerEpoch, ProducerId, ProducerStateEntry, Sequence, Timestamp, bug,
     records::{BatchHeader, EndTransactionMarker},
+    sometimes,
 };
 
 use super::TransactionStatus;
@@ -175,7 +176,16 @@ impl Producer {
             batch.first_sequence() == header.base_sequence
                 && batch.last_sequence == header.last_sequence()
         };
-        self.batches.iter().find(same).copied()
+        let duplicate = self.batches.iter().find(same);
+        let is_at =
+            |age: usize| duplicate.is_some() && duplicate == self.batches.iter().nth_back(age);
+        sometimes!("a duplicate matches a producer's last batch", is_at(0));
+        sometimes!(
+            "a duplicate matches a producer's second to fourth last batch",
+            (1..4).any(is_at)
+        );
+        sometimes!("a duplicate matches a producer's fifth last batch", is_at(4));
+        duplicate.copied()
     }
 
     pub(super) fn replay_batch(&mut self, header: &BatchHeader) {
@@ -215,6 +225,7 @@ impl Producer {
 
     fn maybe_update_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
+            sometimes!("a producer's epoch is bumped", !self.batches.is_empty());
             self.epoch = epoch;
             self.batches.clear();
         }

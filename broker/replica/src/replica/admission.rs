@@ -3,6 +3,7 @@
 use protocol::{
     ErrorCode, ProducerEpoch, ProducerId, Sequence, Timestamp, TransactionProtocol, bug,
     records::{BatchHeader, EndTransactionMarker},
+    sometimes,
 };
 
 use super::Replica;
@@ -43,6 +44,7 @@ impl Replica {
     ) -> Result<Append, ErrorCode> {
         let leader = self.leader()?;
         if acks == Acks::All && !leader.has_min_isr(self.config.min_insync_replicas) {
+            sometimes!("a produce gets NOT_ENOUGH_REPLICAS");
             return Err(ErrorCode::NotEnoughReplicas);
         }
         let leader_epoch = self.leader_epoch;
@@ -104,6 +106,7 @@ impl Replica {
         // The epoch comes first: a client recovers from this error, but not from the guard's
         // (KAFKA-19690).
         if header.producer_epoch < producer.epoch {
+            sometimes!("a late transactional batch is refused for its epoch");
             return Err(ErrorCode::InvalidProducerEpoch);
         }
         if producer.is_open_in(header.producer_epoch) {
@@ -119,6 +122,7 @@ impl Replica {
             GuardStatus::Valid => producer.has_queued_marker,
         };
         let is_voided = is_voided && !bug!(VerificationSurvivesMarker);
+        sometimes!("a marker overtakes a verified batch", is_voided);
         if protocol.is_v2() && (is_voided || producer.is_open) {
             // This transaction's own marker would have bumped the epoch. So the marker that voided
             // the guard, or that is still missing, is the previous transaction's (KAFKA-18575).

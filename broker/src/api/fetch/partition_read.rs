@@ -6,7 +6,7 @@ use bytes::Bytes;
 use protocol::{
     BrokerId, ErrorCode, Offset, PartitionIndex,
     api::fetch::{EpochEndOffset, PartitionData},
-    bug,
+    bug, sometimes,
 };
 use tokio::time::Instant;
 
@@ -168,6 +168,11 @@ impl<'a> Fetch<'a> {
                 more => records = more,
             }
         }
+        sometimes!("a fetch spans an aborted transaction", !records.aborted.is_empty());
+        sometimes!(
+            "a fetch spans an aborted transaction while another is open",
+            !records.aborted.is_empty() && offsets.last_stable_offset < offsets.high_watermark
+        );
         let diverging_epoch = diverging.map_or_else(EpochEndOffset::default, |(epoch, end)| {
             EpochEndOffset { epoch, end_offset: end }
         });

@@ -16,7 +16,7 @@ use protocol::{
     api::write_txn_markers::{
         WritableTxnMarker, WritableTxnMarkerResult, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
     },
-    bug,
+    bug, sometimes,
 };
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
@@ -147,6 +147,7 @@ impl MarkerSender {
         };
         if let Some(partition) = targets.keys().next() {
             let producer_id = marker.producer_id;
+            sometimes!("a marker is retried");
             if attempts.is_multiple_of(ATTEMPTS_PER_WARNING) {
                 warn!(%producer_id, %partition, attempts, cause, "transaction marker keeps failing");
             } else {

@@ -13,7 +13,7 @@ use std::{
 
 use client::env::Clock;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, LeaderEpoch, Offset, bug, records::BatchError};
+use protocol::{ErrorCode, LeaderEpoch, Offset, bug, records::BatchError, sometimes};
 use storage::FirstBatch;
 use tokio::{
     sync::Notify,
@@ -236,6 +236,7 @@ impl<M: StateMachine> Shard<M> {
         let leader_epoch = match &*self.state() {
             CoordinatorState::Active { coordinator, .. } => coordinator.leader_epoch,
             CoordinatorState::Loading if self.lease.is_confirmed_within_session() => {
+                sometimes!("a request arrives while its coordinator loads");
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
             CoordinatorState::Loading | CoordinatorState::Inactive => {
@@ -393,6 +394,7 @@ impl<M: StateMachine> Shard<M> {
         if applied < log_end_offset && !bug!(CoordinatorServesBeforeLoad) {
             return Ok(());
         }
+        sometimes!("a coordinator starts to load");
         let (view, shard) = (Arc::clone(view), Arc::clone(self));
         let loading = blocking::spawn(move || {
             M::load(&shard.config, view, leader_epoch, Arc::downgrade(&shard), shard.now())

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use protocol::Timestamp;
+use protocol::{Timestamp, sometimes};
 use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
 
 use super::{Partition, PartitionState};
@@ -65,6 +65,11 @@ impl Partition {
             let _maintenance = partition.maintenance_lock.lock().await;
             let producers: Option<Vec<_>> = {
                 let state = partition.state();
+                sometimes!("a compaction starts");
+                sometimes!(
+                    "a compaction starts during a transaction",
+                    state.replica.producers().first_unstable_offset().is_some()
+                );
                 state.is_in_use().then(|| state.replica.producers().entries().collect())
             };
             let start = move || {

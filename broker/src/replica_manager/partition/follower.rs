@@ -6,6 +6,7 @@ use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     api::fetch::{EpochEndOffset, PartitionData},
     records::BatchHeader,
+    sometimes,
 };
 use replica::{FetchPosition, Truncation};
 use tokio::time::Instant;
@@ -86,6 +87,7 @@ impl Partition {
         now: Timestamp,
     ) -> FetchOutcome {
         if data.diverging_epoch != EpochEndOffset::default() {
+            sometimes!("a fetch response has a diverging epoch");
             // Ignore the response's high watermark: the local records below it may be the ones that
             // diverge (KAFKA-14704).
             let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
@@ -111,6 +113,7 @@ impl Partition {
         let fetched = match FetchedBatches::check(records, &position) {
             Ok(fetched) => fetched,
             Err(invalid) => {
+                sometimes!("a follower refuses a corrupt batch");
                 error!(
                     partition = %self.name,
                     leader = %requested.leader,

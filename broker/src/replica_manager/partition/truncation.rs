@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use protocol::{LeaderEpoch, Timestamp, bug};
+use protocol::{LeaderEpoch, Timestamp, bug, sometimes};
 use replica::{FetchPosition, ProducerStates, Truncation};
 use storage::Log;
 use tracing::{info, warn};
@@ -74,6 +74,7 @@ impl Partition {
                 };
                 (requested, truncation, state.begin_truncation(truncation))
             };
+            sometimes!("a follower starts to truncate");
             let job = move || (truncate_log(truncation, &mut log, position.leader_epoch, now), log);
             let (result, log) = partition.on_pool(job).await?;
             let (outcome, old_log) = {

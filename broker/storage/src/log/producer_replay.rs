@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use protocol::{Offset, ProducerStateEntry, bug};
+use protocol::{Offset, ProducerStateEntry, bug, sometimes};
 
 use super::Log;
 use crate::{
@@ -67,6 +67,11 @@ impl Log {
             replay.snapshot(entries);
             from = offset;
         }
+        sometimes!("producer state is rebuilt from a snapshot", from > self.first_base_offset());
+        sometimes!(
+            "producer state is rebuilt from the log alone",
+            from == self.first_base_offset() && from < self.log_end_offset
+        );
         let first_reindexed = reindex_from.map(|offset| self.floor_base_offset(offset));
         let first = self.floor_base_offset(from).min(first_reindexed.unwrap_or(from));
         for (base_offset, segment) in self.segments.range_mut(first..) {

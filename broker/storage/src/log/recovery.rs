@@ -15,7 +15,7 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug};
+use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, sometimes};
 
 use super::{Log, offset_validator::OffsetValidator, swap};
 use crate::{
@@ -196,6 +196,7 @@ impl Log {
         self.dir.before_write()?;
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
+        sometimes!("a log is recovered");
         // Keep the epoch that starts at this offset: it may be the only epoch of an emptied log.
         // After a full truncation the recovery point may not be checkpointed yet, hence the first
         // base offset.
@@ -207,6 +208,7 @@ impl Log {
                 if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
                     break; // `open` reports this as corruption, so delete nothing.
                 }
+                sometimes!("recovery drops the segments after a gap");
                 self.drop_segments_from(*base_offset)?;
                 break;
             }
@@ -315,6 +317,7 @@ impl Log {
         }
         // The directory entries may not be durable yet, and this decision rests on them.
         self.dir.sync_dir(&self.path)?;
+        sometimes!("recovery truncates a torn tail");
         segment.truncate_to(position, end)?;
         Ok(RecoveredSegment { end, is_truncated: true })
     }

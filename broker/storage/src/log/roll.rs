@@ -8,7 +8,9 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use protocol::{Offset, ProducerStateEntry, Timestamp, TopicPartition, records::BatchHeader};
+use protocol::{
+    Offset, ProducerStateEntry, Timestamp, TopicPartition, records::BatchHeader, sometimes,
+};
 
 use super::{Log, recovery_sync, write_snapshot_file};
 use crate::{
@@ -117,6 +119,7 @@ impl Log {
         let roll = match self.append_prerequisite(headers, now)? {
             AppendPrerequisite::PrepareActive => None,
             AppendPrerequisite::RollTo(base_offset) => {
+                sometimes!("a segment rolls");
                 Some(self.plan_roll(base_offset, now, producers()))
             }
         };
@@ -205,6 +208,10 @@ impl Log {
         now: Timestamp,
         producers: Vec<ProducerStateEntry>,
     ) -> Roll {
+        sometimes!(
+            "a segment rolls during a transaction",
+            producers.iter().any(|it| it.current_txn_first_offset.is_some())
+        );
         Roll {
             path: self.path.clone(),
             topic_partition: self.topic_partition.clone(),

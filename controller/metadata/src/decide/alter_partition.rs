@@ -8,7 +8,7 @@ use protocol::{
         AlterPartitionPartition, AlterPartitionPartitionResult, AlterPartitionRequest,
         AlterPartitionResponse, AlterPartitionTopicResult, BrokerState,
     },
-    bug,
+    bug, sometimes,
 };
 
 use super::{Decision, Settings};
@@ -104,10 +104,12 @@ impl<'a> IsrChange<'a> {
             // The sender has seen a newer state, so this controller is no longer the active one.
             Err(ErrorCode::NotController)
         } else if request.leader_epoch < partition.leader_epoch {
+            sometimes!("AlterPartition has a stale leader epoch");
             Err(ErrorCode::FencedLeaderEpoch)
         } else if partition.leader != Some(*sender) {
             Err(ErrorCode::InvalidRequest)
         } else if request.partition_epoch < partition.partition_epoch {
+            sometimes!("AlterPartition has a stale partition epoch");
             Err(ErrorCode::InvalidUpdateVersion)
         } else {
             Ok(())
@@ -168,6 +170,7 @@ impl<'a> TopicContext<'a> {
                 // make it stale.
                 records.push(self.bump_partition_epoch(index).into());
             }
+            sometimes!("AlterPartition names an ineligible replica");
             return Err(ErrorCode::IneligibleReplica);
         }
         let may_lead =
