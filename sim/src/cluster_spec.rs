@@ -5,8 +5,9 @@ mod security;
 use std::net::{IpAddr, Ipv4Addr};
 
 use broker::{InitialController, InitialControllers, config::Address};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, DirectoryId, Uuid};
+
+use crate::entity::{Rng, task_rng};
 
 pub use security::{SUPER_USER, USERS, password_of};
 
@@ -138,7 +139,7 @@ impl ClusterSpec {
     /// roles let the controller elect a leader while most brokers are down.
     #[must_use]
     pub fn random() -> Self {
-        let mut rng = thread_rng();
+        let mut rng = task_rng();
         let spec = match rng.gen_range(0..20) {
             0 => Self::separate(7, 3),
             1..3 => Self::combined(5),

@@ -13,9 +13,13 @@ use std::{
 use broker::observer::{Event, Observer, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord};
-use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
+use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition, sometimes};
 
-use crate::cpu;
+use crate::{
+    cpu,
+    journal::{self, Change},
+    trace::now,
+};
 use progress::{Progress, Replica};
 
 /// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
@@ -41,6 +45,8 @@ struct ViewState {
     progress: Progress,
     /// The number of votes that each controller has cast.
     votes: BTreeMap<BrokerId, u64>,
+    /// The first controller that got a vote in each term.
+    first_candidates: BTreeMap<u64, BrokerId>,
     /// The latest membership entry that any controller has applied: its index and voters.
     voters: (u64, BTreeSet<BrokerId>),
     /// The voters of the last membership entry that each controller has appended.
@@ -290,6 +296,8 @@ impl ClusterView {
         if index > state.applied {
             state.applied = index;
             state.image = image.clone();
+            state.progress.committed(index, now());
+            journal::record(Change::Metadata(Box::new(image.clone())));
         }
     }
 
@@ -324,7 +332,12 @@ impl controller::Observer for ViewRecorder {
 
     fn vowed(&self, node: BrokerId, vow: HardState) {
         match vow {
-            HardState::Vote { .. } => *self.view.state().votes.entry(node).or_default() += 1,
+            HardState::Vote { term, candidate, .. } => {
+                let mut state = self.view.state();
+                *state.votes.entry(node).or_default() += 1;
+                let first = *state.first_candidates.entry(term).or_insert(candidate);
+                sometimes!("two controllers are candidates in one term", first != candidate);
+            }
             HardState::LogEnd { end, .. } => {
                 self.view.state().progress.log_ends.insert(node, end);
             }
@@ -367,6 +380,7 @@ impl controller::Observer for ViewRecorder {
             let mut state = self.view.state();
             if state.active.is_none_or(|(known_term, _)| term >= known_term) {
                 state.active = Some((term, node));
+                journal::record(Change::ActiveController(node));
             }
         }
         self.observer.active(node, term);

@@ -16,7 +16,10 @@ use client::Acks;
 use protocol::{ErrorCode, Offset, TopicName, TopicPartition};
 
 use self::transactions::TransactionLog;
-use crate::trace::now;
+use crate::{
+    journal::{self, Completion},
+    trace::now,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::history::*;
@@ -186,6 +189,12 @@ impl HistoryLog {
                 Some(partition) => drop(self.read_to_the_end.remove(partition)),
                 None => self.read_to_the_end.clear(),
             }
+        }
+        match kind {
+            Kind::Invoke => {}
+            Kind::Ok => journal::record_completion(Completion::Ok),
+            Kind::Fail(_) => journal::record_completion(Completion::Failed),
+            Kind::Info(_) => journal::record_completion(Completion::Unknown),
         }
         self.ops.push(Op { process, at: now(), kind, act: operation });
     }

@@ -15,16 +15,13 @@ use std::{
 
 use controller::blocking::{self, DeviceModel};
 use futures_util::future::BoxFuture;
-use madsim::{
-    rand::{Rng, thread_rng},
-    runtime::Handle,
-    task::NodeId,
-};
+use madsim::{runtime::Handle, task::NodeId};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
 };
 
+use crate::entity::{Rng, Stream};
 pub(crate) use wrappers::Delayed;
 
 /// The range of a healthy device's mean sync time, in microseconds.
@@ -44,6 +41,7 @@ pub(crate) struct Latency {
     node: NodeId,
     healthy_sync: Duration,
     state: Mutex<State>,
+    stream: Mutex<Stream>,
     worker_blocked: Notify,
     healed: Notify,
 }
@@ -62,10 +60,11 @@ struct State {
 
 impl Latency {
     /// Creates a healthy machine, with a device speed chosen by the seed.
-    pub(crate) fn of(node: NodeId) -> Arc<Self> {
+    pub(crate) fn of(node: NodeId, mut stream: Stream) -> Arc<Self> {
         let latency = Arc::new(Self {
             node,
-            healthy_sync: Duration::from_micros(thread_rng().gen_range(HEALTHY_SYNC_MICROS)),
+            healthy_sync: Duration::from_micros(stream.gen_range(HEALTHY_SYNC_MICROS)),
+            stream: Mutex::new(stream),
             state: Mutex::default(),
             worker_blocked: Notify::new(),
             healed: Notify::new(),
@@ -120,7 +119,8 @@ impl Latency {
 
     fn sync(&self) {
         let slow = self.state().slow_sync;
-        self.wait(self.healthy_sync.mul_f64(thread_rng().gen_range(0.5..1.5)) + slow);
+        let factor = self.stream().gen_range(0.5..1.5);
+        self.wait(self.healthy_sync.mul_f64(factor) + slow);
     }
 
     fn change(&self) {
@@ -140,6 +140,10 @@ impl Latency {
 
     fn stall_left(&self) -> Duration {
         time_until(self.state().stalled_until)
+    }
+
+    fn stream(&self) -> MutexGuard<'_, Stream> {
+        self.stream.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -171,7 +175,7 @@ impl Pool {
 impl DeviceModel for Pool {
     fn queue(&self) -> BoxFuture<'static, ()> {
         // Either order occurs: the job takes effect and its result is late, or it takes effect late.
-        Self::wait(|machine| match thread_rng().gen_bool(0.5) {
+        Self::wait(|machine| match machine.stream().gen_bool(0.5) {
             true => Duration::ZERO,
             false => machine.stall_left() + machine.healthy_sync,
         })

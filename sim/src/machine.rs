@@ -22,11 +22,11 @@ use broker::{
 };
 use client::env::Entropy;
 use madsim::{
-    rand::random,
+    rand::RngCore,
     runtime::{Handle, NodeHandle},
     task::NodeId,
 };
-use protocol::{BrokerId, Timestamp};
+use protocol::{BrokerId, Timestamp, sometimes};
 use simdisk::{Call, Crash, SimDisk};
 use storage::disk::{CachedDisk, Disk};
 use store::RocksStores;
@@ -39,8 +39,10 @@ use tokio::{
 use crate::{
     cluster_spec::{ClusterSpec, NodeSpec},
     cluster_view::ClusterView,
+    entity::{Rng, Stream},
     env::{SeededEntropy, SkewedClock},
     format::format,
+    journal::{self, Change, ProcessState},
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
     observer::{DiskFiles, ExitKind, Observer},
@@ -116,6 +118,7 @@ struct MachineState {
     needs_new_disk: bool,
     is_paused: bool,
     store_was_damaged: bool,
+    stream: Stream,
 }
 
 /// A process of the node.
@@ -153,6 +156,7 @@ impl Machine {
     ) -> Result<Self> {
         let address = node_spec.address();
         let node = Handle::current().create_node().name(address.to_string()).build();
+        let mut stream = Stream::named(&format!("machine {}", node_spec.id));
         let shared = Shared {
             spec: *node_spec,
             address,
@@ -160,16 +164,16 @@ impl Machine {
             needs_format: !spec.is_single(),
             initial: spec.initial_controllers(node_spec),
             config: configuration(spec, node_spec)?,
-            disk: SimDisk::new(random()),
-            stores: SimStores::new(Arc::new(RocksStores::strict()), directory, random()),
-            latency: Latency::of(node.id()),
+            disk: SimDisk::new(stream.next_u64()),
+            stores: SimStores::new(Arc::new(RocksStores::strict()), directory, stream.next_u64()),
+            latency: Latency::of(node.id(), Stream::new(stream.next_u64())),
             clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
-            entropy: Arc::new(SeededEntropy::new(random())),
+            entropy: Arc::new(SeededEntropy::new(stream.next_u64())),
             network: network.clone(),
             trace: trace.clone(),
             cast: cast.clone(),
             observer: observer.clone(),
-            state: Mutex::default(),
+            state: Mutex::new(MachineState { stream, ..MachineState::default() }),
             reservation: Arc::default(),
         };
         let machine = Self { shared: Arc::new(shared) };
@@ -194,6 +198,7 @@ impl Machine {
         let before = self.state().process.replace(Arc::clone(&process));
         assert!(before.is_none(), "the machine already runs a process");
         self.note("start");
+        self.record(ProcessState::Starting);
         {
             let mut state = self.state();
             (state.exit_error, state.found_no_controller) = (None, false);
@@ -228,6 +233,7 @@ impl Machine {
             error.to_string()
         })?;
         self.note("serving");
+        self.record(ProcessState::Serving);
         process.serves.store(true, Ordering::SeqCst);
         if self.shared.spec.is_broker {
             self.shared.observer.process_serves(self.id());
@@ -296,6 +302,7 @@ impl Machine {
         self.latency().process_ended();
         network.process_ended(*address);
         Handle::current().kill(*node);
+        self.record(ProcessState::Down);
         let mut state = self.state();
         state.process = None;
         state.is_paused = false;
@@ -331,6 +338,7 @@ impl Machine {
     pub fn pause(&self) {
         if self.is_running() {
             self.note("pause");
+            self.record(ProcessState::Paused);
             Handle::current().pause(self.shared.node);
             self.state().is_paused = true;
         }
@@ -339,7 +347,8 @@ impl Machine {
     /// Resumes the process, if it was paused.
     pub fn resume(&self) {
         if std::mem::take(&mut self.state().is_paused) {
-            self.note("go on");
+            self.note("resume");
+            self.record(if self.serves() { ProcessState::Serving } else { ProcessState::Starting });
             Handle::current().resume(self.shared.node);
         }
     }
@@ -451,6 +460,7 @@ impl Machine {
 
     fn crash(&self, crash: Crash) {
         if self.shared.disk.is_down() {
+            sometimes!("a crash interrupts a disk change during startup", !self.serves());
             self.note("in the middle of a change to the disk:");
         }
         match crash {
@@ -631,12 +641,21 @@ impl Machine {
         self.shared.trace.note(format_args!("node {}: {line}", self.id()));
     }
 
+    fn record(&self, state: ProcessState) {
+        journal::record(Change::Process { node: self.id(), state });
+    }
+
+    /// Whether the process runs on this node of madsim.
+    pub(crate) fn is_node(&self, node: NodeId) -> bool {
+        self.shared.node == node
+    }
+
     fn env(&self, disk: SimDisk) -> Env {
         let Shared { network, stores, clock, entropy, address, cast, observer, .. } = &*self.shared;
         let latency = &self.shared.latency;
         let files = DiskFiles::new(disk.clone(), self.shared.config.log_dirs.clone());
         let process_observer = observer.process_started(self.id(), Arc::new(files));
-        let open_files_max = [1, 4, 16, usize::MAX][usize::from(random::<u8>() % 4)];
+        let open_files_max = [1, 4, 16, usize::MAX][self.state().stream.gen_range(0..4)];
         Env {
             net: Delayed::new(network.for_machine(*address), latency),
             connections_max: usize::MAX,

@@ -4,19 +4,36 @@
 //!
 //! `--history` writes the client history in the format of Jepsen's `history.edn`, or as JSON lines
 //! if the file name ends in `.json`. `--blind` checks only that history, and prints the anomalies
-//! in it.
+//! in it. `--coverage` prints the markers that the run reached, and `sim markers` those that the
+//! observer detects.
+//!
+//! A failure writes its schedule and its timeline into the directory `OTTLA_SIM_REPORTS`, if that
+//! is set. `sim replay FILE` runs a schedule, and `sim shrink FILE` reduces it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
 
+#[cfg(madsim)]
+use std::path::Path;
 use std::process::ExitCode;
+
+#[cfg(madsim)]
+use sim::run::Recording;
 
 /// Allocation dominates the CPU time of a run.
 #[cfg(madsim)]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind]
+const USAGE: &str =
+    "usage: sim --seed N [--scenario NAME] [--bug NAME] [--history FILE] [--blind] [--coverage]
+       sim replay FILE
+       sim shrink FILE [--seconds N]
        sim list
-       sim bugs";
+       sim bugs
+       sim markers";
+
+/// How long `sim shrink` searches by default.
+#[cfg(madsim)]
+const SHRINK_SECONDS: &str = "120";
 
 #[cfg(not(madsim))]
 fn main() -> ExitCode {
@@ -48,13 +65,115 @@ fn main() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        options => match Options::parse(options) {
-            Ok(request) => request.run(),
-            Err(message) => {
-                eprintln!("{message}");
-                ExitCode::from(2)
+        ["markers"] => {
+            sim::observer::coverage::ALL.iter().for_each(|marker| println!("{marker}"));
+            ExitCode::SUCCESS
+        }
+        ["replay", file] => replay(file.as_ref()).unwrap_or_else(refuse),
+        ["shrink", file] => shrink(file.as_ref(), SHRINK_SECONDS).unwrap_or_else(refuse),
+        ["shrink", file, "--seconds", seconds] => {
+            shrink(file.as_ref(), seconds).unwrap_or_else(refuse)
+        }
+        options => Options::parse(options).map_or_else(refuse, |request| request.run()),
+    }
+}
+
+#[cfg(madsim)]
+fn refuse(error: impl std::fmt::Display) -> ExitCode {
+    eprintln!("{error:#}");
+    ExitCode::from(2)
+}
+
+#[cfg(madsim)]
+fn replay(file: &Path) -> anyhow::Result<ExitCode> {
+    let recording = sim::replay::replay(&sim::replay::load(file)?)?;
+    print_result(&recording);
+    if recording.result.is_ok() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    write_report(&recording, "-replay", &format!("cargo xtask sim replay {}", file.display()));
+    Ok(ExitCode::FAILURE)
+}
+
+/// Shrinks a schedule, and writes the result and its timeline beside it.
+#[cfg(madsim)]
+fn shrink(file: &Path, seconds: &str) -> anyhow::Result<ExitCode> {
+    use anyhow::Context;
+    use sim::{replay::replay, shrink::signature};
+
+    let seconds: u32 = seconds.parse().with_context(|| format!("invalid --seconds {seconds}"))?;
+    let started_at = std::time::Instant::now();
+    let original = replay(&sim::replay::load(file)?)?;
+    let failure =
+        original.result.as_ref().err().context("the schedule does not fail on this build")?;
+    let (expected, before) = (signature(failure), original.schedule.started().count());
+    let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+    let time_max = std::time::Duration::from_secs(seconds.into());
+    let shrunk = sim::shrink::shrink(original.schedule, time_max, jobs, |schedule| {
+        let recording = replay(schedule).ok()?;
+        (signature(recording.result.as_ref().err()?) == expected).then_some(recording.schedule)
+    });
+    let recording = replay(&shrunk.schedule)?;
+    print_result(&recording);
+    println!(
+        "shrunk from {before} to {} events in {:.0} s and {} runs{}",
+        shrunk.schedule.started().count(),
+        started_at.elapsed().as_secs_f64(),
+        shrunk.runs,
+        if shrunk.is_minimal { "" } else { "; the time ran out" }
+    );
+    for event in shrunk.schedule.started() {
+        let node = event.node.map(|node| format!(" of node {node}")).unwrap_or_default();
+        let when = event.when.as_ref().map(|when| format!(", when {when}")).unwrap_or_default();
+        println!("{:9.3} s  {}{node}{when}", f64::from(event.at_ms) / 1e3, event.action);
+    }
+    let stem = file.with_extension("shrunk");
+    let command = format!("cargo xtask sim replay {}.json", stem.display());
+    let report = sim::report::write(&recording, &stem, &command)?;
+    println!("timeline: {}\nreproduce: {command}", report.timeline.display());
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(madsim)]
+fn print_result(Recording { result, schedule, .. }: &Recording) {
+    let seed = schedule.seed;
+    match result {
+        Ok(outcome) => {
+            let simulated = outcome.simulated.as_secs_f64();
+            println!("seed {seed} trace {:016x}", outcome.trace);
+            println!("seed {seed} simulated {simulated:.1}");
+            if let Some(error) = &outcome.not_minded {
+                println!("seed {seed} failure ignored by --blind: {error:#}");
             }
-        },
+        }
+        Err(failure) => {
+            match failure.property() {
+                Some(property) => {
+                    let property = sim::property::label(property);
+                    println!("seed {seed} violates {property}: {:#}", failure.error);
+                }
+                None => println!("seed {seed} failed: {:#}", failure.error),
+            }
+            if let Some(bug) = &schedule.bug {
+                println!("bug {bug} was met {} times", failure.times_met);
+            }
+        }
+    }
+}
+
+/// Writes the report of a failed run, if there is a directory for reports.
+#[cfg(madsim)]
+fn write_report(recording: &Recording, suffix: &str, command: &str) {
+    let Some(directory) = std::env::var_os(sim::harness::REPORTS_VARIABLE) else { return };
+    let sim::schedule::Schedule { scenario, seed, bug, .. } = &recording.schedule;
+    let bug = bug.as_ref().map(|bug| format!("{bug}-")).unwrap_or_default();
+    let stem = Path::new(&directory).join(format!("{bug}{scenario}-{seed}{suffix}"));
+    match sim::report::write(recording, &stem, command) {
+        Ok(report) => {
+            println!("seed {seed} timeline {}", report.timeline.display());
+            println!("seed {seed} schedule {}", report.schedule.display());
+        }
+        Err(error) => eprintln!("{error:#}"),
     }
 }
 
@@ -72,6 +191,7 @@ struct Options {
     plan: sim::run::Plan,
     /// The output file for the client history.
     history: Option<std::path::PathBuf>,
+    prints_coverage: bool,
 }
 
 #[cfg(madsim)]
@@ -79,11 +199,12 @@ impl Options {
     /// Parses the options. The error is the message to print.
     fn parse(options: &[&str]) -> Result<Self, String> {
         let (mut seed, mut name, mut bug, mut history) = (None, None, None, None);
-        let mut is_blind = false;
+        let (mut is_blind, mut prints_coverage) = (false, false);
         let mut options = options.iter();
         while let Some(option) = options.next() {
-            if *option == "--blind" {
-                is_blind = true;
+            if matches!(*option, "--blind" | "--coverage") {
+                is_blind |= *option == "--blind";
+                prints_coverage |= *option == "--coverage";
                 continue;
             }
             let value = *options.next().ok_or(USAGE)?;
@@ -108,40 +229,27 @@ impl Options {
         let name = name.or_else(|| bug.map(|planted| planted.hunting_ground));
         let bug = bug.map(|planted| planted.bug);
         let scenario = sim::scenario::pick(name, seed).map_err(|error| error.to_string())?;
-        Ok(Self { plan: sim::run::Plan { scenario, seed, bug, is_blind }, history })
+        Ok(Self {
+            plan: sim::run::Plan { scenario, seed, bug, is_blind },
+            history,
+            prints_coverage,
+        })
     }
 
     fn run(&self) -> ExitCode {
-        let sim::run::Plan { seed, bug, .. } = self.plan;
-        let result = sim::run::run(self.plan);
-        match &result {
-            Ok(outcome) => {
-                let simulated = outcome.simulated.as_secs_f64();
-                println!("seed {seed} trace {:016x}", outcome.trace);
-                println!("seed {seed} simulated {simulated:.1}");
-                if let Some(error) = &outcome.not_minded {
-                    println!("seed {seed} failure ignored by --blind: {error:#}");
-                }
-            }
-            Err(failure) => {
-                match failure.property() {
-                    Some(property) => {
-                        let property = sim::property::label(property);
-                        println!("seed {seed} violates {property}: {:#}", failure.error);
-                    }
-                    None => println!("seed {seed} failed: {:#}", failure.error),
-                }
-                if let Some(bug) = bug {
-                    println!("bug {bug:?} was met {} times", failure.times_met);
-                }
-            }
+        let recording = sim::run::record(self.plan);
+        print_result(&recording);
+        for marker in recording.reached.keys().filter(|_| self.prints_coverage) {
+            println!("seed {} reached {marker}", self.plan.seed);
         }
-        let report = match &result {
+        let result = &recording.result;
+        let report = match result {
             Ok(outcome) => Some(&outcome.testimony),
             Err(failure) => failure.testimony.as_ref(),
         };
         let is_written = report.is_none_or(|report| self.report_history(report));
         if result.is_err() {
+            write_report(&recording, "", &self.reproduce_command());
             println!("add --history FILE.edn to write the client history for Jepsen's checker");
             println!("reproduce: {}", self.reproduce_command());
         }

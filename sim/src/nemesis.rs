@@ -10,6 +10,7 @@ pub mod full_disk;
 pub mod io_error;
 pub mod kill;
 pub mod late_duplicate;
+pub(crate) mod moments;
 pub(crate) mod operations;
 pub mod partition;
 pub mod pause;
@@ -23,15 +24,20 @@ pub mod slow_link;
 pub mod store_error;
 pub mod wipe;
 
-use std::time::Duration;
+use std::{iter::successors, time::Duration};
 
 use anyhow::Result;
 use futures_util::future::join_all;
-use madsim::rand::{Rng, thread_rng};
 use protocol::BrokerId;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::{machine::Machine, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    journal::{self, Change},
+    machine::Machine,
+    schedule::Event,
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis::*;
@@ -156,12 +162,23 @@ pub const CLUSTER_FAULTS: &[FaultKind] = &[
 ];
 
 impl FaultKind {
+    /// The kind that has this name in a schedule.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        CLUSTER_FAULTS.iter().copied().find(|kind| kind.name() == name)
+    }
+
+    fn name(self) -> String {
+        format!("{self:?}")
+    }
+
     /// Injects the fault into a machine, and returns when it is over.
     ///
     /// # Errors
     /// The node failed to start or stop, or the injection itself failed.
     pub async fn inject(self, world: &World, target: &Machine) -> Result<()> {
         world.trace.note(format_args!("nemesis: {self:?} of node {}", target.id()));
+        journal::record(Change::FaultStarted { node: target.id(), fault: self.name() });
+        let _ended = FaultEnd(self, target.id());
         match self {
             Self::Kill => kill::inject(target).await,
             Self::KillWhileStarting => kill::inject_while_starting(target).await?,
@@ -181,7 +198,7 @@ impl FaultKind {
             Self::DoubleFailover => double_failover::inject(world).await,
             Self::Reset => reset::inject(world, target),
             Self::Silence => silence::inject(world, target),
-            Self::Slowness if thread_rng().gen_bool(0.5) => slow_disk::inject(target).await,
+            Self::Slowness if task_rng().gen_bool(0.5) => slow_disk::inject(target).await,
             Self::Slowness => slow_link::inject(world, target).await,
             Self::LateDuplicates => late_duplicate::inject(world).await,
             Self::ClockJump => clock::inject(target),
@@ -200,7 +217,7 @@ impl FaultKind {
         voters.retain(|voter| world.cast.active_controller() != Some(voter.id()));
         match self {
             Self::PowerLossAfterVote if !voters.is_empty() => {
-                voters[thread_rng().gen_range(0..voters.len())]
+                voters[task_rng().gen_range(0..voters.len())]
             }
             _ => pick_machine(world),
         }
@@ -265,6 +282,15 @@ impl FaultKind {
     }
 }
 
+/// Records the end of a fault when it is dropped, also if the fault's task is aborted.
+struct FaultEnd(FaultKind, BrokerId);
+
+impl Drop for FaultEnd {
+    fn drop(&mut self) {
+        journal::record(Change::FaultEnded { node: self.1, fault: self.0.name() });
+    }
+}
+
 /// Injects random faults into a single node, one at a time, for at least `at_least`.
 ///
 /// # Errors
@@ -274,13 +300,26 @@ pub async fn inject_sequentially(
     faults: &[FaultKind],
     at_least: Duration,
 ) -> Result<()> {
-    let end = Instant::now() + at_least;
-    while Instant::now() < end {
-        sleep(Duration::from_millis(thread_rng().gen_range(20..2_500))).await;
-        let fault = faults[thread_rng().gen_range(0..faults.len())];
-        fault.inject(world, world.single_machine()).await?;
+    let period = world.scheduler.begin_period(at_least, || {
+        let times =
+            event_times(at_least, || Duration::from_millis(task_rng().gen_range(20..3_500)));
+        let event = |at| Event::new(at, faults[task_rng().gen_range(0..faults.len())].name());
+        times.into_iter().map(event).collect()
+    });
+    let machine = world.single_machine();
+    for (fault, due) in period.events(FaultKind::named) {
+        sleep_until(due.at).await;
+        due.mark_started(Some(machine.id()));
+        due.entity().run(fault.inject(world, machine)).await?;
     }
+    sleep_until(period.end()).await;
     Ok(())
+}
+
+/// Times within `duration` that are separated by the given gaps.
+pub(crate) fn event_times(duration: Duration, mut gap: impl FnMut() -> Duration) -> Vec<Duration> {
+    let times = successors(Some(Duration::ZERO), |at| Some(*at + gap()));
+    times.skip(1).take_while(|at| *at < duration).collect()
 }
 
 /// Clears all faults, restarts stopped nodes, and waits until all nodes serve.
@@ -316,7 +355,7 @@ async fn restart_stopping(machine: &Machine) {
 /// Picks a machine: half of the time the active controller, a lagging replica or a leader,
 /// otherwise any machine.
 fn pick_machine(world: &World) -> &Machine {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let machines = world.machines();
     let mut roles: Vec<BrokerId> = Vec::new();
     if rng.gen_bool(0.5) {
@@ -342,7 +381,7 @@ async fn poll_until(limit: Duration, interval: Duration, condition: impl Fn() ->
 
 /// A random duration: usually below 300 ms, sometimes up to 5 s.
 fn random_duration() -> Duration {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let most = if rng.gen_bool(0.2) { 5_000 } else { 300 };
     Duration::from_millis(rng.gen_range(1..most))
 }
@@ -350,7 +389,7 @@ fn random_duration() -> Duration {
 /// A random duration with a log-uniform distribution.
 fn log_uniform(least: Duration, most: Duration) -> Duration {
     let (least, most) = (least.as_secs_f64().ln(), most.as_secs_f64().ln());
-    Duration::from_secs_f64(thread_rng().gen_range(least..most).exp())
+    Duration::from_secs_f64(task_rng().gen_range(least..most).exp())
 }
 
 #[cfg(test)]

@@ -25,10 +25,7 @@ use std::{
 
 use client::net::{Accepted, Listener, Net, Stream};
 use futures_util::future::BoxFuture;
-use madsim::{
-    rand::{Rng, thread_rng},
-    runtime::NodeHandle,
-};
+use madsim::runtime::NodeHandle;
 use protocol::ApiKey;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -36,6 +33,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use crate::entity::{self, Rng};
 use api_faults::ApiFaults;
 use connection::Connection;
 pub(crate) use end_txn::EndTxnDelivery;
@@ -78,6 +76,7 @@ struct State {
     /// The extra delay of each slow link.
     slowness: BTreeMap<Link, Duration>,
     without_power: BTreeSet<IpAddr>,
+    streams: BTreeMap<Link, entity::Stream>,
     last_port: Option<u16>,
     recent: Recent,
     api_faults: ApiFaults,
@@ -299,7 +298,8 @@ impl Network {
 
     /// The delay of a segment that is sent now.
     fn delay(&self, link: Link) -> Duration {
-        latency() + self.state().slowness.get(&link).copied().unwrap_or_default()
+        let mut state = self.state();
+        latency(state.stream_of(link)) + state.slowness.get(&link).copied().unwrap_or_default()
     }
 
     /// Waits until the link is not blocked.
@@ -316,6 +316,10 @@ impl State {
             || self.without_power.contains(&link.1)
             || self.blocked_ports.contains_key(&(opener, to.port()))
             || opener != to.ip() && self.unreachable.contains(&to.ip())
+    }
+
+    fn stream_of(&mut self, link @ (from, to): Link) -> &mut entity::Stream {
+        self.streams.entry(link).or_insert_with(|| entity::Stream::named(&format!("{from} {to}")))
     }
 
     fn open_connections(&self) -> impl Iterator<Item = Arc<Connection>> {
@@ -352,8 +356,7 @@ pub const SLOWNESS_MAX: Duration = Duration::from_millis(400);
 const LATENCY_MAX: Duration = Duration::from_millis(100);
 
 /// A random latency: 1 to 3 ms, and up to 100 ms in 1% of the cases.
-fn latency() -> Duration {
-    let mut rng = thread_rng();
+fn latency(rng: &mut entity::Stream) -> Duration {
     let usually = Duration::from_millis(3);
     if rng.gen_bool(0.01) {
         rng.gen_range(usually..LATENCY_MAX)

@@ -10,6 +10,7 @@ use std::{
 };
 
 use anyhow::{Result, anyhow};
+use futures_util::future::{FutureExt, LocalBoxFuture};
 use madsim::{Config, runtime::Runtime};
 use protocol::Bug;
 use tokio::select;
@@ -17,16 +18,23 @@ use tokio::select;
 pub use self::scenario::Scenario;
 use crate::{
     checker::HistoryReport,
+    cluster_spec::ClusterSpec,
+    entity::{self, Entity},
     history::History,
-    logs,
-    observer::Observer,
+    journal::{self, Change},
+    logs, markers,
+    observer::{Observer, Reached},
     property::Violation,
+    schedule::{Schedule, Scheduler},
     trace::{Trace, now},
     world::World,
 };
 
 /// A run that exceeds this simulated time counts as hung.
 const SIMULATED_TIME_MAX: Duration = Duration::from_secs(1_200);
+
+/// One thread polls all nodes, and an unoptimised build has large frames.
+const STACK_BYTES: usize = 64 << 20;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -93,24 +101,109 @@ impl Failure {
 /// # Errors
 /// A property is violated, the scenario failed, or a task panicked.
 pub fn run(plan: Plan) -> Result<Outcome, Failure> {
-    // The simulator's state and the switches of planted bugs are thread-local, so a new thread
-    // isolates the run from earlier ones.
-    let listener = logs::listener();
-    let thread = std::thread::spawn(move || {
-        let _listening = tracing::dispatcher::set_default(&listener);
-        Bug::arm(plan.bug);
+    record(plan).result
+}
+
+/// A run's result, with all that is needed to replay and to explain it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Recording {
+    /// The result, as [`run`] returns it.
+    pub result: Result<Outcome, Failure>,
+    /// The schedule that the run followed.
+    pub schedule: Schedule,
+    /// How often each coverage marker was reached.
+    pub reached: Reached,
+    pub(crate) journal: Vec<journal::Entry>,
+}
+
+/// Like [`run`], but also returns the run's schedule and coverage.
+#[must_use]
+pub fn record(plan: Plan) -> Recording {
+    let header = Schedule {
+        scenario: plan.scenario.name.to_owned(),
+        seed: plan.seed,
+        task_order: plan.seed,
+        bug: plan.bug.map(|bug| format!("{bug:?}")),
+        blind: plan.is_blind,
+        ..Schedule::default()
+    };
+    record_scenario(plan.scenario, plan.bug, Scheduler::drawing(header))
+}
+
+pub(crate) fn record_scenario(
+    scenario: &'static Scenario,
+    bug: Option<Bug>,
+    scheduler: Scheduler,
+) -> Recording {
+    let (spec, body) = (&|| scenario.spec(), &|world| scenario.run(world).boxed_local());
+    Setup { spec, body, bug, scheduler }.record()
+}
+
+/// A run of any function: a scenario's, or that of a user's test.
+pub(crate) struct Setup<'a> {
+    pub(crate) spec: &'a (dyn Fn() -> ClusterSpec + Sync),
+    pub(crate) body: &'a (dyn Fn(World) -> LocalBoxFuture<'a, Result<()>> + Sync),
+    pub(crate) bug: Option<Bug>,
+    pub(crate) scheduler: Scheduler,
+}
+
+impl Setup<'_> {
+    pub(crate) fn record(&self) -> Recording {
+        // The simulator's state and the switches of planted bugs are thread-local, so a new thread
+        // isolates the run from earlier ones.
+        let listener = logs::listener();
+        std::thread::scope(|scope| {
+            let thread =
+                std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
+                    let _listening = tracing::dispatcher::set_default(&listener);
+                    self.record_on_this_thread()
+                });
+            thread.expect("a thread can be started").join().expect("the thread catches its panics")
+        })
+    }
+
+    fn record_on_this_thread(&self) -> Recording {
+        let header = self.scheduler.recorded();
+        Bug::arm(self.bug);
+        entity::begin_run(header.seed);
+        markers::begin_run();
         let state = RunState::default();
-        let result = catch_unwind(AssertUnwindSafe(|| simulate(plan, &state)));
+        let result = catch_unwind(AssertUnwindSafe(|| self.simulate(&header, &state)));
         let result = result.unwrap_or_else(|panic| Err(state.cause_of(&*panic)));
         let times_met = Bug::times_met();
         Bug::arm(None);
-        state.finish(plan, result).map_err(|(error, report)| Failure {
-            error,
-            times_met,
-            testimony: report,
-        })
-    });
-    thread.join().expect("the thread catches its panics")
+        let failure = |(error, testimony)| Failure { error, times_met, testimony };
+        Recording {
+            result: state.finish(header.blind, result).map_err(failure),
+            schedule: self.scheduler.recorded(),
+            reached: markers::end_run(),
+            journal: journal::take(),
+        }
+    }
+
+    fn simulate(&self, header: &Schedule, state: &RunState) -> Result<()> {
+        let directory = tempfile::Builder::new().prefix("ottla-sim-").tempdir()?;
+        let mut runtime = Runtime::with_seed_and_config(header.task_order, Config::default());
+        runtime.set_time_limit(SIMULATED_TIME_MAX);
+        runtime.block_on(Entity::named("scenario").run(async {
+            let mut world = World::new(directory.path(), (self.spec)(), state.trace.clone())?;
+            (world.history, world.is_blind) = (state.history.clone(), header.blind);
+            world.scheduler = self.scheduler.clone();
+            let observer = state.observer.get_or_init(|| world.observer.clone());
+            let result = select! {
+                biased;
+                violation = observer.violated(), if !header.blind => Err(violation.into()),
+                result = (self.body)(world) => result,
+            };
+            for (point, times) in observer.reached() {
+                tracing::info!(target: "sim", "reached {times} times: {point}");
+            }
+            journal::record(Change::Note(format!("{:.6} the run ends", now().as_secs_f64())));
+            state.simulated.set(now());
+            result
+        }))
+    }
 }
 
 /// The state of a run that survives a panic.
@@ -134,7 +227,7 @@ impl RunState {
 
     fn finish(
         &self,
-        plan: Plan,
+        is_blind: bool,
         result: Result<()>,
     ) -> Result<Outcome, (anyhow::Error, Option<HistoryReport>)> {
         let report = match HistoryReport::check(&self.history.take()) {
@@ -142,7 +235,7 @@ impl RunState {
             Err(error) => return Err((result.err().unwrap_or(error), None)),
         };
         let (error, not_minded) = match result {
-            Err(error) if !plan.is_blind => (Some(error), None),
+            Err(error) if !is_blind => (Some(error), None),
             result => (report.violation().map(anyhow::Error::from), result.err()),
         };
         match error {
@@ -153,27 +246,6 @@ impl RunState {
             }
         }
     }
-}
-
-fn simulate(Plan { scenario, seed, is_blind, .. }: Plan, state: &RunState) -> Result<()> {
-    let directory = tempfile::Builder::new().prefix("ottla-sim-").tempdir()?;
-    let mut runtime = Runtime::with_seed_and_config(seed, Config::default());
-    runtime.set_time_limit(SIMULATED_TIME_MAX);
-    runtime.block_on(async {
-        let mut world = World::new(directory.path(), scenario.spec(), state.trace.clone())?;
-        (world.history, world.is_blind) = (state.history.clone(), is_blind);
-        let observer = state.observer.get_or_init(|| world.observer.clone());
-        let result = select! {
-            biased;
-            violation = observer.violated(), if !is_blind => Err(violation.into()),
-            result = scenario.run(world) => result,
-        };
-        for (point, times) in observer.reached() {
-            tracing::info!(target: "sim", "reached {times} times: {point}");
-        }
-        state.simulated.set(now());
-        result
-    })
 }
 
 fn message(panic: &(dyn Any + Send)) -> &str {

@@ -9,6 +9,8 @@ use std::{
 
 use madsim::time::TimeHandle;
 
+use crate::journal::{self, Change};
+
 /// The running hash of a run's trace lines. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Trace(Arc<Mutex<Hash>>);
@@ -21,6 +23,7 @@ impl Trace {
         let mut hash = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         hash.add(line.as_bytes());
         hash.add(b"\n");
+        journal::record(Change::Note(line));
     }
 
     /// The hash of all lines.

@@ -25,6 +25,7 @@ use crate::{
     machine::{Machine, configuration},
     net::Network,
     observer::Observer,
+    schedule::Scheduler,
     trace::Trace,
 };
 
@@ -52,6 +53,7 @@ pub struct World {
     pub history: History,
     /// Whether only the client history is checked, and the observer's violations are ignored.
     pub is_blind: bool,
+    pub(crate) scheduler: Scheduler,
     spec: Arc<ClusterSpec>,
     machines: Arc<[Machine]>,
     /// The broker that lost data and has not caught up yet. No other broker may lose data
@@ -83,6 +85,7 @@ impl World {
             observer,
             history: History::default(),
             is_blind: false,
+            scheduler: Scheduler::default(),
             spec: Arc::new(spec),
             machines: machines.into(),
             pending_loss: Arc::default(),

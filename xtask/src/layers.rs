@@ -38,6 +38,8 @@ const CRATES: &[Layering] = &[
     Layering {
         source: "sim/src",
         layers: &[
+            &["entity"],
+            &["journal", "markers", "schedule"],
             &["trace"],
             &["cpu"],
             &["logs"],
@@ -58,9 +60,11 @@ const CRATES: &[Layering] = &[
             &["workload"],
             &["invariant"],
             &["run"],
+            &["report", "shrink"],
             &["nemesis"],
-            &["scenario"],
+            &["harness", "scenario"],
             &["planted_bugs"],
+            &["replay"],
         ],
     },
 ];

@@ -1,10 +1,18 @@
 //! The progress of controllers, brokers and replicas. Scenarios wait on it and use it to bound data
 //! loss.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use broker::observer::{Event, ReplicaId};
-use protocol::{BrokerId, Offset};
+use protocol::{BrokerId, Offset, sometimes};
+
+use crate::{
+    journal::{self, Change},
+    trace::now,
+};
 
 /// The progress of every node and replica.
 #[derive(Debug, Default)]
@@ -20,6 +28,8 @@ pub(super) struct Progress {
     /// The index of the last image that each broker published.
     pub(super) published: BTreeMap<BrokerId, i64>,
     pub(super) replicas: BTreeMap<ReplicaId, Replica>,
+    /// When each index of the metadata log was first applied.
+    commit_times: BTreeMap<i64, Duration>,
 }
 
 /// The offsets of one replica.
@@ -41,9 +51,25 @@ impl Replica {
 }
 
 impl Progress {
+    pub(super) fn committed(&mut self, index: u64, at: Duration) {
+        self.commit_times.insert(index.cast_signed(), at);
+    }
+
+    /// How long ago the first entry that a broker lacks was committed.
+    fn staleness_of(&self, broker: BrokerId) -> Option<Duration> {
+        let (_, at) = self.commit_times.range(self.published.get(&broker)? + 1..).next()?;
+        Some(now().saturating_sub(*at))
+    }
+
     /// Records an event of a replica.
     pub(super) fn record(&mut self, id: ReplicaId, event: &Event<'_>) {
+        sometimes!(
+            "a broker serves records with metadata that is 5 s old",
+            matches!(event, Event::Served { .. })
+                && self.staleness_of(id.broker) > Some(Duration::from_secs(5))
+        );
         let replica = self.replicas.entry(id).or_default();
+        let before = (replica.end, replica.high_watermark);
         match event {
             Event::Opened { log_end_offset, high_watermark, .. } => {
                 replica.end = *log_end_offset;
@@ -51,7 +77,11 @@ impl Progress {
                 replica.synced_end = Offset(0);
                 replica.proposed_isr.clear();
             }
-            Event::Assigned(_) => replica.proposed_isr.clear(),
+            Event::Assigned(assignment) => {
+                replica.proposed_isr.clear();
+                let (leader, leader_epoch) = (assignment.leader, assignment.leader_epoch);
+                journal::record(Change::Assigned { replica: id, leader, leader_epoch });
+            }
             Event::Appended { header, .. } => replica.end = header.next_offset(),
             Event::Truncating { from } => replica.synced_end = replica.synced_end.min(*from),
             Event::Truncated { log_end_offset } => replica.end = *log_end_offset,
@@ -63,6 +93,10 @@ impl Progress {
             }
             Event::IsrProposed { isr, .. } => replica.proposed_isr.clone_from(isr),
             _ => {}
+        }
+        let Replica { end: log_end_offset, high_watermark, .. } = *replica;
+        if before != (log_end_offset, high_watermark) {
+            journal::record(Change::Offsets { replica: id, log_end_offset, high_watermark });
         }
     }
 }

@@ -11,7 +11,10 @@ use jepsen::{
 };
 use protocol::{ProducerEpoch, ProducerId, TopicPartition, TransactionProtocol};
 
-use crate::trace::now;
+use crate::{
+    journal::{self, Completion},
+    trace::now,
+};
 
 /// Everything that transactional clients have recorded.
 #[derive(Clone, Debug, Default)]
@@ -72,6 +75,11 @@ impl TransactionLog {
     }
 
     pub(crate) fn end(&mut self, transaction: TransactionNumber, outcome: Outcome) {
+        journal::record_completion(match outcome {
+            Outcome::Committed => Completion::Ok,
+            Outcome::Aborted => Completion::Failed,
+            _ => Completion::Unknown,
+        });
         self.events.push(Event::End { transaction, outcome });
         self.attempts.entry(transaction).and_modify(|it| it.outcome = Some(outcome));
     }

@@ -6,12 +6,14 @@ use std::{
 };
 
 use anyhow::Result;
-use madsim::rand::{Rng, thread_rng};
 use storage::disk::Disk;
 use tokio::time::sleep;
 
 use super::{random_duration, wipe};
-use crate::machine::Machine;
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+};
 
 /// Corrupts an existing segment, or the next write, which followers then fetch at once. The damage
 /// is permanent, so the fault ends by replacing the disk.
@@ -19,12 +21,12 @@ pub(super) async fn inject(target: &Machine) -> Result<()> {
     let logs = logs(target);
     if !logs.is_empty() {
         target.mark_disk_for_replacement();
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             for log in active_segments(&logs) {
                 target.disk().damage_next_write(log)?;
             }
         } else {
-            damage_a_bit(target, &logs[thread_rng().gen_range(0..logs.len())])?;
+            damage_a_bit(target, &logs[task_rng().gen_range(0..logs.len())])?;
         }
     }
     sleep(random_duration()).await;
@@ -34,7 +36,7 @@ pub(super) async fn inject(target: &Machine) -> Result<()> {
 fn damage_a_bit(target: &Machine, log: &Path) -> Result<()> {
     let bits = target.files().file_len(log)?.saturating_mul(8);
     if bits > 0 {
-        target.disk().flip_bit(log, usize::try_from(thread_rng().gen_range(0..bits))?)?;
+        target.disk().flip_bit(log, usize::try_from(task_rng().gen_range(0..bits))?)?;
     }
     Ok(())
 }

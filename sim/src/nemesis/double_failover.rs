@@ -6,12 +6,17 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use madsim::rand::{seq::SliceRandom, thread_rng};
 use protocol::BrokerId;
 use tokio::time::sleep;
 
 use super::{log_uniform, poll_until};
-use crate::{cluster_spec::BROKER_PORT, machine::Machine, net::NetworkPartition, world::World};
+use crate::{
+    cluster_spec::BROKER_PORT,
+    entity::{seq::SliceRandom, task_rng},
+    machine::Machine,
+    net::NetworkPartition,
+    world::World,
+};
 
 /// How long the other followers keep fetching after the successor has stopped. It is shorter than
 /// any broker session timeout.
@@ -25,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Deposes a leader, and then its successor.
 pub(super) async fn inject(world: &World) {
-    let succession = world.cast.successions().choose(&mut thread_rng()).copied();
+    let succession = world.cast.successions().choose(&mut task_rng()).copied();
     let Some((first, successor)) = succession else { return };
     world.trace.note(format_args!("node {first} is to be deposed, and then node {successor}"));
     let _successor_behind = stop_fetching(world, [world.machine(successor)]);

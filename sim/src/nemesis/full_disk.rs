@@ -1,10 +1,12 @@
 //! A disk is full for a while.
 
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
 use super::{kill::start_later, random_duration};
-use crate::machine::Machine;
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+};
 
 /// Leaves so little free space that the node rejects produce requests or a write fails, and
 /// restores the space later.
@@ -13,11 +15,11 @@ pub(super) async fn inject(target: &Machine) {
     if !target.is_running() {
         return;
     }
-    disk.limit_free_space(1 << thread_rng().gen_range(0..21));
+    disk.limit_free_space(1 << task_rng().gen_range(0..21));
     sleep(random_duration()).await;
     disk.clear_faults();
     // A failed write takes its log directory offline until the next start.
-    if !target.is_running() || thread_rng().gen_bool(0.5) {
+    if !target.is_running() || task_rng().gen_bool(0.5) {
         target.kill();
         start_later(target).await;
     }

@@ -1,18 +1,20 @@
 //! A disk operation fails with an I/O error.
 
-use madsim::rand::{Rng, thread_rng};
 use simdisk::Call;
 use tokio::time::sleep;
 
 use super::{kill::start_later, random_duration};
-use crate::machine::Machine;
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+};
 
 /// Fails one of the next disk operations of a random kind, then restarts the node on the same,
 /// repaired disk. The data of a failed sync stays lost.
 pub(super) async fn inject(target: &Machine) {
     const CALLS: [Call; 4] = [Call::Read, Call::Write, Call::Sync, Call::Name];
-    let call = CALLS[thread_rng().gen_range(0..CALLS.len())];
-    let calls = thread_rng().gen_range(0..20);
+    let call = CALLS[task_rng().gen_range(0..CALLS.len())];
+    let calls = task_rng().gen_range(0..20);
     match call {
         Call::Sync => target.fail_a_sync_after(calls),
         _ => target.disk().fail_after(call, calls),

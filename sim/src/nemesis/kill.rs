@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures_util::future::join;
-use madsim::rand::{Rng, thread_rng};
 use simdisk::Crash;
 use tokio::time::sleep;
 
 use super::{log_uniform, poll_until, random_duration};
-use crate::{machine::Machine, net::NetworkPartition, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    net::NetworkPartition,
+    world::World,
+};
 
 /// The approximate number of disk changes during a node's startup.
 pub(super) const STARTUP_DISK_CHANGES: u64 = 60;
@@ -61,9 +65,9 @@ pub(super) async fn inject_while_joining(world: &World, target: &Machine) {
 }
 
 pub(super) async fn crash_while_starting(target: &Machine, crash: Crash) -> Result<()> {
-    for _ in 0..thread_rng().gen_range(1..4) {
+    for _ in 0..task_rng().gen_range(1..4) {
         start_later(target).await;
-        let changes = thread_rng().gen_range(0..STARTUP_DISK_CHANGES);
+        let changes = task_rng().gen_range(0..STARTUP_DISK_CHANGES);
         if target.is_alone() {
             target.crash_while_starting(changes, crash).await?;
         } else {
@@ -76,7 +80,7 @@ pub(super) async fn crash_while_starting(target: &Machine, crash: Crash) -> Resu
 }
 
 pub(super) async fn crash_during_disk_change(target: &Machine, crash: Crash) {
-    let changes = thread_rng().gen_range(0..STARTUP_DISK_CHANGES);
+    let changes = task_rng().gen_range(0..STARTUP_DISK_CHANGES);
     target.crash_within(changes, random_duration(), crash).await;
     start_later(target).await;
 }

@@ -8,20 +8,24 @@ mod decommission;
 mod replicas;
 mod voters;
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Result, ensure};
 use client::{Admin, ConfigResource, admin::ConfigChange};
 use futures_util::future::try_join_all;
-use madsim::rand::{Rng, thread_rng};
 use metadata::CORDONED_LOG_DIRS;
 use tokio::{
     select,
-    time::{sleep, timeout},
+    time::{sleep, sleep_until, timeout},
 };
 
-use super::{log_uniform, schedule::FaultSchedule};
-use crate::{workload::Flush, world::World};
+use super::{event_times, log_uniform, schedule::FaultSchedule};
+use crate::{
+    entity::{Rng, task_rng},
+    schedule::{CurrentPeriod, Event},
+    workload::Flush,
+    world::World,
+};
 
 /// How long the operator waits for one request, with its retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,24 +55,46 @@ impl Operation {
     const ALL: [Self; 5] =
         [Self::Reassign, Self::Throttle, Self::MoveLogDir, Self::Decommission, Self::ChangeVoters];
 
-    /// Repeats the operation with random pauses.
-    async fn repeat(self, operator: &Operator<'_>) -> Result<Infallible> {
+    fn name(self) -> String {
+        format!("{self:?}")
+    }
+
+    /// Draws the times at which the operation is due.
+    fn draw(self, duration: Duration) -> impl Iterator<Item = Event> {
         let pause_max = match self {
             Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
             Self::Throttle | Self::ChangeVoters => Duration::from_secs(15),
             Self::Decommission => Duration::from_secs(40),
         };
-        loop {
-            sleep(log_uniform(pause_max / 30, pause_max)).await;
-            match self {
-                Self::Reassign => replicas::reassign(operator).await,
-                Self::Throttle => operator.throttle().await,
-                Self::MoveLogDir => replicas::move_log_dir(operator).await,
-                Self::Decommission => decommission::run(operator).await?,
-                Self::ChangeVoters => voters::change(operator.world).await?,
-            }
-        }
+        let times = event_times(duration, || log_uniform(pause_max / 30, pause_max));
+        times.into_iter().map(move |at| Event::new(at, self.name()))
     }
+
+    /// Runs the period's operations of this kind, one at a time.
+    async fn run_all(self, operator: &Operator<'_>, period: &CurrentPeriod) -> Result<()> {
+        for ((), due) in period.events(|action| (action == self.name()).then_some(())) {
+            sleep_until(due.at).await;
+            due.mark_started(None);
+            due.entity().run(self.run(operator)).await?;
+        }
+        Ok(())
+    }
+
+    async fn run(self, operator: &Operator<'_>) -> Result<()> {
+        match self {
+            Self::Reassign => replicas::reassign(operator).await,
+            Self::Throttle => operator.throttle().await,
+            Self::MoveLogDir => replicas::move_log_dir(operator).await,
+            Self::Decommission => decommission::run(operator).await?,
+            Self::ChangeVoters => voters::change(operator.world).await?,
+        }
+        Ok(())
+    }
+}
+
+/// Whether an operation has this name in a schedule.
+pub(crate) fn is_operation(name: &str) -> bool {
+    Operation::ALL.iter().any(|operation| operation.name() == name)
 }
 
 /// The kinds of changes that a swarm makes.
@@ -81,7 +107,7 @@ impl Operations {
 
     /// A subset chosen by the seed.
     pub(crate) fn random() -> Self {
-        Self(Operation::ALL.into_iter().filter(|_| thread_rng().gen_bool(0.7)).collect())
+        Self(Operation::ALL.into_iter().filter(|_| task_rng().gen_bool(0.7)).collect())
     }
 
     /// Injects faults and makes changes for `duration`, and heals the faults. Then it removes the
@@ -99,10 +125,14 @@ impl Operations {
         tracing::debug!(target: "sim", "{self:?}");
         let admin = Admin::new(world.client().await?);
         let operator = Operator { world, admin, flush: faults.flush };
-        let changes = try_join_all(self.0.iter().map(|operation| operation.repeat(&operator)));
+        let period = world.scheduler.begin_period(duration, || {
+            let operations = self.0.iter().flat_map(|operation| operation.draw(duration));
+            faults.draw(duration).into_iter().chain(operations).collect()
+        });
+        let changes = try_join_all(Operation::ALL.map(|kind| kind.run_all(&operator, &period)));
         select! {
             biased;
-            result = faults.run(world, duration) => result?,
+            result = faults.inject(world, &period) => result?,
             Err(error) = changes => return Err(error),
         }
         super::heal(world).await?;
@@ -141,8 +171,8 @@ impl Operator<'_> {
     }
 
     async fn throttle(&self) {
-        let key = THROTTLES[thread_rng().gen_range(0..THROTTLES.len())];
-        let bytes_per_second = 1_u32 << thread_rng().gen_range(11..20);
+        let key = THROTTLES[task_rng().gen_range(0..THROTTLES.len())];
+        let bytes_per_second = 1_u32 << task_rng().gen_range(11..20);
         self.configure(ConfigResource::EveryBroker, key, Some(&bytes_per_second.to_string())).await;
     }
 

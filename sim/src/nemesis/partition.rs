@@ -2,13 +2,18 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use tokio::time::sleep;
 
 use super::{log_uniform, random_duration};
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis_partition::*;
-use crate::{cluster_spec::CONTROLLER_PORT, machine::Machine, net::NetworkPartition, world::World};
+use crate::{
+    cluster_spec::CONTROLLER_PORT,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    machine::Machine,
+    net::NetworkPartition,
+    world::World,
+};
 
 /// The range of a partition's duration in a cluster.
 const DURATION_MIN: Duration = Duration::from_millis(500);
@@ -44,7 +49,7 @@ pub(super) async fn inject(world: &World, target: &Machine) {
     let partition = if is_alone {
         let links = one_or_both_ways(vec![(own, world.clients())]);
         NetworkPartition::of_links(network, links)
-    } else if thread_rng().gen_bool(0.25) {
+    } else if task_rng().gen_bool(0.25) {
         NetworkPartition::of_ports(network, vec![(own, CONTROLLER_PORT)])
     } else {
         NetworkPartition::of_links(network, some_links(world, own))
@@ -66,7 +71,7 @@ pub(super) async fn isolate_active_controller(world: &World) {
 }
 
 fn some_links(world: &World, own: IpAddr) -> Vec<(IpAddr, IpAddr)> {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let mut nodes: Vec<IpAddr> = world.machines().iter().map(Machine::address).collect();
     nodes.shuffle(&mut rng);
     let others: Vec<IpAddr> = nodes.iter().copied().filter(|node| *node != own).collect();
@@ -98,7 +103,7 @@ fn some_links(world: &World, own: IpAddr) -> Vec<(IpAddr, IpAddr)> {
 fn one_or_both_ways(pairs: Vec<(IpAddr, IpAddr)>) -> Vec<(IpAddr, IpAddr)> {
     let forward = pairs.iter().copied();
     let back = pairs.iter().map(|(one, other)| (*other, *one));
-    match thread_rng().gen_range(0..4) {
+    match task_rng().gen_range(0..4) {
         0 => forward.collect(),
         1 => back.collect(),
         _ => forward.chain(back).collect(),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures_util::future::join_all;
-use madsim::rand::{Rng, thread_rng};
 use simdisk::Crash;
 use tokio::time::sleep;
 
@@ -13,7 +12,12 @@ use super::{
     kill::{crash_during_disk_change, crash_while_starting, start_later},
     poll_until,
 };
-use crate::{machine::Machine, net::NetworkPartition, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    net::NetworkPartition,
+    world::World,
+};
 
 /// The time limit and the poll interval of the wait for a vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,14 +48,14 @@ pub(super) async fn inject_after_vote(world: &World, target: &Machine) {
     let _isolated = active.map(|active| NetworkPartition::around(world, world.machine(active)));
     let votes = world.cast.votes_of(target.id());
     poll_until(VOTE_TIMEOUT, POLL_INTERVAL, || world.cast.votes_of(target.id()) != votes).await;
-    sleep(POLL_INTERVAL * thread_rng().gen_range(0..4)).await;
+    sleep(POLL_INTERVAL * task_rng().gen_range(0..4)).await;
     inject(target).await;
 }
 
 /// Cuts the power of several or all machines at the same instant.
 pub(super) async fn inject_on_many(world: &World) {
-    let all = thread_rng().gen_bool(0.5);
-    let targets = world.machines().iter().filter(|_| all || thread_rng().gen_bool(0.5));
+    let all = task_rng().gen_bool(0.5);
+    let targets = world.machines().iter().filter(|_| all || task_rng().gen_bool(0.5));
     let reserved: Vec<_> =
         targets.filter_map(|machine| Some((machine, machine.try_reserve()?))).collect();
     for (machine, _) in &reserved {

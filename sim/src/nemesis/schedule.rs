@@ -1,16 +1,37 @@
-//! A random schedule of overlapping faults. The set of enabled faults changes from phase to phase.
+//! Draws overlapping faults and injects them. The set of enabled faults changes from phase to phase.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail};
-use madsim::rand::{Rng, thread_rng};
+use protocol::sometimes;
 use tokio::{
+    sync::Semaphore,
     task::JoinHandle,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{FaultKind, budget, log_uniform};
-use crate::{workload::Flush, world::World};
+use super::{FaultKind, budget, event_times, log_uniform, moments};
+use crate::{
+    entity::{Entity, Rng, seq::SliceRandom, task_rng},
+    machine::Machine,
+    markers,
+    schedule::{CurrentPeriod, DueEvent, Event},
+    workload::Flush,
+    world::World,
+};
+
+/// In half of the periods, this share of the faults that can wait for a marker does so.
+const WAITING_SHARE: f64 = 0.6;
+
+/// How long a fault waits for its marker, before it is injected anyway.
+const MARKER_WAIT_MAX: Duration = Duration::from_secs(8);
+
+/// How often and at which interval a refused fault is tried.
+const ATTEMPTS_MAX: usize = 20;
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often exited processes are restarted.
+const SUPERVISION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The mean duration of a phase.
 const PHASE_MEAN: Duration = Duration::from_secs(20);
@@ -33,7 +54,7 @@ impl FaultSchedule {
     /// faults.
     #[must_use]
     pub fn random(candidates: &[FaultKind], flush: Flush) -> Self {
-        let mut rng = thread_rng();
+        let mut rng = task_rng();
         let repertoire = match rng.gen_range(0..100) {
             0..8 => Vec::new(),
             8..16 => vec![candidates[rng.gen_range(0..candidates.len())]],
@@ -52,81 +73,130 @@ impl FaultSchedule {
     /// # Errors
     /// A fault's injection failed, or a node exited unexpectedly.
     pub async fn run(&self, world: &World, duration: Duration) -> Result<()> {
+        let period = world.scheduler.begin_period(duration, || self.draw(duration));
+        self.inject(world, &period).await
+    }
+
+    /// Draws the faults of a period.
+    pub(crate) fn draw(&self, duration: Duration) -> Vec<Event> {
+        let mut rng = task_rng();
+        let waiting_share = if rng.gen_bool(0.5) { WAITING_SHARE } else { 0.0 };
+        let mut phase = Phase::start(self, Duration::ZERO);
+        let event = |at| {
+            if at >= phase.end {
+                phase = Phase::start(self, at);
+            }
+            let fault = *phase.faults.choose(&mut rng)?;
+            let waits = moments::can_wait(fault) && rng.gen_bool(waiting_share);
+            let when = moments::MOMENTS.choose(&mut rng).filter(|_| waits);
+            Some(Event { when: when.map(ToString::to_string), ..Event::new(at, fault.name()) })
+        };
+        event_times(duration, || exponential(self.gap_mean)).into_iter().filter_map(event).collect()
+    }
+
+    /// Injects the faults of a period, and at its end aborts those still in progress.
+    pub(crate) async fn inject(&self, world: &World, period: &CurrentPeriod) -> Result<()> {
         tracing::debug!(target: "sim", "{self:?}");
-        let end = Instant::now() + duration;
-        let mut in_progress: Vec<JoinHandle<Result<()>>> = Vec::new();
-        let mut phase = Phase::start(self);
-        let mut next = Instant::now();
-        let mut deferred = None;
+        let injector = Arc::new(Injector {
+            world: world.clone(),
+            flush: self.flush,
+            in_progress: Semaphore::new(self.at_once_max),
+            deferred: Semaphore::new(1),
+        });
+        let mut faults = period.events(FaultKind::named).into_iter().peekable();
+        let (mut tasks, mut supervise_at) = (Vec::new(), Instant::now() + SUPERVISION_INTERVAL);
         loop {
-            next += exponential(self.gap_mean);
-            if next >= end {
-                break;
+            let next = faults.peek().map_or(supervise_at, |(_, due)| due.at.min(supervise_at));
+            sleep_until(next.min(period.end())).await;
+            tasks = unfinished(tasks).await?;
+            let now = Instant::now();
+            if now >= period.end() {
+                tasks.iter().for_each(JoinHandle::abort);
+                return Ok(());
             }
-            sleep_until(next).await;
-            if Instant::now() >= phase.end {
-                phase = Phase::start(self);
-                deferred = None;
-                world.trace.note(format_args!("nemesis: from now on {:?}", phase.faults));
+            if now >= supervise_at {
+                supervise(world)?;
+                supervise_at += SUPERVISION_INTERVAL;
             }
-            supervise(world)?;
-            in_progress = unfinished(in_progress).await?;
-            let retried = deferred.filter(|_| thread_rng().gen_bool(0.5));
-            if in_progress.len() < self.at_once_max
-                && let Some(fault) = retried.or_else(|| phase.pick_fault())
-            {
-                let started = self.start(world, fault);
-                // The budget often refuses faults that lose data, so a refused fault is retried
-                // later.
-                deferred = if started.is_some() {
-                    deferred.filter(|deferred| *deferred != fault)
-                } else {
-                    Some(fault)
-                };
-                in_progress.extend(started);
+            while let Some((fault, due)) = faults.next_if(|(_, due)| due.at <= now) {
+                let (entity, injector) = (due.entity(), Arc::clone(&injector));
+                tasks.push(tokio::spawn(
+                    entity.run(async move { injector.inject(fault, &due).await }),
+                ));
             }
         }
-        sleep_until(end).await;
-        for task in unfinished(in_progress).await? {
-            task.abort();
+    }
+}
+
+/// The state that the faults of one period share.
+struct Injector {
+    world: World,
+    flush: Flush,
+    in_progress: Semaphore,
+    /// Held by the one fault that is being retried.
+    deferred: Semaphore,
+}
+
+impl Injector {
+    /// Injects a fault, unless too many are in progress, its machine stays reserved, or the budget
+    /// keeps refusing it.
+    async fn inject(&self, fault: FaultKind, due: &DueEvent) -> Result<()> {
+        let (world, target) = (&self.world, self.target(fault, &due.event).await?);
+        let mut deferred = None;
+        for _ in 0..ATTEMPTS_MAX {
+            supervise(world)?;
+            let Ok(in_progress) = self.in_progress.try_acquire() else { break };
+            let needs_one = fault.needs_the_process() && fault != FaultKind::WidePowerLoss;
+            let hold = needs_one.then(|| target.try_reserve()).flatten();
+            if hold.is_some() == needs_one
+                && budget::allows(world, fault, target, hold.as_ref(), self.flush)
+            {
+                drop(deferred);
+                due.mark_started(Some(target.id()));
+                return fault.inject(world, target).await.with_context(|| fault.name());
+            }
+            drop((in_progress, hold));
+            // The budget often refuses faults that lose data, so a refused fault is retried.
+            deferred = deferred.or_else(|| self.deferred.try_acquire().ok());
+            if deferred.is_none() {
+                break;
+            }
+            sleep(RETRY_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Starts a fault, unless the chosen machine is reserved or the budget refuses it.
-    fn start(&self, world: &World, fault: FaultKind) -> Option<JoinHandle<Result<()>>> {
-        let target = fault.pick_target(world).clone();
-        let needs_one = fault.needs_the_process() && fault != FaultKind::WidePowerLoss;
-        let hold = if needs_one { Some(target.try_reserve()?) } else { None };
-        if !budget::allows(world, fault, &target, hold.as_ref(), self.flush) {
-            return None;
+    /// The machine that reaches the event's marker, or else the event's node.
+    async fn target(&self, fault: FaultKind, event: &Event) -> Result<&Machine> {
+        let mut machines = self.world.machines().iter();
+        // Always drawn, so that the event's later draws are the same when its node is stored.
+        let picked = Entity::child().enter(|| fault.pick_target(&self.world));
+        if let Some(marker) = &event.when
+            && let Ok(Some(node)) = timeout(MARKER_WAIT_MAX, markers::next(marker)).await
+            && let Some(machine) = machines.clone().find(|machine| machine.is_node(node))
+        {
+            sometimes!("a fault hits the node that reaches its marker");
+            return Ok(machine);
         }
-        let world = world.clone();
-        Some(tokio::spawn(async move {
-            let _hold = hold;
-            fault.inject(&world, &target).await.with_context(|| format!("{fault:?}"))
-        }))
+        let Some(id) = event.node else { return Ok(picked) };
+        let stored = machines.find(|machine| machine.id().0 == id);
+        stored.with_context(|| format!("the schedule names node {id}, which the cluster lacks"))
     }
 }
 
-/// A period with a fixed set of enabled faults.
+/// A time with a fixed set of enabled faults.
 #[derive(Debug)]
 struct Phase {
     faults: Vec<FaultKind>,
-    end: Instant,
+    end: Duration,
 }
 
 impl Phase {
-    fn start(schedule: &FaultSchedule) -> Self {
-        let mut rng = thread_rng();
+    fn start(schedule: &FaultSchedule, at: Duration) -> Self {
+        let mut rng = task_rng();
         let is_quiet = rng.gen_bool(0.25);
         let some = schedule.repertoire.iter().copied().filter(|_| !is_quiet && rng.gen_bool(0.7));
-        Self { faults: some.collect(), end: Instant::now() + exponential(PHASE_MEAN) }
-    }
-
-    fn pick_fault(&self) -> Option<FaultKind> {
-        let count = self.faults.len();
-        (count > 0).then(|| self.faults[thread_rng().gen_range(0..count)])
+        Self { faults: some.collect(), end: at + exponential(PHASE_MEAN) }
     }
 }
 
@@ -158,7 +228,7 @@ async fn unfinished(tasks: Vec<JoinHandle<Result<()>>>) -> Result<Vec<JoinHandle
     Ok(left)
 }
 
-fn exponential(mean: Duration) -> Duration {
-    let uniform: f64 = thread_rng().gen_range(f64::EPSILON..1.0);
+pub(crate) fn exponential(mean: Duration) -> Duration {
+    let uniform: f64 = task_rng().gen_range(f64::EPSILON..1.0);
     mean.mul_f64(-uniform.ln())
 }

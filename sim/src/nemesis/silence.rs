@@ -2,9 +2,11 @@
 
 use std::net::IpAddr;
 
-use madsim::rand::{Rng, thread_rng};
-
-use crate::{machine::Machine, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    world::World,
+};
 
 /// Silences the connections between a machine and some others.
 pub(super) fn inject(world: &World, target: &Machine) {
@@ -21,5 +23,5 @@ pub(super) fn random_peers(world: &World, machine: &Machine) -> Vec<IpAddr> {
         return vec![clients];
     }
     let nodes = world.machines().iter().map(Machine::address).chain([clients]);
-    nodes.filter(|other| *other != machine.address() && thread_rng().gen_bool(0.5)).collect()
+    nodes.filter(|other| *other != machine.address() && task_rng().gen_bool(0.5)).collect()
 }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
 use super::log_uniform;
-use crate::machine::Machine;
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+};
 
 const FAULT_TIME_MIN: Duration = Duration::from_millis(50);
 const FAULT_TIME_MAX: Duration = Duration::from_secs(10);
@@ -16,7 +18,7 @@ const SLOW_SYNC_MAX: Duration = Duration::from_secs(2);
 /// Slows down the device under the logs and the stores.
 pub(super) async fn inject(target: &Machine) {
     let time = log_uniform(FAULT_TIME_MIN, FAULT_TIME_MAX);
-    match thread_rng().gen_bool(0.5) {
+    match task_rng().gen_bool(0.5) {
         true => target.latency().stall(time),
         false => target.latency().slow_down_syncs(log_uniform(SLOW_SYNC_MIN, SLOW_SYNC_MAX)),
     }

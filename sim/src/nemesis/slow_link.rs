@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
 use super::{log_uniform, random_duration};
-use crate::{machine::Machine, net::SLOWNESS_MAX, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    net::SLOWNESS_MAX,
+    world::World,
+};
 
 /// The range of the fault's duration in a cluster. Slow links reorder metadata updates and the
 /// requests that depend on them.
@@ -16,10 +20,10 @@ const DURATION_MAX: Duration = Duration::from_secs(20);
 /// Slows down the links to the clients and to some other nodes.
 pub(super) async fn inject(world: &World, target: &Machine) {
     let most = u64::try_from(SLOWNESS_MAX.as_millis()).expect("less than a second");
-    let slowness = || Duration::from_millis(thread_rng().gen_range(0..=most));
+    let slowness = || Duration::from_millis(task_rng().gen_range(0..=most));
     let own = target.address();
     let nodes = world.machines().iter().map(Machine::address).filter(|other| *other != own);
-    let others = nodes.filter(|_| thread_rng().gen_bool(0.7)).chain([world.clients()]);
+    let others = nodes.filter(|_| task_rng().gen_bool(0.7)).chain([world.clients()]);
     let others: Vec<_> = others.collect();
     for other in &others {
         world.network.slow_down(own, *other, slowness());

@@ -2,11 +2,14 @@
 //! view of the committed offsets.
 
 use anyhow::Result;
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
 
 use super::{kill::start_later, random_duration};
-use crate::{machine::Machine, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    world::World,
+};
 
 /// The most writes that succeed before the failure.
 const WRITES_MAX: u32 = 20;
@@ -14,10 +17,10 @@ const WRITES_MAX: u32 = 20;
 /// Fails all store writes from a random point until the next restart. A controller that cannot
 /// persist its vote must not grant it. Sometimes the controller's store then loses synced data too.
 pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
-    target.stores().fail_after(thread_rng().gen_range(0..WRITES_MAX));
+    target.stores().fail_after(task_rng().gen_range(0..WRITES_MAX));
     sleep(random_duration()).await;
     target.kill();
-    if can_lose_store(world, target) && thread_rng().gen_bool(0.5) {
+    if can_lose_store(world, target) && task_rng().gen_bool(0.5) {
         target.damage_store()?;
     }
     start_later(target).await;

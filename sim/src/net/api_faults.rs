@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use madsim::rand::{Rng, thread_rng};
 use protocol::ApiKey;
 use tokio::time::sleep;
 
-use super::{Network, RETRANSMISSION_INTERVAL, Request};
+use super::{Network, RETRANSMISSION_INTERVAL, Request, State};
+use crate::entity::Rng;
 
 /// The longest delay of a duplicate is two to this power, in milliseconds.
 const DUPLICATE_DELAY_EXPONENT_MAX: u32 = 12;
@@ -52,19 +52,20 @@ impl Network {
     /// Decides whether the response to this request is lost.
     pub(super) fn loses_response(&self, request: &Request) -> bool {
         let mut state = self.state();
-        let is_lost = is_picked(&state.api_faults.response_loss, request);
+        let is_lost = state.picks(|faults| &faults.response_loss, request);
         state.responses_lost += u64::from(is_lost);
         is_lost
     }
 
     /// Schedules a duplicate of this request, if chance picks it.
     pub(super) fn maybe_duplicate(&self, request: &Request) {
-        if !request.may_be_duplicated() || !is_picked(&self.state().api_faults.duplication, request)
-        {
+        let mut state = self.state();
+        if !request.may_be_duplicated() || !state.picks(|faults| &faults.duplication, request) {
             return;
         }
-        let most = 1 << thread_rng().gen_range(3..=DUPLICATE_DELAY_EXPONENT_MAX);
-        let delay = Duration::from_millis(thread_rng().gen_range(0..most));
+        let rng = state.stream_of((request.from, request.to.ip()));
+        let most = 1 << rng.gen_range(3..=DUPLICATE_DELAY_EXPONENT_MAX);
+        let delay = Duration::from_millis(rng.gen_range(0..most));
         let (network, request) = (self.clone(), request.clone());
         self.carrier.spawn(async move { network.send_after(delay, request).await });
     }
@@ -80,7 +81,11 @@ impl Network {
     }
 }
 
-fn is_picked(probabilities: &BTreeMap<i16, f64>, request: &Request) -> bool {
-    let probability = request.api_key().and_then(|key| probabilities.get(&key));
-    probability.is_some_and(|probability| thread_rng().gen_bool(*probability))
+impl State {
+    /// Draws whether a request gets the fault that has these probabilities.
+    fn picks(&mut self, fault: fn(&ApiFaults) -> &BTreeMap<i16, f64>, request: &Request) -> bool {
+        let probability = request.api_key().and_then(|key| fault(&self.api_faults).get(&key));
+        let link = (request.from, request.to.ip());
+        probability.copied().is_some_and(|probability| self.stream_of(link).gen_bool(probability))
+    }
 }

@@ -6,8 +6,9 @@ use std::{
     time::Duration,
 };
 
-use madsim::rand::{Rng, thread_rng};
 use protocol::{ApiKey, TransactionProtocol};
+
+use crate::entity::{Rng, task_rng};
 
 /// The number of requests kept.
 const RECENT_MAX: usize = 200;
@@ -70,7 +71,7 @@ impl Recent {
 
     /// A random one of the requests.
     pub(super) fn random(&self) -> Option<Request> {
-        let index = (!self.0.is_empty()).then(|| thread_rng().gen_range(0..self.0.len()));
+        let index = (!self.0.is_empty()).then(|| task_rng().gen_range(0..self.0.len()));
         index.map(|index| self.0[index].clone())
     }
 

@@ -85,6 +85,7 @@ pub(crate) struct Coverage(Reached);
 impl Coverage {
     pub(crate) fn reach(&mut self, point: &'static str) {
         *self.0.entry(point).or_default() += 1;
+        protocol::coverage::reach(point);
     }
 
     pub(crate) fn reach_if(&mut self, condition: bool, point: &'static str) {

@@ -1,11 +1,16 @@
 //! A scenario that bounds the loss of records acknowledged with acks=1.
 
 use anyhow::{Context, Result, ensure};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{LeaderEpoch, Offset};
 
 use super::partition_fixture::{AckedRecord, PartitionFixture, by_offset, sleep_up_to};
-use crate::{machine::Machine, net::SLOWNESS_MAX, workload::Flush, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    net::SLOWNESS_MAX,
+    workload::Flush,
+    world::World,
+};
 
 /// The records that one leader acknowledged with acks=1 in one epoch.
 struct EpochRecords {
@@ -25,16 +30,16 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
             || world.cast.leader_epoch_of(&fixture.partition).context("no such partition");
         let leader_epoch = epoch_of()?;
         let followers = world.followers(&fixture.partition).await?;
-        let is_isolated = thread_rng().gen_bool(0.3);
+        let is_isolated = task_rng().gen_bool(0.3);
         let isolation = is_isolated.then(|| world.isolate_from_nodes(&leader));
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             slow_down(&world, &leader, &followers);
         }
         let records = fixture.write_with_acks_1(20).await;
         let is_same_epoch = world.cast.leader_epoch_of(&fixture.partition) == Some(leader_epoch);
         ensure!(is_same_epoch, "the leader changed before the fault");
         epochs.push(EpochRecords { leader_epoch, records });
-        match thread_rng().gen_range(0..2) {
+        match task_rng().gen_range(0..2) {
             _ if is_isolated => {}
             0 => leader.kill(),
             _ => leader.lose_power(),

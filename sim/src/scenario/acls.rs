@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{Connection, ConnectionOptions, Sasl, net::Net};
-use madsim::rand::{Rng, seq::IteratorRandom, thread_rng};
 use protocol::{
     ErrorCode, Request,
     acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceType},
@@ -21,6 +20,7 @@ use tokio::time::{sleep, timeout};
 use super::{group_fixture::require, partition_fixture::sleep_up_to};
 use crate::{
     cluster_spec::{BROKER_PORT, CONTROLLER_PORT, ClusterSpec, SUPER_USER, password_of},
+    entity::{Rng, seq::IteratorRandom, task_rng},
     machine::Machine,
     property::ACLS_ENFORCED,
     world::World,
@@ -46,7 +46,7 @@ pub(super) fn combined_nodes() -> ClusterSpec {
 pub(super) async fn revoked_acl_stays_revoked(world: World) -> Result<()> {
     let (reachable, isolated) = (&world.machines()[0], &world.machines()[1]);
     start_and_grant(&world).await?;
-    let down = world.controllers().choose(&mut thread_rng()).context("no controller")?;
+    let down = world.controllers().choose(&mut task_rng()).context("no controller")?;
     down.kill();
     let isolation = world.isolate_from_nodes(isolated);
     // The response to the isolated broker's last poll may still arrive, so it gets another change.
@@ -83,7 +83,7 @@ pub(super) async fn revoked_acl_stays_revoked(world: World) -> Result<()> {
 /// its store. It serves super users, and gives no other user either result.
 pub(super) async fn node_serves_only_super_users_until_acls_are_loaded(world: World) -> Result<()> {
     start_and_grant(&world).await?;
-    let at = thread_rng().gen_range(0..3);
+    let at = task_rng().gen_range(0..3);
     let (stale, other) = (&world.machines()[at], &world.machines()[(at + 1) % 3]);
     stale.stop().await?;
     revoke(&world, other).await?;

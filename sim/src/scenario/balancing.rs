@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Result, ensure};
 use client::Admin;
-use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
 
 use super::{cluster::as_violation, partition_fixture::PartitionFixture};
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{Rng, task_rng},
     property::BALANCER_RESTRAINT,
     workload::{Flush, create, small_topic},
     world::World,
@@ -48,7 +48,7 @@ pub(super) async fn balancer_fills_new_broker_and_then_rests(world: World) -> Re
     new.start();
     let in_hot = || hot_replicas_on(&world, new.id());
     world.wait_for("the first move", || in_hot() > 0).await?;
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         let controller = world.active_controller()?;
         controller.kill();
         controller.start();
@@ -66,7 +66,7 @@ pub(super) async fn balancer_ignores_rolling_restart(world: World) -> Result<()>
     let mut fixture = start_balanced(&world).await?;
     let before = assignment(&world);
     for broker in world.brokers() {
-        match thread_rng().gen_bool(0.5) {
+        match task_rng().gen_bool(0.5) {
             true => broker.kill(),
             false => broker.stop().await?,
         }
@@ -83,7 +83,7 @@ pub(super) async fn balancer_ignores_rolling_restart(world: World) -> Result<()>
 pub(super) async fn balancer_rebuilds_replicas_of_gone_broker(world: World) -> Result<()> {
     let mut fixture = start_balanced(&world).await?;
     // Only rack a has a second broker.
-    let gone = world.machine(BrokerId(if thread_rng().gen_bool(0.5) { 1 } else { 4 }));
+    let gone = world.machine(BrokerId(if task_rng().gen_bool(0.5) { 1 } else { 4 }));
     gone.lose_power();
     fixture.write(20).await?;
     let is_empty = || !assignment(&world).values().any(|replicas| replicas.contains(&gone.id()));

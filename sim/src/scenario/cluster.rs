@@ -5,12 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Result, ensure};
 use client::{Acks, ConsumerOptions};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ErrorCode;
 use tokio::time::sleep;
 
 use crate::{
     convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
     invariant::{self, AckGuarantee},
     nemesis::{CLUSTER_FAULTS, FaultKind, operations::Operations, schedule::FaultSchedule},
     property::{
@@ -61,8 +61,7 @@ pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {
 
 /// Runs the swarm under random faults and these operations.
 pub(super) async fn swarm_with(world: World, operations: &Operations) -> Result<()> {
-    let flush =
-        if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
+    let flush = if task_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
     let faults = FaultSchedule::random(CLUSTER_FAULTS, flush);
     swarm(world, &faults, operations).await
 }
@@ -77,38 +76,42 @@ async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) ->
     tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
-    let count = thread_rng().gen_range(1..5);
+    let count = task_rng().gen_range(1..5);
     let topic = small_topic("orders", count, faults.flush);
-    let topic = match thread_rng().gen_bool(0.25) {
+    let topic = match task_rng().gen_bool(0.25) {
         true => topic.config("message.timestamp.type", "LogAppendTime"),
         false => topic,
     };
     let partitions = create(&cluster, topic).await?;
     let stop = StopSignal::default();
     let mut writers = WRITERS.to_vec();
-    writers.shuffle(&mut thread_rng());
-    writers.truncate(thread_rng().gen_range(2..=WRITERS.len()));
+    writers.shuffle(&mut task_rng());
+    writers.truncate(task_rng().gen_range(2..=WRITERS.len()));
     if writers.iter().all(|writer| writer.acks != Acks::All) {
         writers.push(WRITERS[0]);
     }
+    let has_client = |name: &str, is_drawn| world.scheduler.has_client(name, is_drawn);
+    writers.retain(|writer| has_client(&format!("writer {}", writer.number), true));
     let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
     let options = ConsumerOptions::default();
     let pattern =
-        if thread_rng().gen_bool(0.5) { ReadPattern::Straight } else { ReadPattern::Wandering };
+        if task_rng().gen_bool(0.5) { ReadPattern::Straight } else { ReadPattern::Wandering };
     let consumer = ConsumerWorkload::start(&world, &partitions, pattern, options, &stop);
-    let recreation = thread_rng().gen_bool(0.5).then(|| TopicChurn::start(&world, &stop));
-    let unclean_writer = if thread_rng().gen_bool(0.5) {
+    let recreation = has_client("topic churn", task_rng().gen_bool(0.5))
+        .then(|| TopicChurn::start(&world, &stop));
+    let unclean_writer = if has_client("unclean writer", task_rng().gen_bool(0.5)) {
         Some(UncleanTopicWriter::start(&cluster, &stop).await?)
     } else {
         None
     };
-    let compacted_writer = if thread_rng().gen_bool(0.5) {
+    let compacted_writer = if has_client("compacted writer", task_rng().gen_bool(0.5)) {
         Some(CompactedTopicWriter::start(&cluster, faults.flush, &stop).await?)
     } else {
         None
     };
-    let topic_admin = thread_rng().gen_bool(0.75).then(|| TopicAdminWorkload::start(&world, &stop));
-    let concurrent_admins = if thread_rng().gen_bool(0.5) {
+    let topic_admin = has_client("topic admin", task_rng().gen_bool(0.75))
+        .then(|| TopicAdminWorkload::start(&world, &stop));
+    let concurrent_admins = if has_client("concurrent admins", task_rng().gen_bool(0.5)) {
         Some(ConcurrentAdmins::start(&world, &stop).await?)
     } else {
         None

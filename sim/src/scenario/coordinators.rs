@@ -8,12 +8,12 @@ use client::{
     Admin, Error, NewTopic,
     admin::{ReassignmentOptions, ReassignmentTargets},
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, ErrorCode, Offset};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::group_fixture::{BROKER_SESSION_TIMEOUT, GroupFixture, require};
 use crate::{
+    entity::{Rng, task_rng},
     machine::Machine,
     net::SLOWNESS_MAX,
     property::{COMMITTED_OFFSET_DURABLE, ONE_COORDINATOR, TOPIC_IDENTITY},
@@ -38,7 +38,7 @@ pub(super) async fn committed_offset_survives_coordinator_crash(world: World) ->
         fixture.commit(Offset(round * 10 + 5)).await?;
         // Data still in flight to the followers is lost too.
         let cut = world.isolate_from(&coordinator, &followers);
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             coordinator.kill();
         } else {
             coordinator.lose_power();
@@ -59,12 +59,12 @@ pub(super) async fn offset_fetch_returns_the_last_acknowledged_commit(world: Wor
     let fixture = GroupFixture::start(world).await?;
     let mut offset = Offset(0);
     for _ in 0..12 {
-        for _ in 0..thread_rng().gen_range(1..5) {
+        for _ in 0..task_rng().gen_range(1..5) {
             offset = offset.plus(1);
             fixture.commit(offset).await?;
         }
-        if thread_rng().gen_bool(0.5) {
-            let pause = Duration::from_millis(thread_rng().gen_range(0..300));
+        if task_rng().gen_bool(0.5) {
+            let pause = Duration::from_millis(task_rng().gen_range(0..300));
             sleep(pause).await;
         }
         fixture.expect_committed(offset).await?;
@@ -226,7 +226,7 @@ pub(super) async fn deposed_coordinator_stops_serving_offsets(world: World) -> R
     sleep_until(isolated + BROKER_SESSION_TIMEOUT + Duration::from_secs(1)).await;
     for _ in 0..20 {
         expect_not_coordinator(&fixture.fetch_offset_at(&pool, id).await)?;
-        sleep(Duration::from_millis(thread_rng().gen_range(0..100))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(0..100))).await;
     }
 
     drop(isolation);

@@ -10,13 +10,13 @@ use client::{
     Admin, Connection, ConnectionOptions, Sasl,
     admin::{NewDelegationToken, NewScramCredential},
 };
-use madsim::rand::{seq::IteratorRandom, thread_rng};
 use protocol::ScramMechanism;
 use tokio::time::{sleep, timeout};
 
 use super::{group_fixture::require, partition_fixture::sleep_up_to};
 use crate::{
     cluster_spec::{BROKER_PORT, CONTROLLER_PORT, ClusterSpec},
+    entity::{seq::IteratorRandom, task_rng},
     machine::Machine,
     property::CREDENTIALS_REVOKED,
     world::World,
@@ -67,7 +67,7 @@ pub(super) async fn revoked_credential_stays_revoked(world: World) -> Result<()>
     }
 
     let (reachable, isolated) = (&world.machines()[0], &world.machines()[1]);
-    let down = world.controllers().choose(&mut thread_rng()).context("no controller")?;
+    let down = world.controllers().choose(&mut task_rng()).context("no controller")?;
     down.kill();
     let isolation = world.isolate_from_nodes(isolated);
     let has_fenced = || !world.cast.image().brokers().is_active(isolated.id());

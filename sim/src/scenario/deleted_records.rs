@@ -6,12 +6,17 @@ use anyhow::{Context, Result, ensure};
 use client::{
     Admin, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset, OffsetSpec, ProducerOptions,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::Offset;
 use tokio::time::Instant;
 
 use super::partition_fixture::{PartitionFixture, SHORT_TIMEOUT, reliable_options, topic};
-use crate::{convergence, history::DurabilityGuarantee, workload::Flush, world::World};
+use crate::{
+    convergence,
+    entity::{Rng, task_rng},
+    history::DurabilityGuarantee,
+    workload::Flush,
+    world::World,
+};
 
 /// The time limit for reading the remaining records.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +32,7 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
     let mut log_start = Offset(0);
     for _ in 0..5 {
         fixture.write(20).await?;
-        log_start = Offset(thread_rng().gen_range(log_start.0..=fixture.end().0));
+        log_start = Offset(task_rng().gen_range(log_start.0..=fixture.end().0));
         let before = BTreeMap::from([(fixture.partition.clone(), log_start)]);
         let deleted = admin.delete_records(&before).await?.remove(&fixture.partition);
         let low_watermark = deleted.context("no result for the partition")??;
@@ -36,7 +41,7 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
 
         let leader = world.leader(&fixture.partition).await?;
         // With a new disk the replica restarts its log, possibly in the middle of a batch.
-        match thread_rng().gen_bool(0.5) {
+        match task_rng().gen_bool(0.5) {
             true => leader.wipe()?,
             false => leader.kill(),
         }

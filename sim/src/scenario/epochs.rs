@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{ApiKey, TopicPartition};
 use tokio::time::sleep;
 
 use super::partition_fixture::{PartitionFixture, sleep_up_to};
 use crate::{
+    entity::{Rng, task_rng},
     machine::Machine,
     workload::{Flush, consume::read_log},
     world::World,
@@ -27,7 +27,7 @@ pub(super) async fn follower_keeps_records_above_its_high_watermark(world: World
         fixture.write(20).await?;
         let leader = world.leader(&fixture.partition).await?;
         let followers = world.followers(&fixture.partition).await?;
-        let restarted = &followers[thread_rng().gen_range(0..followers.len())];
+        let restarted = &followers[task_rng().gen_range(0..followers.len())];
         restarted.kill();
         sleep_up_to(500).await;
         restarted.start();
@@ -102,7 +102,7 @@ pub(super) async fn stale_broker_epoch_cannot_join_isr(world: World) -> Result<(
     fixture.write(20).await?;
     let leader = world.leader(&fixture.partition).await?;
     let followers = world.followers(&fixture.partition).await?;
-    let follower = &followers[thread_rng().gen_range(0..followers.len())];
+    let follower = &followers[task_rng().gen_range(0..followers.len())];
     let broker_epoch = || world.cast.active_broker_epoch(follower.id());
     let first_epoch = broker_epoch().context("the follower is not active")?;
 
@@ -151,7 +151,7 @@ pub(super) async fn replayed_alter_partition_does_not_expand_isr(world: World) -
     fixture.write(20).await?;
     let leader = world.leader(&fixture.partition).await?;
     let followers = world.followers(&fixture.partition).await?;
-    let follower = &followers[thread_rng().gen_range(0..followers.len())];
+    let follower = &followers[task_rng().gen_range(0..followers.len())];
     let broker_epoch = || world.cast.active_broker_epoch(follower.id());
     let first_epoch = broker_epoch().context("the follower is not active")?;
 

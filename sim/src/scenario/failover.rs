@@ -8,7 +8,6 @@ use client::{
     Admin, Cluster, Consumer, ConsumerOptions, Isolation, OffsetReset, OffsetSpec, ProducerOptions,
     offsets::ListedOffset,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +19,7 @@ use super::{
     quorum::create_topic,
 };
 use crate::{
+    entity::{self, Rng, task_rng},
     nemesis,
     property::COMMITTED_OFFSET_DURABLE,
     workload::{Flush, sender::Sender},
@@ -67,13 +67,13 @@ pub(super) async fn acked_records_survive_one_power_loss(world: World) -> Result
         fixture.write(50).await?;
         let leader = world.leader(&fixture.partition).await?;
         let followers = world.followers(&fixture.partition).await?;
-        let victim = match thread_rng().gen_range(0..3) {
+        let victim = match task_rng().gen_range(0..3) {
             0 => &followers[0],
             _ => &leader,
         };
         victim.lose_power();
-        if thread_rng().gen_bool(0.5) {
-            sleep(Duration::from_millis(thread_rng().gen_range(2..200))).await;
+        if task_rng().gen_bool(0.5) {
+            sleep(Duration::from_millis(task_rng().gen_range(2..200))).await;
         } else if victim.id() == leader.id() {
             world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
             fixture.write(20).await?;
@@ -200,7 +200,7 @@ pub(super) async fn in_flight_batches_are_deduplicated_after_failover(world: Wor
     fixture.queue(&sender).await?.delivery().await?;
     let muted = world.mute_towards_clients(&leader);
     let mut in_flight = Vec::new();
-    for _ in 0..thread_rng().gen_range(1..5) {
+    for _ in 0..task_rng().gen_range(1..5) {
         in_flight.push(fixture.queue(&sender).await?);
         sleep(Duration::from_millis(50)).await;
     }
@@ -267,8 +267,8 @@ pub(super) async fn controller_failover_during_metadata_change(world: World) -> 
         fixture.write(10).await?;
         let active = world.active_controller()?.clone();
         let name = TopicName::from(format!("made-{round}").as_str());
-        let request = tokio::spawn(create_topic(world.clone(), name.clone()));
-        if thread_rng().gen_bool(0.5) {
+        let request = entity::spawn(create_topic(world.clone(), name.clone()));
+        if task_rng().gen_bool(0.5) {
             sleep_up_to(40).await;
         } else {
             // Wait until the change is in the controller's log but not yet applied.
@@ -280,7 +280,7 @@ pub(super) async fn controller_failover_during_metadata_change(world: World) -> 
         if request.await?? {
             created.push(name);
         }
-        sleep(Duration::from_millis(thread_rng().gen_range(2..1_000))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(2..1_000))).await;
         active.start();
         active.wait_until_serving().await?;
     }

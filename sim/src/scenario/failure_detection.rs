@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Cluster, ProducerOptions, ProducerRecord, admin::NewLevel};
-use madsim::rand::{Rng, thread_rng};
 use metadata::{MetadataVersion, record::FenceReason};
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
@@ -16,6 +15,7 @@ use super::{
 };
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{Rng, task_rng},
     machine::Machine,
     net::SLOWNESS_MAX,
     property::{NO_FALSE_FAILOVER, ONE_COORDINATOR, TIMELY_FAILOVER},
@@ -57,7 +57,7 @@ fn at_defaults(spec: ClusterSpec) -> ClusterSpec {
 /// Three combined nodes. For half of the seeds there is a fourth that is only a broker, and so has
 /// to find a new active controller by itself.
 pub(super) fn combined_nodes() -> ClusterSpec {
-    let mut spec = ClusterSpec::combined(thread_rng().gen_range(3..=4));
+    let mut spec = ClusterSpec::combined(task_rng().gen_range(3..=4));
     spec.nodes.iter_mut().skip(3).for_each(|node| node.is_controller = false);
     at_defaults(spec)
 }
@@ -143,8 +143,8 @@ impl Fixture {
 pub(super) async fn unresponsive_broker_is_replaced_within_3_s(world: World) -> Result<()> {
     let mut fixture = Fixture::start(&world).await?;
     let controller = world.active_controller()?.clone();
-    let victim = if thread_rng().gen_bool(0.5) { controller } else { world.any_broker() };
-    let isolation = thread_rng().gen_bool(0.5).then(|| world.isolate(&victim));
+    let victim = if task_rng().gen_bool(0.5) { controller } else { world.any_broker() };
+    let isolation = task_rng().gen_bool(0.5).then(|| world.isolate(&victim));
     if isolation.is_none() {
         victim.pause();
     }

@@ -3,12 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::TopicPartition;
 use tokio::time::{sleep, timeout};
 
 use super::partition_fixture::{PartitionFixture, sleep_up_to};
-use crate::{cluster_spec::ClusterSpec, machine::Machine, workload::Flush, world::World};
+use crate::{
+    cluster_spec::ClusterSpec,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    machine::Machine,
+    workload::Flush,
+    world::World,
+};
 
 /// Whichever write hits the full disk, the follower resumes without a restart once space is freed.
 pub(super) async fn follower_recovers_from_full_disk(world: World) -> Result<()> {
@@ -32,7 +37,7 @@ const RESERVE_BYTES: u64 = 1_000_000;
 
 /// No scenario lasts as long as a follower may lag here, so only its own report can shrink the ISR.
 pub(super) fn three_brokers_with_endless_lag() -> ClusterSpec {
-    let reserve = if thread_rng().gen_bool(0.5) { RESERVE_BYTES } else { 0 };
+    let reserve = if task_rng().gen_bool(0.5) { RESERVE_BYTES } else { 0 };
     super::three_brokers()
         .with("replica.lag.time.max.ms=3600000")
         .with(format!("ottla.log.dir.free.bytes.min={reserve}"))
@@ -44,7 +49,7 @@ pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World
     let mut fixture = start_with_random_flush(&world).await?;
     for _ in 0..4 {
         fixture.write(10).await?;
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             bump_leader_epoch(&world, &fixture.partition).await?;
         }
         let follower = fill_follower_disk(&world, &fixture.partition).await?;
@@ -62,7 +67,7 @@ pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World
 }
 
 async fn start_with_random_flush(world: &World) -> Result<PartitionFixture> {
-    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut thread_rng()).copied();
+    let flush = [Flush::BeforeAcknowledging, Flush::Sometime].choose(&mut task_rng()).copied();
     PartitionFixture::start(world.clone(), flush.context("no flush policy to choose from")?).await
 }
 
@@ -80,7 +85,7 @@ async fn bump_leader_epoch(world: &World, partition: &TopicPartition) -> Result<
 /// Leaves less than 2 KiB free on a follower's disk, and returns that follower.
 async fn fill_follower_disk(world: &World, partition: &TopicPartition) -> Result<Machine> {
     let follower = world.followers(partition).await?.remove(0);
-    let free = thread_rng().gen_range(0..1 << thread_rng().gen_range(6..12));
+    let free = task_rng().gen_range(0..1 << task_rng().gen_range(6..12));
     world.trace.note(format_args!("node {} has {free} bytes free", follower.id()));
     follower.disk().limit_free_space(free);
     Ok(follower)

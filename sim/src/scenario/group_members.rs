@@ -8,16 +8,16 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use client::{ConsumerOptions, Error, GroupConsumer, GroupOptions, OffsetReset, Offsets};
-use madsim::{
-    rand::{Rng, seq::SliceRandom, thread_rng},
-    runtime::{Handle, NodeHandle},
-};
+use madsim::runtime::{Handle, NodeHandle};
 use protocol::{ErrorCode, Offset};
 use tokio::time::{sleep, timeout};
 
 use super::group_fixture::{GroupFixture, require, three_nodes_with_groups};
 use crate::{
-    cluster_spec::ClusterSpec, property::COMMIT_FENCING, workload::members::RebalanceProtocol,
+    cluster_spec::ClusterSpec,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    property::COMMIT_FENCING,
+    workload::members::RebalanceProtocol,
     world::World,
 };
 
@@ -38,7 +38,7 @@ pub(super) fn with_short_offset_retention() -> ClusterSpec {
 fn random_protocol() -> RebalanceProtocol {
     let protocols =
         [RebalanceProtocol::Eager, RebalanceProtocol::Cooperative, RebalanceProtocol::Assigned];
-    *protocols.choose(&mut thread_rng()).expect("the array is not empty")
+    *protocols.choose(&mut task_rng()).expect("the array is not empty")
 }
 
 /// A member is paused. Another takes over its partition and commits. The first resumes and commits
@@ -92,7 +92,7 @@ pub(super) async fn offsets_of_active_group_do_not_expire(world: World) -> Resul
         sleep(Duration::from_secs(90)).await;
         // Other members join and crash, so the group is sometimes rebalancing.
         let transient = Member::start(&fixture, None, protocol);
-        sleep(Duration::from_millis(thread_rng().gen_range(0..2_000))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(0..2_000))).await;
         transient.kill();
         fixture.expect_committed(Offset(7)).await?;
     }

@@ -6,7 +6,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Result, ensure};
 use client::{Admin, Cluster, ConfigResource, admin::ConfigChange};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ApiKey;
 use tokio::time::sleep;
 
@@ -14,6 +13,7 @@ use super::cluster::as_violation;
 use crate::{
     cluster_spec::ClusterSpec,
     convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
     invariant::{self, AckGuarantee},
     nemesis::{CLUSTER_FAULTS, operations::Operations, schedule::FaultSchedule},
     property::GROUP_PROGRESS,
@@ -107,18 +107,18 @@ async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) ->
     tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;
-    let count = thread_rng().gen_range(1..6);
+    let count = task_rng().gen_range(1..6);
     let partitions = create(&cluster, small_topic("orders", count, faults.flush)).await?;
     let stop = StopSignal::default();
     let producers = ProducerWorkload::start(&world, &partitions, WRITERS, &stop);
-    let groups: Vec<Group> = GROUPS.choose_multiple(&mut thread_rng(), 2).copied().collect();
+    let groups: Vec<Group> = GROUPS.choose_multiple(&mut task_rng(), 2).copied().collect();
     let members = Members::start(&world, &cluster, &partitions, &groups).await?;
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         compact_offsets(&cluster).await?;
     }
     let registers = Registers::start(&world, &partitions[0], &stop).await?;
 
-    if !faults.repertoire.is_empty() && thread_rng().gen_bool(0.5) {
+    if !faults.repertoire.is_empty() && task_rng().gen_bool(0.5) {
         for api in MEMBER_APIS {
             world.network.lose_responses(api, RESPONSE_LOSS);
         }

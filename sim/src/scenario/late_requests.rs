@@ -16,7 +16,7 @@ use super::{
     transaction_fixture::{TransactionFixture, check_history},
 };
 use crate::{
-    convergence,
+    convergence, entity,
     property::{MARKERS_MATCH_DECISION, TRANSACTION_ATOMICITY, WRITE_IN_TRANSACTION},
     workload::transactions::producer::{Protocols, RecordedProducer},
     world::World,
@@ -49,7 +49,7 @@ pub(super) async fn verification_does_not_survive_a_marker(world: World) -> Resu
     producer.add_partition().await?;
     world.network.stall_responses(ApiKey::AddPartitionsToTxn);
     let produce =
-        |producer: RawProducer| tokio::spawn(async move { producer.produce("late").await });
+        |producer: RawProducer| entity::spawn(async move { producer.produce("late").await });
     let first = produce(producer.clone());
     sleep(TWO_HOPS).await;
     producer.end(false).await?;

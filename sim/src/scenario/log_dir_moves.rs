@@ -8,7 +8,6 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use client::Admin;
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::TopicPartition;
 use simdisk::Crash;
 use storage::disk::Disk as _;
@@ -17,6 +16,7 @@ use tokio::time::sleep;
 use super::partition_fixture::{PartitionFixture, SHORT_TIMEOUT, sleep_up_to};
 use crate::{
     cluster_spec::{ClusterSpec, LOG_DIR, SECOND_LOG_DIR},
+    entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     property::{SYNCED_DATA_DURABLE, Violation},
     workload::Flush,
@@ -25,7 +25,7 @@ use crate::{
 
 /// Three brokers with two log directories each. Their moves take one step, or dozens.
 pub(super) fn three_brokers_with_two_log_dirs() -> ClusterSpec {
-    let rate = if thread_rng().gen_bool(0.5) { 20_000 } else { i64::MAX };
+    let rate = if task_rng().gen_bool(0.5) { 20_000 } else { i64::MAX };
     super::three_brokers()
         .with_two_log_dirs()
         .with(format!("replica.alter.log.dirs.io.max.bytes.per.second={rate}"))
@@ -74,16 +74,16 @@ pub(super) async fn interrupted_log_move_leaves_one_log(world: World) -> Result<
     fixture.write(20).await?;
     for _ in 0..3 {
         let brokers: Vec<_> = world.brokers().collect();
-        let machine = *brokers.choose(&mut thread_rng()).context("no brokers")?;
+        let machine = *brokers.choose(&mut task_rng()).context("no brokers")?;
         request_move(&admin, machine, &partition).await?;
         let fault = async {
-            if thread_rng().gen_bool(0.3) {
-                machine.fail_a_sync_after(thread_rng().gen_range(0..40));
+            if task_rng().gen_bool(0.3) {
+                machine.fail_a_sync_after(task_rng().gen_range(0..40));
                 sleep(Duration::from_secs(2)).await;
                 return machine.kill();
             }
-            let crash = if thread_rng().gen_bool(0.5) { Crash::Power } else { Crash::Process };
-            let changes = thread_rng().gen_range(0..150);
+            let crash = if task_rng().gen_bool(0.5) { Crash::Power } else { Crash::Process };
+            let changes = task_rng().gen_range(0..150);
             machine.crash_within(changes, Duration::from_secs(2), crash).await;
         };
         tokio::join!(fixture.try_to_write(10, SHORT_TIMEOUT), fault);

@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, ConfigResource, ProducerOptions, admin::ConfigChange};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ErrorCode;
 use tokio::time::sleep;
 
 use super::partition_fixture::{PartitionFixture, SHORT_TIMEOUT, reliable_options, sleep_up_to};
 use crate::{
     convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     workload::{
         Flush,
@@ -32,7 +32,7 @@ pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: Wo
     fixture.write(30).await?;
     let leader = world.leader(&fixture.partition).await?;
     let mut followers = world.followers(&fixture.partition).await?;
-    followers.shuffle(&mut thread_rng());
+    followers.shuffle(&mut task_rng());
     let [first, second] = &followers[..] else { unreachable!("there are three replicas") };
     let cut_from_first = world.isolate_from(&leader, [first]);
     fixture.write(20).await?;
@@ -45,7 +45,7 @@ pub(super) async fn elr_replica_leads_after_last_isr_member_loses_data(world: Wo
     ensure!(accepted == 0, "the only ISR member acknowledged {accepted} records with acks=all");
 
     leader.lose_power();
-    let restarts_at_once = thread_rng().gen_bool(0.5);
+    let restarts_at_once = task_rng().gen_bool(0.5);
     if restarts_at_once {
         sleep_up_to(500).await;
         leader.start();
@@ -74,11 +74,11 @@ pub(super) async fn last_follower_serves_recently_acked_records(world: World) ->
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let followers = world.followers(&fixture.partition).await?;
     for _ in 0..5 {
-        fixture.write(thread_rng().gen_range(1..10)).await?;
+        fixture.write(task_rng().gen_range(1..10)).await?;
         sleep(HIGH_WATERMARK_DELAY_MAX).await;
         convergence::check_all_committed(&world.cast)?;
     }
-    let last = followers.choose(&mut thread_rng()).context("no follower")?;
+    let last = followers.choose(&mut task_rng()).context("no follower")?;
     world.brokers().filter(|other| other.id() != last.id()).for_each(Machine::kill);
     world.wait_for_leadership(&fixture.partition, last).await?;
     fixture.expect_acked_records_in(

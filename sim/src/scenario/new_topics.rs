@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use client::{ProducerOptions, ProducerRecord};
-use madsim::rand::{Rng, thread_rng};
 use protocol::TopicPartition;
 use simdisk::Crash;
 
 use super::partition_fixture::{PartitionFixture, reliable_options, sleep_up_to};
 use crate::{
     convergence,
+    entity::{Rng, task_rng},
     workload::{Flush, create, sender::Sender, small_topic},
     world::World,
 };
@@ -21,7 +21,7 @@ pub(super) async fn log_creation_is_retried_after_full_disk(world: World) -> Res
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     for _ in 0..8 {
         let broker = world.any_broker();
-        let free = thread_rng().gen_range(0..200);
+        let free = task_rng().gen_range(0..200);
         world.trace.note(format_args!("node {} has {free} bytes free", broker.id()));
         broker.disk().limit_free_space(free);
         fixture.recreate(Flush::Sometime).await?;
@@ -43,7 +43,7 @@ pub(super) async fn new_log_keeps_first_segment_after_power_loss(world: World) -
         fixture.write(27).await?;
         let broker = world.any_broker();
         let power_loss = async {
-            let changes = thread_rng().gen_range(0..30);
+            let changes = task_rng().gen_range(0..30);
             broker.crash_within(changes, Duration::from_secs(1), Crash::Power).await;
             sleep_up_to(300).await;
             broker.start();
@@ -69,7 +69,7 @@ pub(super) async fn late_leader_keeps_first_batches_in_order(world: World) -> Re
     let sender = Sender::new(&world.history, cluster.clone(), options);
     for round in 0..10 {
         let late = world.any_broker();
-        let delay = Duration::from_millis(thread_rng().gen_range(20..250));
+        let delay = Duration::from_millis(task_rng().gen_range(20..250));
         for controller in world.controllers() {
             world.network.slow_down(controller.address(), late.address(), delay);
         }

@@ -9,7 +9,6 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use client::{Admin, ConsumerRecord, admin::MemberDescription};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ErrorCode, GroupId, MemberId, Offset, PartitionIndex, TopicPartition, Versioned,
     consumer_protocol::ConsumerProtocolAssignment, group_record::GroupRecord,
@@ -23,6 +22,7 @@ use super::{
 };
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{Rng, task_rng},
     machine::Machine,
     property::COMMITTED_OFFSET_DURABLE,
     workload::{consume::read_without_history, members::RebalanceProtocol},
@@ -96,12 +96,12 @@ async fn expect_coordinators_match_log_after(
 async fn commit_some(fixture: &GroupFixture) -> Result<()> {
     let admin = Admin::new(fixture.cluster.clone());
     for _ in 0..20 {
-        let group = fixture.for_group(GROUPS[thread_rng().gen_range(0..GROUPS.len())]);
-        if thread_rng().gen_bool(0.2) {
+        let group = fixture.for_group(GROUPS[task_rng().gen_range(0..GROUPS.len())]);
+        if task_rng().gen_bool(0.2) {
             // The group may not exist.
             let _deleted = admin.delete_consumer_groups(slice::from_ref(&group.group)).await;
         } else {
-            group.commit(Offset(thread_rng().gen_range(0..1_000))).await?;
+            group.commit(Offset(task_rng().gen_range(0..1_000))).await?;
         }
     }
     Ok(())
@@ -128,7 +128,7 @@ async fn truncate_tail(fixture: &GroupFixture) -> Result<()> {
 async fn elect_lagging_replica(fixture: &GroupFixture) -> Result<()> {
     let world = &fixture.world;
     let mut followers = world.followers(&fixture.offsets_partition).await?;
-    let lagging = followers.remove(thread_rng().gen_range(0..followers.len()));
+    let lagging = followers.remove(task_rng().gen_range(0..followers.len()));
     lagging.kill();
     world.wait_for_isr_size(&fixture.offsets_partition, 2).await?;
     commit_some(fixture).await?;
@@ -138,7 +138,7 @@ async fn elect_lagging_replica(fixture: &GroupFixture) -> Result<()> {
     lagging.wait_until_serving().await?;
     request_unclean_election(world, &fixture.offsets_partition).await?;
     world.wait_for_leadership(&fixture.offsets_partition, &lagging).await?;
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         commit_some(fixture).await?;
     }
     others.iter().for_each(Machine::start);

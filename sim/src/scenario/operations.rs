@@ -1,12 +1,12 @@
 //! The swarms again, while an operator moves replicas, decommissions brokers and changes the voters.
 
 use anyhow::Result;
-use madsim::rand::{Rng, thread_rng};
 use protocol::BrokerId;
 
 use super::{cluster, groups, transaction_swarms};
 use crate::{
     cluster_spec::{ClusterSpec, NodeSpec},
+    entity::{Rng, task_rng},
     nemesis::operations::Operations,
     world::World,
 };
@@ -14,7 +14,7 @@ use crate::{
 /// Adds one or two brokers and two spare controllers to a shape. In half of the seeds, the controller
 /// balances the cluster by itself, and gives up on a broker after seconds.
 pub(super) fn with_spare_nodes(mut spec: ClusterSpec) -> ClusterSpec {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let has_racks = spec.nodes.iter().any(|node| node.rack.is_some());
     let first = i32::try_from(spec.brokers()).expect("a cluster has few brokers") + 1;
     for id in (first..first + rng.gen_range(1..=2)).map(BrokerId) {

@@ -10,13 +10,13 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use client::{GroupConsumer, GroupOptions, ListenerFuture, Rebalance, RebalanceListener};
 use futures_util::future::ready;
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{ApiKey, TopicName, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::{group_fixture::require, three_nodes};
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{self, Rng, seq::SliceRandom, task_rng},
     property::{LIVE_MEMBER_NOT_FENCED, ONE_PARTITION_OWNER},
     workload::{Flush, StopSignal, create, members::RebalanceProtocol, small_topic},
     world::World,
@@ -60,7 +60,7 @@ pub(super) async fn partition_has_one_owner_across_rebalances(world: World) -> R
         RebalanceProtocol::Assigned,
         RebalanceProtocol::Changing,
     ];
-    let protocol = *protocols.choose(&mut thread_rng()).expect("the array is not empty");
+    let protocol = *protocols.choose(&mut task_rng()).expect("the array is not empty");
     let revocation_time_max = Duration::ZERO;
     run(&world, Workload { protocol, partitions: 6, slots: 4, revocation_time_max }).await
 }
@@ -90,7 +90,7 @@ async fn run(world: &World, workload: Workload) -> Result<()> {
     let (owners, stop) = (Arc::<Owners>::default(), StopSignal::default());
     let slots = (0..slots).map(|slot| {
         let (world, topic) = (world.clone(), topic.clone());
-        tokio::spawn(join_and_leave(world, topic, slot, workload, owners.clone(), stop.clone()))
+        entity::spawn(join_and_leave(world, topic, slot, workload, owners.clone(), stop.clone()))
     });
     let slots: Vec<_> = slots.collect();
     sleep(CHURN_TIME).await;
@@ -134,12 +134,12 @@ async fn join_and_leave(
         });
         let mut member = GroupConsumer::new(world.client().await?, options);
         member.subscribe([topic.clone()]);
-        for _ in 0..thread_rng().gen_range(10..150) {
+        for _ in 0..task_rng().gen_range(10..150) {
             // The topic is empty, and membership errors are transient.
             let _records = member.poll(POLL_TIME_MAX).await;
         }
         member.close().await?;
-        sleep(Duration::from_millis(thread_rng().gen_range(0..2_000))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(0..2_000))).await;
     }
     Ok(())
 }
@@ -187,7 +187,7 @@ impl RebalanceListener for Listener {
     }
 
     fn revoked<'a>(&'a self, rebalance: Rebalance<'a>) -> ListenerFuture<'a> {
-        let time = thread_rng().gen_range(Duration::ZERO..=self.revocation_time_max);
+        let time = task_rng().gen_range(Duration::ZERO..=self.revocation_time_max);
         Box::pin(async move {
             sleep(time).await;
             let mut ownership = self.owners.lock();

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use client::{
     Acks, Admin, Cluster, ConsumerRecord, Error, NewTopic, ProducerOptions, ProducerRecord,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{ErrorCode, Offset, TopicPartition};
 use tokio::time::sleep;
 
 use crate::{
     convergence,
+    entity::{Rng, task_rng},
     history::History,
     workload::{
         Flush,
@@ -280,5 +280,5 @@ pub(super) async fn send(
 pub(super) async fn sleep_up_to(max_ms: u64) {
     // A killed process stops at once, but is cleaned up slightly later.
     let cleanup_ms = 2;
-    sleep(Duration::from_millis(thread_rng().gen_range(cleanup_ms..=max_ms.max(cleanup_ms)))).await;
+    sleep(Duration::from_millis(task_rng().gen_range(cleanup_ms..=max_ms.max(cleanup_ms)))).await;
 }

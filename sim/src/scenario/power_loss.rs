@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::Offset;
 use tokio::time::sleep;
 
 use super::partition_fixture::{PartitionFixture, SHORT_TIMEOUT, sleep_up_to, topic};
 use crate::{
-    cluster_spec::ClusterSpec, history::DurabilityGuarantee, machine::Machine, workload::Flush,
+    cluster_spec::ClusterSpec,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    history::DurabilityGuarantee,
+    machine::Machine,
+    workload::Flush,
     world::World,
 };
 
@@ -34,16 +37,16 @@ pub(super) async fn acked_records_survive_power_loss_of_fewer_than_min_isr(
         fixture.write(40).await?;
         let leader = world.leader(&fixture.partition).await?;
         let mut others = world.followers(&fixture.partition).await?;
-        others.shuffle(&mut thread_rng());
+        others.shuffle(&mut task_rng());
         let mut offline = Vec::new();
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             // Shrink the ISR to its minimum.
             offline = others.split_off(MIN_INSYNC_REPLICAS - 1);
             offline.iter().for_each(Machine::kill);
             world.wait_for_isr_size(&fixture.partition, MIN_INSYNC_REPLICAS).await?;
             fixture.write(40).await?;
         }
-        if thread_rng().gen_bool(0.7) {
+        if task_rng().gen_bool(0.7) {
             others.insert(0, leader);
         }
         let victims = &others[..MIN_INSYNC_REPLICAS - 1];
@@ -92,9 +95,9 @@ pub(super) async fn cluster_power_loss_loses_only_unsynced_tail(world: World) ->
 async fn lose_power_while_writing(fixture: &mut PartitionFixture) -> Result<(Vec<Offset>, Offset)> {
     let world = fixture.world.clone();
     fixture.write(40).await?;
-    if thread_rng().gen_bool(0.3) {
+    if task_rng().gen_bool(0.3) {
         // Give closed segments time to be synced.
-        sleep(Duration::from_secs(thread_rng().gen_range(1..5))).await;
+        sleep(Duration::from_secs(task_rng().gen_range(1..5))).await;
     }
     let partition = fixture.partition.clone();
     let power_loss = async {

@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, ConfigResource, NewTopic, admin::ConfigChange};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{ErrorCode, TopicName};
 use tokio::time::sleep;
 
@@ -14,6 +13,7 @@ use super::{
 };
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{self, Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     nemesis,
     property::{ACKED_CHANGE_DURABLE, METADATA_LINEARIZABLE},
@@ -72,7 +72,7 @@ pub(super) async fn controller_without_quorum_loses_its_brokers(world: World) ->
     let isolation = world.isolate_from(&zombie, others);
     // Send a request before the controller can notice that it has lost its quorum.
     sleep_up_to(300).await;
-    let request = tokio::spawn(create_topic(world.clone(), TopicName::from("asked-at-once")));
+    let request = entity::spawn(create_topic(world.clone(), TopicName::from("asked-at-once")));
     let is_replaced = || world.cast.active_controller() != Some(zombie.id());
     world.wait_for("another active controller", is_replaced).await?;
     let committed = world.cast.applied_by(zombie.id());
@@ -141,8 +141,8 @@ pub(super) async fn controller_exits_on_store_failure(world: World) -> Result<()
     for round in 0..4 {
         fixture.write(5).await?;
         let controllers: Vec<_> = world.controllers().collect();
-        let victim = controllers[thread_rng().gen_range(0..controllers.len())];
-        victim.stores().fail_after(thread_rng().gen_range(0..4));
+        let victim = controllers[task_rng().gen_range(0..controllers.len())];
+        victim.stores().fail_after(task_rng().gen_range(0..4));
         // Every controller must write, but one that is catching up writes many entries at once.
         let mut names = (0..50).map(|topic| format!("made-{round}-{topic}"));
         while victim.is_running() && !victim.stores().has_failed() {
@@ -181,7 +181,7 @@ pub(super) async fn restarted_voter_respects_leader_lease(world: World) -> Resul
         let active = world.active_controller()?.clone();
         let mut others: Vec<_> =
             world.controllers().filter(|other| other.id() != active.id()).collect();
-        others.shuffle(&mut thread_rng());
+        others.shuffle(&mut task_rng());
         let [voter, candidate] = others[..] else { unreachable!("there are three controllers") };
         let _candidate_cut = world.isolate_from(&active, [candidate]);
         sleep_up_to(2_000).await;
@@ -239,7 +239,7 @@ pub(super) async fn wiped_voter_does_not_elect_stale_controller(world: World) ->
         let active = world.active_controller()?.clone();
         let mut others: Vec<_> =
             world.controllers().filter(|other| other.id() != active.id()).collect();
-        others.shuffle(&mut thread_rng());
+        others.shuffle(&mut task_rng());
         let [replaced, lagging] = others[..] else { unreachable!("there are three controllers") };
         lagging.kill();
         let name = TopicName::from(format!("known-to-two-{round}").as_str());
@@ -272,11 +272,11 @@ pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Resul
     let admin = Admin::new(fixture.cluster.clone());
     let mut created = Vec::new();
     for round in 0..2 {
-        let offline = if thread_rng().gen_bool(0.5) {
+        let offline = if task_rng().gen_bool(0.5) {
             world.active_controller()?.clone()
         } else {
             let machines = world.machines();
-            machines[thread_rng().gen_range(0..machines.len())].clone()
+            machines[task_rng().gen_range(0..machines.len())].clone()
         };
         offline.kill();
         let applied_before = world.cast.applied_by(offline.id());
@@ -285,7 +285,7 @@ pub(super) async fn lagging_node_catches_up_from_snapshot(world: World) -> Resul
         created.push(name);
         while world.cast.applied() < applied_before + 3 * SNAPSHOT_ENTRIES {
             fixture.write(2).await?;
-            let segment_bytes = thread_rng().gen_range(6_000..60_000);
+            let segment_bytes = task_rng().gen_range(6_000..60_000);
             configure(&admin, &fixture.partition.topic, segment_bytes).await?;
         }
         offline.start();

@@ -5,7 +5,6 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use client::{Acks, Admin, Cluster, NewTopic, Producer, ProducerOptions, ProducerRecord};
 use futures_util::future::{try_join, try_join_all};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ErrorCode, TopicPartition,
     quota::{EntityName, QuotaEntity, QuotaKey},
@@ -15,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::group_fixture::require;
 use crate::{
     cluster_spec::ClusterSpec,
+    entity::{Rng, task_rng},
     property::QUOTA_RATE,
     workload::{consume, create},
     world::World,
@@ -49,7 +49,7 @@ pub(super) async fn throttled_producer_and_consumer_finish_across_failover(
     set_quota(&world, QuotaKey::ProducerByteRate, rate).await?;
     set_quota(&world, QuotaKey::ConsumerByteRate, rate).await?;
     set_quota(&world, QuotaKey::RequestPercentage, 50.0).await?;
-    let fails_producer = thread_rng().gen_bool(0.5);
+    let fails_producer = task_rng().gen_bool(0.5);
 
     let started_at = Instant::now();
     let producing = produce(&cluster, &partition, Acks::All);
@@ -88,7 +88,7 @@ pub(super) async fn throttled_admin_creates_all_topics_across_failover(world: Wo
     };
     let topics: Vec<_> = (0..).zip([4, 1, 1, 1, 1, 1, 1]).map(topic).collect();
     let failing_over = async {
-        let pause = Duration::from_millis(thread_rng().gen_range(6500..10_000));
+        let pause = Duration::from_millis(task_rng().gen_range(6500..10_000));
         sleep(pause).await;
         world.active_controller()?.kill();
         anyhow::Ok(())
@@ -118,7 +118,7 @@ async fn start(world: &World) -> Result<(Cluster, TopicPartition)> {
 
 async fn fail_over(world: &World, partition: &TopicPartition, is_due: bool) -> Result<()> {
     if is_due {
-        let pause = Duration::from_millis(thread_rng().gen_range(500..5000));
+        let pause = Duration::from_millis(task_rng().gen_range(500..5000));
         sleep(pause).await;
         world.leader(partition).await?.kill();
     }

@@ -7,7 +7,6 @@ use client::{
     admin::{ReassignmentOptions, ReassignmentTargets},
 };
 use futures_util::future::join;
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use metadata::Partition;
 use protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
 
@@ -18,6 +17,7 @@ use super::{
 use crate::{
     cluster_spec::ClusterSpec,
     convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     property::{DELETION_COMPLETES, Violation},
     workload::Flush,
@@ -45,8 +45,8 @@ pub(super) async fn reassignment_survives_a_crash_at_any_stage(world: World) -> 
     for is_reached in stages {
         let (mut current, mut target) = replicas_and_others(&world, &at)?;
         target.extend(current.pop());
-        target.shuffle(&mut thread_rng());
-        let victim = match thread_rng().gen_range(0..4) {
+        target.shuffle(&mut task_rng());
+        let victim = match task_rng().gen_range(0..4) {
             0 => world.active_controller()?.clone(),
             1 => world.leader(&at).await?,
             _ => world.any_broker(),
@@ -121,7 +121,7 @@ pub(super) async fn removed_replica_is_deleted_and_can_return(world: World) -> R
     let returning = world.machine(target[0]);
     let moving = async {
         let cut =
-            thread_rng().gen_bool(0.5).then(|| world.isolate_from(returning, world.controllers()));
+            task_rng().gen_bool(0.5).then(|| world.isolate_from(returning, world.controllers()));
         reassign(&world, &at, Some(&target[1..])).await??;
         // The broker may have been fenced meanwhile.
         let added = reassign(&world, &at, Some(&target)).await?;
@@ -185,7 +185,7 @@ pub(super) async fn committed_offsets_move_with_their_partition(world: World) ->
     let fixture = GroupFixture::start(world.clone()).await?;
     let at = &fixture.offsets_partition;
     let mut brokers: Vec<_> = world.brokers().map(Machine::id).collect();
-    brokers.shuffle(&mut thread_rng());
+    brokers.shuffle(&mut task_rng());
     for round in 1..=4 {
         fixture.commit(Offset(round)).await?;
         brokers.rotate_left(1);
@@ -208,7 +208,7 @@ fn replicas_and_others(
 ) -> Result<(Vec<BrokerId>, Vec<BrokerId>)> {
     let replicas = state(world, at).context("no such partition")?.replicas;
     let mut brokers: Vec<_> = world.brokers().map(Machine::id).collect();
-    brokers.shuffle(&mut thread_rng());
+    brokers.shuffle(&mut task_rng());
     Ok(brokers.into_iter().partition(|id| replicas.contains(id)))
 }
 
@@ -242,7 +242,7 @@ async fn wait_until_on(world: &World, at: &TopicPartition, replicas: &[BrokerId]
 }
 
 fn crash(machine: &Machine) {
-    if thread_rng().gen_bool(0.5) { machine.kill() } else { machine.lose_power() }
+    if task_rng().gen_bool(0.5) { machine.kill() } else { machine.lose_power() }
 }
 
 /// Checks that no other broker has a directory of the partition, not even one renamed as stray.

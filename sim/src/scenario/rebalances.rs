@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, admin::GroupDescription};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{GroupId, Offset, TopicPartition};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -14,6 +13,7 @@ use super::{
     group_members::{Member, REBALANCE_TIMEOUT},
 };
 use crate::{
+    entity::{Rng, seq::SliceRandom, task_rng},
     invariant,
     workload::{
         Flush, create,
@@ -32,7 +32,7 @@ const FIRST_OFFSET: Offset = Offset(5);
 pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: World) -> Result<()> {
     let fixture = GroupFixture::start(world.clone()).await?;
     let classic = [RebalanceProtocol::Eager, RebalanceProtocol::Cooperative];
-    let classic = *classic.choose(&mut thread_rng()).expect("the array is not empty");
+    let classic = *classic.choose(&mut task_rng()).expect("the array is not empty");
     let stable = TestGroup::start(&fixture, "stable", classic).await?;
     let mut preparing = TestGroup::start(&fixture, "preparing", classic).await?;
     let mut reconciling =
@@ -83,7 +83,7 @@ pub(super) async fn groups_in_every_state_survive_coordinator_failover(world: Wo
     }
 
     let coordinator = world.leader(&fixture.offsets_partition).await?;
-    let isolation = match thread_rng().gen_range(0..3) {
+    let isolation = match task_rng().gen_range(0..3) {
         0 => Some(world.isolate(&coordinator)),
         1 => {
             coordinator.lose_power();
@@ -212,7 +212,7 @@ pub(super) async fn group_stabilizes_after_member_churn(world: World) -> Result<
         RebalanceProtocol::Assigned,
         RebalanceProtocol::Changing,
     ];
-    let protocol = *protocols.choose(&mut thread_rng()).expect("the array is not empty");
+    let protocol = *protocols.choose(&mut task_rng()).expect("the array is not empty");
     let group = Group { name: "storm", sharing: protocol, seats: MEMBER_SLOTS };
     let members = Members::start(&world, &cluster, &partitions, &[group]).await?;
     sleep(CHURN_TIME).await;

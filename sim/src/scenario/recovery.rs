@@ -12,7 +12,6 @@ use controller::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
 };
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
 
@@ -24,6 +23,7 @@ use super::{
 use crate::{
     cluster_spec::ClusterSpec,
     convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
     invariant::{self, AckGuarantee},
     machine::Machine,
     nemesis::{self, CLUSTER_FAULTS, FaultKind, schedule::FaultSchedule},
@@ -202,21 +202,20 @@ pub(super) fn several_voters() -> ClusterSpec {
 /// Acknowledged records survive the recovery from a stale store, with random faults before it,
 /// while the survivor is down, during the rewrite, and while the brokers report their logs.
 pub(super) async fn recovery_swarm(world: World) -> Result<()> {
-    let flush =
-        if thread_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
+    let flush = if task_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
     // With corrupt or unreadable logs the operator has to decide which brokers to give up on.
     let needs_operator = [FaultKind::BitRot, FaultKind::IoError, FaultKind::FullDisk];
     let kinds = CLUSTER_FAULTS.iter().copied().filter(|kind| !needs_operator.contains(kind));
     let faults = FaultSchedule::random(&kinds.collect::<Vec<_>>(), flush);
     world.start().await?;
     let (cluster, stop) = (world.client().await?, StopSignal::default());
-    let topic = small_topic("orders", thread_rng().gen_range(1..5), flush);
+    let topic = small_topic("orders", task_rng().gen_range(1..5), flush);
     let partitions = create(&cluster, topic).await?;
     let writers = [Writer { patience: Duration::from_secs(600), ..Writer::SAFE }];
     let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
     let id_requester = ProducerIdWorkload::start(&world, &stop);
 
-    for _ in 0..thread_rng().gen_range(1..=2) {
+    for _ in 0..task_rng().gen_range(1..=2) {
         faults.run(&world, FAULT_TIME).await?;
         nemesis::heal(&world).await?;
         convergence::wait_for_convergence(&world).await?;
@@ -252,10 +251,10 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
     drop(reservation);
 
     let mut options = RecoverOptions::default();
-    options.use_own_store = thread_rng().gen_bool(0.7);
-    if thread_rng().gen_bool(0.3) {
+    options.use_own_store = task_rng().gen_bool(0.7);
+    if task_rng().gen_bool(0.3) {
         // The rewrite loses power, unless the command ends first. It is run again in either case.
-        survivor.disk().crash_after(thread_rng().gen_range(0..4));
+        survivor.disk().crash_after(task_rng().gen_range(0..4));
         _ = survivor.recover_quorum(options.clone()).await;
         survivor.lose_power();
         survivor.recover();
@@ -272,7 +271,7 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
 /// A random controller, and the others.
 fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
     let mut controllers: Vec<_> = world.controllers().cloned().collect();
-    controllers.shuffle(&mut thread_rng());
+    controllers.shuffle(&mut task_rng());
     (controllers.remove(0), controllers)
 }
 

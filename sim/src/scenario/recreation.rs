@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{ConsumerOptions, ConsumerRecord, GroupConsumer, GroupOptions, OffsetReset};
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -12,6 +11,7 @@ use super::{
     partition_fixture::{PartitionFixture, number_of, sleep_up_to},
 };
 use crate::{
+    entity::{Rng, task_rng},
     workload::{Flush, consume::read_log, members::RebalanceProtocol},
     world::World,
 };
@@ -22,7 +22,7 @@ pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<(
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     fixture.write(30).await?;
     let offline = world.any_broker();
-    let isolation = thread_rng().gen_bool(0.5).then(|| world.isolate(&offline));
+    let isolation = task_rng().gen_bool(0.5).then(|| world.isolate(&offline));
     if isolation.is_none() {
         offline.kill();
     }
@@ -62,7 +62,7 @@ pub(super) async fn recreated_topic_has_no_old_records(world: World) -> Result<(
 pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     let options = RebalanceProtocol::Assigned.options(GroupOptions {
-        auto_commit: Some(Duration::from_millis(thread_rng().gen_range(10..1_000))),
+        auto_commit: Some(Duration::from_millis(task_rng().gen_range(10..1_000))),
         consumer: ConsumerOptions {
             offset_reset: OffsetReset::Earliest,
             ..ConsumerOptions::default()
@@ -88,7 +88,7 @@ pub(super) async fn member_reads_recreated_topic_from_start(world: World) -> Res
         });
         reading.await.context("timed out waiting for the last record")??;
 
-        let polls_until = Instant::now() + Duration::from_millis(thread_rng().gen_range(0..2_000));
+        let polls_until = Instant::now() + Duration::from_millis(task_rng().gen_range(0..2_000));
         let polling = async {
             while Instant::now() < polls_until {
                 // Polling a deleted topic may fail.

@@ -1,13 +1,17 @@
 //! Scenarios in which the disks of ISR members are replaced.
 
 use anyhow::{Result, ensure};
-use madsim::rand::{seq::SliceRandom, thread_rng};
 
 use super::{
     partition_fixture::{PartitionFixture, sleep_up_to},
     reassignment::state,
 };
-use crate::{machine::Machine, workload::Flush, world::World};
+use crate::{
+    entity::{seq::SliceRandom, task_rng},
+    machine::Machine,
+    workload::Flush,
+    world::World,
+};
 
 /// With an empty ISR and ELR, the last known leader is normally elected. If its log is gone,
 /// another replica must be elected instead.
@@ -20,7 +24,7 @@ pub(super) async fn last_known_leader_with_empty_disk_is_not_elected(world: Worl
     world.wait_for_isr_size(&fixture.partition, 1).await?;
     leader.wipe()?;
     let mut machines: Vec<_> = world.brokers().collect();
-    machines.shuffle(&mut thread_rng());
+    machines.shuffle(&mut task_rng());
     for machine in machines {
         machine.start();
         sleep_up_to(200).await;
@@ -42,7 +46,7 @@ pub(super) async fn replica_with_records_leads_after_two_disks_are_replaced(
     fixture.write(30).await?;
     let leader = world.leader(&fixture.partition).await?;
     let mut followers = world.followers(&fixture.partition).await?;
-    followers.shuffle(&mut thread_rng());
+    followers.shuffle(&mut task_rng());
     let [emptied, intact] = &followers[..] else { unreachable!("there are three replicas") };
     intact.kill();
     world.wait_for_isr_size(&fixture.partition, 2).await?;

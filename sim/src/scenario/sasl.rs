@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::net::Stream;
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     CorrelationId, ErrorCode, Message, Offset, Reader, Request, RequestHeader, ResponseHeader,
     Secret, TopicPartition,
@@ -26,6 +25,7 @@ use super::{
 };
 use crate::{
     cluster_spec::{BROKER_PORT, ClusterSpec, SUPER_USER, password_of},
+    entity::{Rng, task_rng},
     property::SESSIONS_EXPIRE,
     workload::Flush,
     world::World,
@@ -96,7 +96,7 @@ fn long_poll(partition: &TopicPartition) -> FetchRequest {
         ..FetchPartition::default()
     }];
     FetchRequest {
-        max_wait_ms: thread_rng().gen_range(0..3000),
+        max_wait_ms: task_rng().gen_range(0..3000),
         min_bytes: 1 << 20,
         max_bytes: 1 << 20,
         topics: vec![FetchTopic {

@@ -8,7 +8,6 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use client::{Cluster, ProducerOptions};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, TopicPartition, records::Batches};
 use simdisk::Crash;
 use storage::disk::{Disk, read_file};
@@ -16,6 +15,7 @@ use tokio::time::sleep;
 
 use super::partition_fixture::send;
 use crate::{
+    entity::{Rng, task_rng},
     workload::{Flush, consume::read_log, create_topic},
     world::World,
 };
@@ -36,8 +36,8 @@ pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<
         sleep(Duration::from_millis(10)).await;
         for _ in 0..4 {
             world.single_machine().start();
-            let changes = thread_rng().gen_range(0..30);
-            let crash = if thread_rng().gen_bool(0.5) { Crash::Process } else { Crash::Power };
+            let changes = task_rng().gen_range(0..30);
+            let crash = if task_rng().gen_bool(0.5) { Crash::Process } else { Crash::Power };
             world.single_machine().crash_while_starting(changes, crash).await?;
             sleep(Duration::from_millis(10)).await;
         }
@@ -52,8 +52,8 @@ pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<
 pub(super) async fn crash_during_format_is_recoverable(world: World) -> Result<()> {
     for _ in 0..5 {
         world.single_machine().start();
-        let changes = thread_rng().gen_range(0..12);
-        let crash = if thread_rng().gen_bool(0.5) { Crash::Process } else { Crash::Power };
+        let changes = task_rng().gen_range(0..12);
+        let crash = if task_rng().gen_bool(0.5) { Crash::Process } else { Crash::Power };
         world.single_machine().crash_while_starting(changes, crash).await?;
         sleep(Duration::from_millis(10)).await;
     }
@@ -86,9 +86,9 @@ pub(super) async fn full_disk_rejects_produce_and_serves_fetch(world: World) -> 
     let disk = world.single_machine().disk();
     // Free space is below the node's reserve, or so low that writes hit ENOSPC before the node's
     // next free-space check.
-    disk.limit_free_space(thread_rng().gen_range(0..20_000));
+    disk.limit_free_space(task_rng().gen_range(0..20_000));
     world.trace.note("the disk is full");
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         sleep(Duration::from_secs(3)).await;
     }
     let mut accepted = 0;
@@ -176,8 +176,8 @@ pub(super) async fn corrupt_batch_is_never_served(world: World) -> Result<()> {
     let written = write(&world, &cluster, &partition, 0..100).await?;
     let log = any_segment(&world, &partition)?;
     let bits = world.single_machine().files().file_len(&log)? * 8;
-    flip_bit(&world, &log, usize::try_from(thread_rng().gen_range(0..bits))?)?;
-    let is_recovered = thread_rng().gen_bool(0.5);
+    flip_bit(&world, &log, usize::try_from(task_rng().gen_range(0..bits))?)?;
+    let is_recovered = task_rng().gen_bool(0.5);
     if is_recovered {
         world.single_machine().kill();
         if !try_restart(&world).await {
@@ -196,7 +196,7 @@ pub(super) async fn corrupt_base_offset_is_not_served_after_restart(world: World
     world.start().await?;
     let (cluster, partition) = one_partition(&world, Flush::Sometime).await?;
     let written = write(&world, &cluster, &partition, 0..100).await?;
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         world.single_machine().kill();
     } else {
         world.single_machine().stop().await?;
@@ -206,7 +206,7 @@ pub(super) async fn corrupt_base_offset_is_not_served_after_restart(world: World
         read_file(&world.single_machine().files(), &log)?.context("the segment file is missing")?;
     let (_, last) = Batches::new(&bytes).last().context("a segment without a batch")??;
     let base_offset = (bytes.len() - last.len()) * 8;
-    flip_bit(&world, &log, base_offset + thread_rng().gen_range(0..64))?;
+    flip_bit(&world, &log, base_offset + task_rng().gen_range(0..64))?;
     if try_restart(&world).await {
         expect_no_wrong_records(&world, &cluster, &partition, &written).await?;
     }
@@ -218,7 +218,7 @@ fn any_segment(world: &World, partition: &TopicPartition) -> Result<PathBuf> {
     let entries = world.single_machine().files().list(&directory)?;
     let mut logs: Vec<_> = entries.into_iter().map(|entry| directory.join(entry.name)).collect();
     logs.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
-    Ok(logs.swap_remove(thread_rng().gen_range(0..logs.len())))
+    Ok(logs.swap_remove(task_rng().gen_range(0..logs.len())))
 }
 
 fn flip_bit(world: &World, file: &Path, bit: usize) -> Result<()> {

@@ -7,11 +7,16 @@ use client::{
     Admin, ConfigResource, NewTopic, Producer, ProducerOptions, ProducerRecord,
     admin::{ConfigChange, ReassignmentOptions},
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
 
-use crate::{cluster_spec::ClusterSpec, convergence, workload::create, world::World};
+use crate::{
+    cluster_spec::ClusterSpec,
+    convergence,
+    entity::{Rng, task_rng},
+    workload::create,
+    world::World,
+};
 
 const RATE: u32 = 40_000;
 const RECORD_BYTES: u32 = 4_000;
@@ -33,7 +38,7 @@ pub(super) fn four_brokers() -> ClusterSpec {
 /// A restarted follower catches up on two partitions under one of the throttles of KIP-73: its own,
 /// which two leaders share, or that of their common leader.
 pub(super) async fn listed_replicas_catch_up_at_the_throttled_rate(world: World) -> Result<()> {
-    let (side, replicas) = match thread_rng().gen_bool(0.5) {
+    let (side, replicas) = match task_rng().gen_bool(0.5) {
         true => ("leader", [[1, 2, 4], [1, 3, 4]]),
         false => ("follower", [[1, 2, 4], [2, 3, 4]]),
     };

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use client::{Admin, Offsets};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ApiKey, ErrorCode, GroupId, Offset,
     TransactionProtocol::{V1, V2},
@@ -16,6 +15,7 @@ use super::{
     transaction_fixture::{EPOCH_MAX, TransactionFixture},
 };
 use crate::{
+    entity::{Rng, task_rng},
     property::{
         COMMITTED_OFFSET_DURABLE, EXACTLY_ONCE, TRANSACTION_ATOMICITY, TRANSACTIONS_COMPLETE,
     },
@@ -54,7 +54,7 @@ pub(super) async fn epoch_overflow_survives_coordinator_failover(world: World) -
 pub(super) async fn pending_offset_waits_for_its_marker(world: World) -> Result<()> {
     let fixture = TransactionFixture::start(world).await?;
     let (group, protocol) =
-        (GroupId::from("readers"), if thread_rng().gen_bool(0.5) { V1 } else { V2 });
+        (GroupId::from("readers"), if task_rng().gen_bool(0.5) { V1 } else { V2 });
     let mut producer = RawProducer::init(&fixture, protocol).await?;
     commit(&fixture, &group, Offset(1)).await?;
 

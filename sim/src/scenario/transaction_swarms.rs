@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use client::Cluster;
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{ApiKey, TopicPartition};
 use tokio::time::sleep;
 
@@ -17,7 +16,9 @@ use super::{
 };
 use crate::{
     cluster_spec::ClusterSpec,
-    convergence, invariant,
+    convergence,
+    entity::{self, Rng, seq::SliceRandom, task_rng},
+    invariant,
     nemesis::{CLUSTER_FAULTS, operations::Operations, schedule::FaultSchedule},
     property::{COMPACTION_KEEPS_LATEST, GROUP_PROGRESS, TRANSACTIONS_COMPLETE},
     trace::now,
@@ -60,7 +61,7 @@ const SHORT_ID_EXPIRATION: &str = "transactional.id.expiration.ms=1500";
 /// A cluster shape picked by the seed, with fast failover, few coordinators and frequent sweeps. In
 /// half of the seeds a producer id has only a few epochs.
 pub(super) fn with_transactions() -> ClusterSpec {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let epoch_max = if rng.gen_bool(0.5) { rng.gen_range(1..12) } else { 32_766 };
     let sweep = rng.gen_range(100..1_000);
     with_short_sessions(ClusterSpec::random())
@@ -77,7 +78,7 @@ pub(super) fn with_transactions() -> ClusterSpec {
 pub(super) fn with_expiring_ids() -> ClusterSpec {
     let spec =
         with_transactions().with("transaction.remove.expired.transaction.cleanup.interval.ms=500");
-    if thread_rng().gen_bool(0.25) { spec.with(SHORT_ID_EXPIRATION) } else { spec }
+    if task_rng().gen_bool(0.25) { spec.with(SHORT_ID_EXPIRATION) } else { spec }
 }
 
 /// Transactions across partitions are atomic, also in topics with compaction or retention.
@@ -89,7 +90,7 @@ pub(super) async fn transaction_swarm_all_faults(world: World) -> Result<()> {
 pub(super) async fn atomic_writes_with(world: World, operations: &Operations) -> Result<()> {
     let swarm = Swarm::start(&world).await?;
     let workload = AtomicWrites {
-        plain: swarm.create("orders", thread_rng().gen_range(2..=3), &[]).await?,
+        plain: swarm.create("orders", task_rng().gen_range(2..=3), &[]).await?,
         compacted: swarm
             .maybe_create(
                 0.6,
@@ -132,15 +133,15 @@ pub(super) async fn pipeline_swarm_all_faults(world: World) -> Result<()> {
 
     let swarm = Swarm::start(&world).await?;
     let rebalancing =
-        [Eager, Cooperative, Assigned, Assigned, Changing].choose(&mut thread_rng()).copied();
+        [Eager, Cooperative, Assigned, Assigned, Changing].choose(&mut task_rng()).copied();
     // An id that has expired fences no zombie, so processes must not share one.
     let ids_expire = world.spec().settings.iter().any(|setting| setting == SHORT_ID_EXPIRATION);
     let pipeline = Pipeline {
-        input: swarm.create("input", thread_rng().gen_range(2..=3), &[]).await?,
+        input: swarm.create("input", task_rng().gen_range(2..=3), &[]).await?,
         output: swarm.create("output", 2, &[]).await?,
         protocols: swarm.protocols,
         rebalancing: rebalancing.expect("the list is not empty"),
-        has_id_per_process: ids_expire || thread_rng().gen_bool(0.3),
+        has_id_per_process: ids_expire || task_rng().gen_bool(0.3),
     };
     let readers = Readers::start(&world, &swarm.cluster, &pipeline.output, &[]);
     let stop_input = StopSignal::default();
@@ -189,10 +190,10 @@ struct Swarm {
 impl Swarm {
     async fn start(world: &World) -> Result<Self> {
         let flush =
-            if thread_rng().gen_bool(0.2) { Flush::BeforeAcknowledging } else { Flush::Sometime };
+            if task_rng().gen_bool(0.2) { Flush::BeforeAcknowledging } else { Flush::Sometime };
         let mut faults = FaultSchedule::random(CLUSTER_FAULTS, flush);
         faults.gap_mean = faults.gap_mean.min(FAULT_GAP_MEAN_MAX);
-        let (protocols, starts_at_v1, upgrades) = match thread_rng().gen_range(0..10) {
+        let (protocols, starts_at_v1, upgrades) = match task_rng().gen_range(0..10) {
             0..4 => (Protocols::Newest, false, false),
             4 => (Protocols::OnlyV1, false, false),
             5 => (Protocols::Newest, true, false),
@@ -217,7 +218,7 @@ impl Swarm {
         configs: &[(&str, &str)],
     ) -> Result<Vec<TopicPartition>> {
         let topic = small_topic(name, partitions, self.faults.flush)
-            .config("internal.segment.bytes", thread_rng().gen_range(1_500..6_000).to_string());
+            .config("internal.segment.bytes", task_rng().gen_range(1_500..6_000).to_string());
         create(
             &self.cluster,
             configs.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value)),
@@ -232,7 +233,7 @@ impl Swarm {
         name: &str,
         configs: &[(&str, &str)],
     ) -> Result<Option<TopicPartition>> {
-        match thread_rng().gen_bool(probability) {
+        match task_rng().gen_bool(probability) {
             true => Ok(self.create(name, 1, configs).await?.pop()),
             false => Ok(None),
         }
@@ -242,19 +243,17 @@ impl Swarm {
     async fn inject_faults(&self, operations: &Operations) -> Result<()> {
         let Self { world, faults, .. } = self;
         for (api, probability_max) in TRANSACTION_APIS {
-            if thread_rng().gen_bool(0.6) {
-                world.network.duplicate_requests(api, thread_rng().gen_range(0.0..probability_max));
+            if task_rng().gen_bool(0.6) {
+                world.network.duplicate_requests(api, task_rng().gen_range(0.0..probability_max));
             }
-            if thread_rng().gen_bool(0.3) {
-                world
-                    .network
-                    .lose_responses(api, thread_rng().gen_range(0.0..probability_max / 2.0));
+            if task_rng().gen_bool(0.3) {
+                world.network.lose_responses(api, task_rng().gen_range(0.0..probability_max / 2.0));
             }
         }
         let upgrade = self.upgrades.then(|| {
             let cluster = self.cluster.clone();
-            tokio::spawn(async move {
-                sleep(FAULT_TIME.mul_f64(thread_rng().gen_range(0.1..0.7))).await;
+            entity::spawn(async move {
+                sleep(FAULT_TIME.mul_f64(task_rng().gen_range(0.1..0.7))).await;
                 set_transaction_version(&cluster, 2).await
             })
         });

@@ -8,12 +8,18 @@ use client::{
     Admin, ConfigResource, Isolation, NewTopic, OffsetSpec,
     admin::{ConfigChange, Election},
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, TopicPartition};
 use tokio::time::{Instant, sleep};
 
 use super::partition_fixture::{PartitionFixture, sleep_up_to, topic};
-use crate::{history::DurabilityGuarantee, logs, machine::Machine, workload::Flush, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    history::DurabilityGuarantee,
+    logs,
+    machine::Machine,
+    workload::Flush,
+    world::World,
+};
 
 /// The time limit for an election or for retention to take effect.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,7 +51,7 @@ pub(super) async fn partition_stays_offline_without_unclean_election(world: Worl
 /// available. The records that the new leader lacks are lost, and both other replicas log their
 /// offsets.
 pub(super) async fn unclean_election_logs_lost_records(world: World) -> Result<()> {
-    let is_manual = thread_rng().gen_bool(0.5);
+    let is_manual = task_rng().gen_bool(0.5);
     let mut topic = topic(Flush::Sometime);
     if !is_manual {
         topic = topic.config("unclean.leader.election.enable", "true");
@@ -167,7 +173,7 @@ pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -
     world.wait_for_isr_size(&fixture.partition, 1).await?;
     // The leader is left with records written before the deletion, records written after it, or an
     // empty log.
-    let (earlier, later) = [(20, 0), (0, 20), (0, 0)][thread_rng().gen_range(0..3)];
+    let (earlier, later) = [(20, 0), (0, 20), (0, 0)][task_rng().gen_range(0..3)];
     fixture.write(earlier).await?;
     let deleted = Admin::new(fixture.cluster.clone()).delete_records(&before).await?;
     deleted.into_values().try_for_each(|result| result.map(drop))?;
@@ -310,7 +316,7 @@ async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine
     let world = fixture.world.clone();
     let leader = world.leader(&fixture.partition).await?;
     let mut followers = world.followers(&fixture.partition).await?;
-    let lagging = followers.remove(thread_rng().gen_range(0..followers.len()));
+    let lagging = followers.remove(task_rng().gen_range(0..followers.len()));
     lagging.kill();
     world.wait_for_isr_size(&fixture.partition, 2).await?;
     fixture.write(50).await?;

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Error, admin::NewLevel};
-use madsim::rand::{Rng, thread_rng};
 use metadata::{MetadataVersion, record::FenceReason};
 use protocol::{BrokerId, ErrorCode};
 
 use super::partition_fixture::{PartitionFixture, sleep_up_to};
-use crate::{workload::Flush, world::World};
+use crate::{
+    entity::{Rng, task_rng},
+    workload::Flush,
+    world::World,
+};
 
 const LOWER: MetadataVersion = MetadataVersion::MIN;
 const HIGHER: MetadataVersion = MetadataVersion::LATEST;
@@ -33,7 +36,7 @@ async fn rolling_restart(fixture: &mut PartitionFixture, level: MetadataVersion)
     let world = fixture.world.clone();
     for machine in world.machines() {
         fixture.write(10).await?;
-        if thread_rng().gen_bool(0.3) {
+        if task_rng().gen_bool(0.3) {
             machine.kill();
         } else {
             machine.stop().await?;

@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use client::Admin;
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::{BrokerId, TopicName, api::add_raft_voter::AddRaftVoterListener};
 use tokio::time::sleep;
 
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     cluster_spec::{CONTROLLER_PORT, ClusterSpec},
+    entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
     property::{ACKED_CHANGE_DURABLE, CONTROLLER_ELECTED},
     workload::Flush,
@@ -27,7 +27,7 @@ const ATTEMPTS_MAX: u32 = 20;
 /// The initial voter is configured with or without `controller.quorum.voters`.
 pub(super) fn one_voter_and_four_spares() -> ClusterSpec {
     let spec = ClusterSpec::separate(1, 3).with_spare_controllers(4).with_snapshots(10, 2);
-    if thread_rng().gen_bool(0.5) { spec.with_initial_controllers() } else { spec }
+    if task_rng().gen_bool(0.5) { spec.with_initial_controllers() } else { spec }
 }
 
 pub(super) fn one_voter_and_one_spare() -> ClusterSpec {
@@ -41,10 +41,10 @@ pub(super) async fn voters_grow_and_shrink_under_crashes(world: World) -> Result
     let initial = world.active_controller()?.clone();
     let mut spares: Vec<_> = world.observers().map(Machine::id).collect();
     let added = spares.clone();
-    spares.shuffle(&mut thread_rng());
+    spares.shuffle(&mut task_rng());
     let last = spares.pop().context("no spare controller")?;
     spares.push(initial.id());
-    spares.shuffle(&mut thread_rng());
+    spares.shuffle(&mut task_rng());
     let steps = added.into_iter().map(|id| (id, true)).chain(spares.iter().map(|id| (*id, false)));
     let mut created = Vec::new();
     for (step, (id, is_voter)) in steps.enumerate() {
@@ -79,7 +79,7 @@ pub(super) async fn voters_grow_and_shrink_under_crashes(world: World) -> Result
 /// In two of three changes, the leader or the changed controller crashes or loses power.
 async fn crash_during_change(world: &World, changed: BrokerId) -> Result<()> {
     let leader = world.active_controller()?.clone();
-    let (choice, loses_power) = (thread_rng().gen_range(0..3), thread_rng().gen_bool(0.5));
+    let (choice, loses_power) = (task_rng().gen_range(0..3), task_rng().gen_bool(0.5));
     let victim = match choice {
         0 => return Ok(()),
         1 => leader.clone(),
@@ -136,7 +136,7 @@ pub(super) async fn leader_cut_off_during_its_removal_loses_its_lease(world: Wor
         let is_alone = || world.cast.voters_in_log_of(other.id()) == BTreeSet::from([other.id()]);
         world.wait_for("the removal to reach the other voter", is_alone).await?;
         let _isolation = world.isolate_from(&leader, [&other]);
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             sleep(Duration::from_millis(50)).await;
             other.kill();
             sleep_up_to(2).await;

@@ -6,7 +6,6 @@ use std::{io, path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use client::{Admin, NewTopic, net::Stream};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ApiKey, CorrelationId, Message, Offset, Reader, RequestHeader, ResponseHeader, TopicPartition,
     api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData},
@@ -22,6 +21,7 @@ use super::{
 };
 use crate::{
     cluster_spec::{BROKER_PORT, LOG_DIR},
+    entity::{Rng, task_rng},
     history::DurabilityGuarantee,
     machine::Machine,
     property::{FETCH_RESPONSE_INTACT, Violation},
@@ -47,7 +47,7 @@ pub(super) async fn stalled_fetch_survives_truncation(world: World) -> Result<()
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     let partition = fixture.partition.clone();
     world.history.set_guarantee(&partition.topic, DurabilityGuarantee::Nothing);
-    let common = thread_rng().gen_range(1..RECORDS / 2);
+    let common = task_rng().gen_range(1..RECORDS / 2);
     fixture.write(common).await?;
     let leader = world.leader(&partition).await?;
     let followers = world.followers(&partition).await?;
@@ -80,7 +80,7 @@ pub(super) async fn stalled_fetch_survives_deletion_and_eviction(world: World) -
     let fixture = start_single(&world, RECORDS).await?;
     let machine = world.single_machine();
     let stalled = StalledFetch::start(&world, machine, &fixture.partition).await?;
-    let faults = thread_rng().gen_range(1..4);
+    let faults = task_rng().gen_range(1..4);
     if faults & 1 != 0 {
         let admin = Admin::new(fixture.cluster.clone());
         admin.delete_topics(std::slice::from_ref(&fixture.partition.topic)).await?;
@@ -99,7 +99,7 @@ pub(super) async fn damage_during_a_send_is_not_delivered(world: World) -> Resul
     let (machine, partition) = (world.single_machine(), &fixture.partition);
     let mut stalled = StalledFetch::start(&world, machine, partition).await?;
     flip_bit(machine, partition, stalled.expected.len())?;
-    if thread_rng().gen_bool(0.5) {
+    if task_rng().gen_bool(0.5) {
         // Another consumer's read loads the damaged page.
         fetch(&world, machine, partition, ALL).await?;
     }
@@ -139,7 +139,7 @@ async fn start_single(world: &World, records: usize) -> Result<PartitionFixture>
 fn flip_bit(machine: &Machine, partition: &TopicPartition, bytes: usize) -> Result<()> {
     let log = Path::new(LOG_DIR).join(partition.to_string()).join(format!("{:020}.log", 0));
     machine.mark_disk_damaged();
-    Ok(machine.disk().flip_bit(&log, thread_rng().gen_range(0..bytes * 8))?)
+    Ok(machine.disk().flip_bit(&log, task_rng().gen_range(0..bytes * 8))?)
 }
 
 /// A fetch of a whole partition, whose client has read only the length of the response.

@@ -7,7 +7,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::Result;
 use client::{Admin, Cluster};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ScramMechanism,
     acl::{Acl, Operation, ResourceType},
@@ -15,7 +14,10 @@ use protocol::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::world::World;
+use crate::{
+    entity::{Rng, task_rng},
+    world::World,
+};
 
 /// The user whose ACLs change.
 pub(crate) const GRANTEE: &str = "alice";
@@ -37,7 +39,7 @@ pub(crate) async fn run(world: &World, time: Duration) -> Result<Rounds> {
     let cluster = world.client_without_retries().await?;
     let (started_at, mut rounds) = (Instant::now(), Rounds::new());
     for round in (0..).take_while(|_| started_at.elapsed() < time) {
-        let remains = thread_rng().gen_bool(0.5);
+        let remains = task_rng().gen_bool(0.5);
         if Box::pin(play(&cluster, round, remains)).await.is_ok() {
             world.trace.note(format_args!("the rights of round {round} remain: {remains}"));
             rounds.insert(round, remains);
@@ -56,7 +58,7 @@ async fn play(cluster: &Cluster, round: u32, remains: bool) -> Result<()> {
     admin.set_scram_credential(&credential).await?;
 
     // The rates are high enough for the other workloads to meet their deadlines.
-    let rate = thread_rng().gen_bool(0.7).then(|| thread_rng().gen_range(2e5..2e6_f64).round());
+    let rate = task_rng().gen_bool(0.7).then(|| task_rng().gen_range(2e5..2e6_f64).round());
     let rates = [QuotaKey::ProducerByteRate, QuotaKey::ConsumerByteRate].map(|key| (key, rate));
     let quotas = [(QuotaEntity::user(EntityName::Default), rates.into())];
     admin.alter_client_quotas(&quotas.into(), false).await?;
@@ -70,6 +72,6 @@ async fn play(cluster: &Cluster, round: u32, remains: bool) -> Result<()> {
 }
 
 async fn pause() {
-    let millis = thread_rng().gen_range(100..4000);
+    let millis = task_rng().gen_range(100..4000);
     sleep(Duration::from_millis(millis)).await;
 }

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use client::{
     Acks, Admin, Cluster, ConfigResource, ProducerOptions, ProducerRecord, admin::ConfigChange,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition};
 use tokio::{
     task::JoinHandle,
@@ -19,7 +18,11 @@ use tokio::{
 };
 
 use super::{Flush, StopSignal, consume::read_log, sender::Sender, small_topic};
-use crate::{history::DurabilityGuarantee, world::World};
+use crate::{
+    entity::{self, Rng, task_rng},
+    history::DurabilityGuarantee,
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_churn::*;
@@ -46,7 +49,7 @@ impl TopicChurn {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, stop: &StopSignal) -> Self {
-        Self(tokio::spawn(churn(world.clone(), stop.clone())))
+        Self(entity::spawn_as("topic churn", churn(world.clone(), stop.clone())))
     }
 
     /// Waits for the workload to end after the stop signal.
@@ -102,7 +105,7 @@ async fn churn(world: World, stop: StopSignal) -> Result<FinalTopic> {
         }
         if let Some(id) = present {
             write_some(&world, &cluster, generation, &mut number).await;
-            if !stop.is_stopped() && thread_rng().gen_bool(0.5) {
+            if !stop.is_stopped() && task_rng().gen_bool(0.5) {
                 change_min_isr(&admin).await;
             } else if !stop.is_stopped() {
                 delete_until_confirmed(&admin, id).await;
@@ -155,11 +158,11 @@ async fn delete_until_confirmed(admin: &Admin, id: TopicId) {
 }
 
 async fn pause() {
-    sleep(Duration::from_millis(thread_rng().gen_range(50..3_000))).await;
+    sleep(Duration::from_millis(task_rng().gen_range(50..3_000))).await;
 }
 
 async fn change_min_isr(admin: &Admin) {
-    let min_isr = thread_rng().gen_range(1..4).to_string();
+    let min_isr = task_rng().gen_range(1..4).to_string();
     let change = ConfigChange::set("min.insync.replicas", min_isr);
     let resource = ConfigResource::Topic(TopicName::from(NAME));
     // No check depends on the result.
@@ -179,7 +182,7 @@ async fn write_some(world: &World, cluster: &Cluster, generation: u64, number: &
     };
     let sender = Sender::new(&world.history, cluster.clone(), options);
     let mut waiting = Vec::new();
-    for _ in 0..thread_rng().gen_range(1..30) {
+    for _ in 0..task_rng().gen_range(1..30) {
         *number += 1;
         let value = Bytes::from(format!("{generation}/{number}"));
         let record = ProducerRecord::new(NAME, value).with_partition(PartitionIndex(0));

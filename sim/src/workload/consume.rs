@@ -7,7 +7,6 @@ use client::{
     Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
     offsets::ListedOffset,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, Timestamp, TopicPartition};
 use tokio::{
     task::JoinHandle,
@@ -16,6 +15,7 @@ use tokio::{
 
 use super::StopSignal;
 use crate::{
+    entity::{self, Rng, task_rng},
     history::{ClientAction, History, Kind, ProcessId, Reason},
     world::World,
 };
@@ -104,14 +104,14 @@ impl ConsumerWorkload {
         stop: &StopSignal,
     ) -> Self {
         let (world, partitions, stop) = (world.clone(), partitions.to_vec(), stop.clone());
-        Self(tokio::spawn(async move {
+        Self(entity::spawn_as("consumer", async move {
             let mut reader = Reader::new(world, partitions, options).await?;
             while !stop.is_stopped() {
                 reader.read_some().await;
-                if thread_rng().gen_bool(0.05) {
+                if task_rng().gen_bool(0.05) {
                     reader.pause_or_resume()?;
                 }
-                if pattern == ReadPattern::Wandering && thread_rng().gen_bool(0.05) {
+                if pattern == ReadPattern::Wandering && task_rng().gen_bool(0.05) {
                     reader.seek_randomly()?;
                 }
             }
@@ -242,7 +242,7 @@ impl Reader {
             self.world.trace.note("reader: resume");
             self.consumer.resume(&self.partitions)?;
         } else {
-            let some = self.partitions.iter().filter(|_| thread_rng().gen_bool(0.5));
+            let some = self.partitions.iter().filter(|_| task_rng().gen_bool(0.5));
             self.world.trace.note("reader: pause");
             self.consumer.pause(some)?;
         }
@@ -251,7 +251,7 @@ impl Reader {
 
     fn seek_randomly(&mut self) -> Result<()> {
         self.record_assignment(false);
-        let mut rng = thread_rng();
+        let mut rng = task_rng();
         let partition = self.partitions[rng.gen_range(0..self.partitions.len())].clone();
         let seen = self.seen.get(&partition).copied().unwrap_or(Offset(0));
         let records = self.reads.records.iter().filter(|record| record.partition == partition);

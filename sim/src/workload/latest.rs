@@ -9,7 +9,6 @@ use std::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer, ProducerOptions, ProducerRecord};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{PartitionIndex, TopicName, TopicPartition};
 use tokio::{
     task::JoinHandle,
@@ -17,6 +16,7 @@ use tokio::{
 };
 
 use super::{Flush, StopSignal, consume::read_without_history, create, small_topic};
+use crate::entity::{self, Rng, task_rng};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_latest::*;
@@ -60,7 +60,7 @@ impl CompactedTopicWriter {
             .config("internal.segment.bytes", "2000")
             .config("min.cleanable.dirty.ratio", "0.01");
         create(cluster, topic).await?;
-        Ok(Self(tokio::spawn(write(cluster.clone(), stop.clone()))))
+        Ok(Self(entity::spawn_as("compacted writer", write(cluster.clone(), stop.clone()))))
     }
 
     /// Waits for the workload to end after the stop signal. Returns the writes, and each key's
@@ -105,18 +105,18 @@ async fn write(cluster: Cluster, stop: StopSignal) -> Values {
     let mut number = 0_u64;
     while !stop.is_stopped() {
         number += 1;
-        let key = thread_rng().gen_range(0..KEYS);
+        let key = task_rng().gen_range(0..KEYS);
         let latest = values.entry(key).or_default();
         let record = ProducerRecord::new(NAME, Bytes::from(number.to_string()));
         let record = record.with_key(key.to_string());
-        if thread_rng().gen_bool(0.2) && acks_all.send(record.clone()).await.is_ok() {
+        if task_rng().gen_bool(0.2) && acks_all.send(record.clone()).await.is_ok() {
             latest.acknowledged = Some(number);
         } else {
             // After a failed acks=all send this is a second copy, and either may arrive late.
             latest.in_doubt.insert(number);
             let _result = acks_1.send(record).await;
         }
-        sleep(Duration::from_millis(thread_rng().gen_range(1..40))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(1..40))).await;
     }
     values
 }

@@ -14,10 +14,7 @@ use client::{
     assignor::{Assignor, CooperativeSticky, Range, RoundRobin, Sticky},
 };
 use futures_util::future::ready;
-use madsim::{
-    rand::{Rng, seq::SliceRandom, thread_rng},
-    runtime::{Handle, NodeHandle},
-};
+use madsim::runtime::{Handle, NodeHandle};
 use protocol::{ErrorCode, GenerationId, GroupId, Offset, TopicName, TopicPartition};
 use tokio::{
     task::JoinHandle,
@@ -25,7 +22,11 @@ use tokio::{
 };
 
 use super::{StopSignal, commit_first, poll_recorder::PollRecorder};
-use crate::{trace::now, world::World};
+use crate::{
+    entity::{self, Entity, Rng, seq::SliceRandom, task_rng},
+    trace::now,
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_members::*;
@@ -79,7 +80,7 @@ impl RebalanceProtocol {
                 // The coordinator picks the assignor by vote, so it changes with the membership.
                 let mut assignors: Vec<Arc<dyn Assignor>> =
                     vec![Arc::new(Range), Arc::new(RoundRobin), Arc::new(Sticky)];
-                assignors.shuffle(&mut thread_rng());
+                assignors.shuffle(&mut task_rng());
                 GroupOptions { assignors, ..base }
             }
             Self::Cooperative => {
@@ -88,7 +89,7 @@ impl RebalanceProtocol {
             Self::Assigned => {
                 GroupOptions { protocol: GroupProtocol::Consumer { assignor: None }, ..base }
             }
-            Self::Changing if thread_rng().gen_bool(0.5) => Self::Assigned.options(base),
+            Self::Changing if task_rng().gen_bool(0.5) => Self::Assigned.options(base),
             Self::Changing => Self::Cooperative.options(base),
         }
     }
@@ -210,15 +211,15 @@ impl Members {
                 let slot = Slot {
                     world: world.clone(),
                     group: *group,
-                    instance: thread_rng().gen_bool(0.3).then_some(number),
-                    commits_by_hand: thread_rng().gen_bool(0.5),
+                    instance: task_rng().gen_bool(0.3).then_some(number),
+                    commits_by_hand: task_rng().gen_bool(0.5),
                     topic: partitions[0].topic.clone(),
                     events: events.clone(),
                     consumers: Arc::clone(&consumers),
                     stop_churn: stop_churn.clone(),
                     stop_consuming: stop_consuming.clone(),
                 };
-                tokio::spawn(slot.run())
+                entity::spawn_as(&format!("{} member {number}", group.name), slot.run())
             });
             let slots = slots.collect();
             started.push((*group, events, slots));
@@ -331,7 +332,7 @@ impl Slot {
                     }
                     return process.leave().await;
                 }
-                let disruption = match thread_rng().gen_range(0..4) {
+                let disruption = match task_rng().gen_range(0..4) {
                     0 => Disruption::Leaves,
                     1 => Disruption::Crashes,
                     2 => Disruption::Pauses,
@@ -350,7 +351,7 @@ impl Slot {
                         continue;
                     }
                     Disruption::IsReplaced => {
-                        tokio::spawn(async move {
+                        entity::spawn(async move {
                             process.pause().await;
                             // Let it run as a zombie until it is fenced.
                             sleep(SESSION_TIMEOUT).await;
@@ -360,13 +361,13 @@ impl Slot {
                 }
                 break;
             }
-            sleep(Duration::from_millis(thread_rng().gen_range(0..2_000))).await;
+            sleep(Duration::from_millis(task_rng().gen_range(0..2_000))).await;
         }
     }
 
     /// Sleeps for a random time, or until the churn stops.
     async fn sleep_randomly(&self) {
-        let end = Instant::now() + Duration::from_millis(thread_rng().gen_range(500..15_000));
+        let end = Instant::now() + Duration::from_millis(task_rng().gen_range(500..15_000));
         while Instant::now() < end && !self.stop_churn.is_stopped() {
             sleep(POLL_TIME_MAX).await;
         }
@@ -380,7 +381,7 @@ impl Slot {
         };
         let node = Handle::current().create_node().name(format!("consumer {}", consumer.0)).build();
         let stop = StopSignal::default();
-        let reading = node.spawn(self.clone().consume(consumer, stop.clone()));
+        let reading = node.spawn(Entity::child().run(self.clone().consume(consumer, stop.clone())));
         Process { consumer, node, stop, reading: Mutex::new(Some(reading)) }
     }
 
@@ -403,7 +404,7 @@ impl Slot {
                     }
                 }
             }
-            if !self.stop_churn.is_stopped() && thread_rng().gen_bool(0.002) {
+            if !self.stop_churn.is_stopped() && task_rng().gen_bool(0.002) {
                 // Simulate processing that exceeds `max.poll.interval.ms`.
                 sleep(POLL_INTERVAL_MAX * 2).await;
             }
@@ -425,7 +426,7 @@ impl Slot {
             let news = EventKind::Delivered { partition: partition.clone(), offset: *offset };
             self.events.record(consumer, news);
         }
-        if !self.commits_by_hand || offsets.is_empty() || thread_rng().gen_bool(0.3) {
+        if !self.commits_by_hand || offsets.is_empty() || task_rng().gen_bool(0.3) {
             return;
         }
         let started_at = now();
@@ -478,7 +479,7 @@ impl Process {
         Handle::current().pause(self.node.id());
         let longest = 2 * u64::try_from(SESSION_TIMEOUT.as_millis())
             .expect("the session timeout fits in a u64");
-        sleep(Duration::from_millis(thread_rng().gen_range(100..longest))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(100..longest))).await;
         Handle::current().resume(self.node.id());
     }
 

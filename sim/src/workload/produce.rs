@@ -10,7 +10,6 @@ use std::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Acks, Delivery, ProducerOptions, ProducerRecord, partitioner::partition_of};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, Timestamp, TopicPartition, records::Compression};
 use tokio::{
     task::JoinHandle,
@@ -18,7 +17,11 @@ use tokio::{
 };
 
 use super::{StopSignal, sender::Sender};
-use crate::{trace::now, world::World};
+use crate::{
+    entity::{self, Rng, task_rng},
+    trace::now,
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_produce::*;
@@ -163,7 +166,10 @@ impl ProducerWorkload {
                 sends: Arc::clone(&sends),
                 in_flight: Arc::default(),
             };
-            tokio::spawn(task.run(partitions.to_vec(), stop.clone()))
+            entity::spawn_as(
+                &format!("writer {}", writer.number),
+                task.run(partitions.to_vec(), stop.clone()),
+            )
         };
         let tasks = writers.iter().map(start).collect();
         Self { sends, tasks }
@@ -243,7 +249,7 @@ impl WriterTask {
             Err(error) => self.world.trace.note(format_args!("{id} not queued: {error}")),
             Ok(sending) => {
                 let this = self.clone();
-                tokio::spawn(async move { this.record_result(id, sending.delivery().await) });
+                entity::spawn(async move { this.record_result(id, sending.delivery().await) });
             }
         }
     }
@@ -280,7 +286,7 @@ impl Writer {
         id: RecordId,
         partitions: &[TopicPartition],
     ) -> (ProducerRecord, Option<TopicPartition>) {
-        let mut rng = thread_rng();
+        let mut rng = task_rng();
         let padding = if rng.gen_bool(0.02) { 5_000 } else { 300 };
         let value = id.value(rng.gen_range(0..padding));
         let mut record = ProducerRecord::new(partitions[0].topic.clone(), value);
@@ -306,7 +312,7 @@ impl Writer {
 
 /// The delay before the next record: mostly bursts, with occasional longer gaps.
 fn next_delay() -> Duration {
-    let mut rng = thread_rng();
+    let mut rng = task_rng();
     let millis = if rng.gen_bool(0.1) { rng.gen_range(20..300) } else { rng.gen_range(1..8) };
     Duration::from_millis(millis)
 }

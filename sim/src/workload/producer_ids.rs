@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ErrorCode, ProducerEpoch, ProducerId, api::init_producer_id::InitProducerIdRequest,
 };
@@ -13,7 +12,10 @@ use tokio::{
 };
 
 use super::StopSignal;
-use crate::world::World;
+use crate::{
+    entity::{self, Rng, task_rng},
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_producer_ids::*;
@@ -32,7 +34,7 @@ impl ProducerIdWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, stop: &StopSignal) -> Self {
-        Self(tokio::spawn(request_ids(world.clone(), stop.clone())))
+        Self(entity::spawn_as("producer ids", request_ids(world.clone(), stop.clone())))
     }
 
     /// Waits for the last response after the stop signal.
@@ -65,7 +67,7 @@ async fn request_ids(world: World, stop: StopSignal) -> Result<Ids> {
             world.trace.note(format_args!("producer id {}", response.producer_id));
             ids.push(response.producer_id);
         }
-        sleep(Duration::from_millis(thread_rng().gen_range(10..500))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(10..500))).await;
     }
     Ok(ids)
 }

@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::{Context, Result};
 use client::{Admin, Cluster, Error, Offsets};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{GroupId, Offset, TopicPartition};
 use tokio::{
     task::JoinHandle,
@@ -17,7 +16,11 @@ use tokio::{
 };
 
 use super::StopSignal;
-use crate::{trace::now, world::World};
+use crate::{
+    entity::{self, Rng, task_rng},
+    trace::now,
+    world::World,
+};
 
 /// The number of groups, which exceeds the number of `__consumer_offsets` partitions.
 const REGISTERS: usize = 6;
@@ -110,8 +113,8 @@ impl Registers {
                     curtain: stop.clone(),
                 };
                 tasks.push(match commits {
-                    true => tokio::spawn(client.commit_loop()),
-                    false => tokio::spawn(client.fetch_loop()),
+                    true => entity::spawn_as("committer", client.commit_loop()),
+                    false => entity::spawn_as("offset reader", client.fetch_loop()),
                 });
             }
         }
@@ -149,7 +152,7 @@ impl Registers {
 impl RegisterClient {
     async fn commit_loop(self) {
         let mut offset = self.first;
-        let deadline = now() + Duration::from_secs(thread_rng().gen_range(5..200));
+        let deadline = now() + Duration::from_secs(task_rng().gen_range(5..200));
         while !self.curtain.is_stopped() && now() < deadline {
             // Each offset is sent once, so a fetched offset identifies its commit.
             offset = offset.plus(1);
@@ -199,5 +202,5 @@ async fn fetch_offset(
 }
 
 async fn pause() {
-    sleep(Duration::from_millis(thread_rng().gen_range(5..400))).await;
+    sleep(Duration::from_millis(task_rng().gen_range(5..400))).await;
 }

@@ -13,7 +13,6 @@ use std::{
 use anyhow::{Context, Result};
 use client::{Admin, NewTopic};
 use jepsen::linearizability::Call;
-use madsim::rand::{Rng, thread_rng};
 use protocol::{ErrorCode, TopicName};
 use tokio::{
     task::JoinHandle,
@@ -21,7 +20,11 @@ use tokio::{
 };
 
 use super::StopSignal;
-use crate::{trace::now, world::World};
+use crate::{
+    entity::{self, Rng, task_rng},
+    trace::now,
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_shared_topics::*;
@@ -83,7 +86,7 @@ impl ConcurrentAdmins {
             let admin = Admin::new(world.client_without_retries().await?);
             let operations = Arc::clone(&operations);
             let task = run_admin(admin, world.clone(), operations, stop.clone());
-            tasks.push(tokio::spawn(task));
+            tasks.push(entity::spawn_as("concurrent admin", task));
         }
         Ok(Self { operations, tasks })
     }
@@ -112,9 +115,9 @@ async fn run_admin(
         let round = started_at.as_millis() / TIME_PER_TOPIC.as_millis();
         let topic = TopicName::from(format!("shared-{round}").as_str());
         let operation = Operation {
-            creates: thread_rng().gen_bool(0.4),
-            partitions: thread_rng().gen_range(1..=PARTITIONS_MAX),
-            is_hypothetical: thread_rng().gen_bool(0.5),
+            creates: task_rng().gen_bool(0.4),
+            partitions: task_rng().gen_range(1..=PARTITIONS_MAX),
+            is_hypothetical: task_rng().gen_bool(0.5),
             answer: Outcome::Done,
         };
         let outcome = execute(&admin, &topic, operation).await;
@@ -127,7 +130,7 @@ async fn run_admin(
             .entry(topic)
             .or_default()
             .push(call);
-        sleep(Duration::from_millis(thread_rng().gen_range(5..400))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(5..400))).await;
     }
 }
 

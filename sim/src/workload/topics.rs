@@ -12,7 +12,6 @@ use client::{
     admin::{ConfigChange, ConfigResource},
     metadata_cache::Topic,
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     ErrorCode, TopicId, TopicName,
     api::describe_configs::{DescribeConfigsResourceResult, SOURCE_TOPIC},
@@ -23,7 +22,10 @@ use tokio::{
 };
 
 use super::StopSignal;
-use crate::world::World;
+use crate::{
+    entity::{self, Rng, task_rng},
+    world::World,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::workload_topics::*;
@@ -98,7 +100,7 @@ impl TopicAdminWorkload {
     /// Starts the workload, which runs until `stop` is signalled.
     #[must_use]
     pub fn start(world: &World, stop: &StopSignal) -> Self {
-        Self(tokio::spawn(run(world.clone(), stop.clone())))
+        Self(entity::spawn_as("topic admin", run(world.clone(), stop.clone())))
     }
 
     /// Waits for the workload to end after the stop signal.
@@ -162,13 +164,13 @@ async fn run(world: World, stop: StopSignal) -> Result<TopicStates> {
             _ => None,
         });
         let existing: Vec<(TopicName, ExpectedTopic)> = existing.collect();
-        let (name, state) = if existing.is_empty() || thread_rng().gen_bool(0.4) {
+        let (name, state) = if existing.is_empty() || task_rng().gen_bool(0.4) {
             let name = TopicName::from(format!("side-{}", topic_states.len()).as_str());
             let state = administrator.create(&name).await?;
             (name, state)
         } else {
-            let (name, expected) = existing[thread_rng().gen_range(0..existing.len())].clone();
-            let state = match thread_rng().gen_range(0..5) {
+            let (name, expected) = existing[task_rng().gen_range(0..existing.len())].clone();
+            let state = match task_rng().gen_range(0..5) {
                 0 | 1 => administrator.delete(&name, expected.id).await,
                 2 => TopicState::Exists(administrator.add_partition(&name, expected).await?),
                 _ => TopicState::Exists(administrator.configure(&name, expected).await?),
@@ -177,14 +179,14 @@ async fn run(world: World, stop: StopSignal) -> Result<TopicStates> {
         };
         world.trace.note(format_args!("topic {name}: {state:?}"));
         topic_states.insert(name, state);
-        sleep(Duration::from_millis(thread_rng().gen_range(50..800))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(50..800))).await;
     }
     Ok(topic_states)
 }
 
 impl Administrator {
     async fn create(&self, name: &TopicName) -> Result<TopicState> {
-        let partitions = thread_rng().gen_range(1..4_usize);
+        let partitions = task_rng().gen_range(1..4_usize);
         let topic = NewTopic::new(name.clone()).partitions(i32::try_from(partitions).ok());
         let results = self.admin.create_topics(&[topic], false).await;
         match results.map(|mut results| results.remove(name)) {
@@ -245,12 +247,12 @@ impl Administrator {
         name: &TopicName,
         mut expected: ExpectedTopic,
     ) -> Result<ExpectedTopic> {
-        let key = KEYS[thread_rng().gen_range(0..KEYS.len())];
+        let key = KEYS[task_rng().gen_range(0..KEYS.len())];
         if !self.is_single_broker && expected.configs.contains_key(key) {
             return Ok(expected);
         }
-        let hours = thread_rng().gen_range(1..1_000_u64);
-        let wanted = thread_rng().gen_bool(0.8).then(|| (hours * 3_600_000).to_string());
+        let hours = task_rng().gen_range(1..1_000_u64);
+        let wanted = task_rng().gen_bool(0.8).then(|| (hours * 3_600_000).to_string());
         let change = match &wanted {
             Some(value) => ConfigChange::set(key, value),
             None => ConfigChange::delete(key),

@@ -16,10 +16,11 @@ pub(crate) mod readers;
 
 use std::time::Duration;
 
-use madsim::rand::{Rng, thread_rng};
 use tokio::time::sleep;
+
+use crate::entity::{Rng, task_rng};
 
 /// Sleeps for a random time below `max_ms` milliseconds.
 async fn sleep_below(max_ms: u64) {
-    sleep(Duration::from_millis(thread_rng().gen_range(0..max_ms))).await;
+    sleep(Duration::from_millis(task_rng().gen_range(0..max_ms))).await;
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer, ProducerOptions, ProducerRecord};
-use madsim::rand::{Rng, thread_rng};
 use protocol::PartitionIndex;
 use tokio::{
     task::JoinHandle,
@@ -15,6 +14,7 @@ use tokio::{
 };
 
 use super::{Flush, StopSignal, create, small_topic};
+use crate::entity::{self, Rng, task_rng};
 
 const NAME: &str = "roulette";
 
@@ -34,9 +34,9 @@ impl UncleanTopicWriter {
     /// # Errors
     /// The topic could not be created.
     pub async fn start(cluster: &Cluster, stop: &StopSignal) -> Result<Self> {
-        let partitions = thread_rng().gen_range(1..4);
-        let replicas: i16 = if thread_rng().gen_bool(0.7) { 2 } else { 3 };
-        let min_isr = thread_rng().gen_range(1..=replicas).to_string();
+        let partitions = task_rng().gen_range(1..4);
+        let replicas: i16 = if task_rng().gen_bool(0.7) { 2 } else { 3 };
+        let min_isr = task_rng().gen_range(1..=replicas).to_string();
         let topic = small_topic(NAME, partitions, Flush::Sometime)
             .replication_factor(replicas)
             .config("unclean.leader.election.enable", "true")
@@ -44,7 +44,10 @@ impl UncleanTopicWriter {
             // Nothing reads old records, so retention may delete them.
             .config("retention.bytes", "12000");
         create(cluster, topic).await?;
-        Ok(Self(tokio::spawn(write(cluster.clone(), partitions, stop.clone()))))
+        Ok(Self(entity::spawn_as(
+            "unclean writer",
+            write(cluster.clone(), partitions, stop.clone()),
+        )))
     }
 
     /// Waits for the workload to end after the stop signal.
@@ -72,13 +75,13 @@ async fn write(cluster: Cluster, partitions: i32, stop: StopSignal) {
     let producer = Producer::new(cluster, options);
     let mut number = 0_u64;
     while !stop.is_stopped() {
-        let partition = PartitionIndex(thread_rng().gen_range(0..partitions));
+        let partition = PartitionIndex(task_rng().gen_range(0..partitions));
         let value = Bytes::from(number.to_string());
         // No check depends on the result.
         let _sent =
             producer.queue(ProducerRecord::new(NAME, value).with_partition(partition)).await;
         number += 1;
-        sleep(Duration::from_millis(thread_rng().gen_range(1..60))).await;
+        sleep(Duration::from_millis(task_rng().gen_range(1..60))).await;
     }
     producer.flush().await;
 }

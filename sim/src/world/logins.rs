@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use client::{Cluster, Env, Sasl, Security, net::Net};
-use madsim::rand::random;
 use tokio::time::Instant;
 
 use super::{CLIENT_RETRY_TIMEOUT, World};
 use crate::{
     cluster_spec::{SUPER_USER, password_of},
+    entity::draw_seed,
     env::{SeededEntropy, SkewedClock},
     machine::Machine,
 };
@@ -62,7 +62,7 @@ impl World {
         let env = Env {
             net: self.network.for_machine(self.clients()),
             clock: Arc::new(SkewedClock::new(Instant::now(), 0)),
-            entropy: Arc::new(SeededEntropy::new(random())),
+            entropy: Arc::new(SeededEntropy::new(draw_seed())),
         };
         env.with_security(security)
     }

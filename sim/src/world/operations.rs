@@ -4,12 +4,15 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::World;
-use crate::{machine::Machine, net::NetworkPartition};
+use crate::{
+    entity::{Rng, task_rng},
+    machine::Machine,
+    net::NetworkPartition,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -46,7 +49,7 @@ impl World {
     #[must_use]
     pub fn any_broker(&self) -> Machine {
         let brokers: Vec<_> = self.brokers().collect();
-        brokers[thread_rng().gen_range(0..brokers.len())].clone()
+        brokers[task_rng().gen_range(0..brokers.len())].clone()
     }
 
     /// The machine of the active controller.

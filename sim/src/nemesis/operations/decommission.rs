@@ -8,7 +8,6 @@ use client::{
     ConfigResource,
     admin::{ReassignmentOptions, ReassignmentTargets},
 };
-use madsim::rand::{Rng, thread_rng};
 use metadata::{
     CORDONED_LOG_DIRS, DiskUsage,
     balance::{Goals, Layout, plan},
@@ -17,7 +16,10 @@ use protocol::BrokerId;
 use tokio::time::sleep;
 
 use super::Operator;
-use crate::nemesis::{FaultKind, budget};
+use crate::{
+    entity::{Rng, task_rng},
+    nemesis::{FaultKind, budget},
+};
 
 /// The operator plans again this often, and gives up after this many plans.
 const PLAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +32,7 @@ pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
     let broker = world.any_broker();
     let (id, resource) = (broker.id(), ConfigResource::Broker(broker.id()));
     let reservation = broker.try_reserve().filter(|reservation| {
-        thread_rng().gen_bool(0.4)
+        task_rng().gen_bool(0.4)
             && budget::allows(world, FaultKind::Kill, &broker, Some(reservation), *flush)
     });
     if reservation.is_some() {
@@ -38,7 +40,7 @@ pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
     }
     let is_cordoned = operator.configure(resource.clone(), CORDONED_LOG_DIRS, Some("*")).await;
     let is_empty = is_cordoned && evacuate(operator, id).await;
-    if is_empty && reservation.is_some() && thread_rng().gen_bool(0.5) {
+    if is_empty && reservation.is_some() && task_rng().gen_bool(0.5) {
         broker.wipe()?;
         operator.attempt(format!("unregister {id}"), admin.unregister_broker(id)).await;
         // The request may arrive late. It must not remove a broker that has replicas again.

@@ -5,17 +5,18 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use futures_util::future::{BoxFuture, join_all};
-use madsim::{
-    rand::{Rng, thread_rng},
-    runtime::{Handle, NodeHandle},
-};
+use madsim::runtime::{Handle, NodeHandle};
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep},
 };
 
 use super::sleep_below;
-use crate::{workload::StopSignal, world::World};
+use crate::{
+    entity::{self, Entity, Rng, task_rng},
+    workload::StopSignal,
+    world::World,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -67,10 +68,10 @@ impl Application {
         let main: Main = Arc::new(main);
         let slots = (0..count).map(|slot| {
             let (world, healed, stop) = (world.clone(), healed.clone(), stop.clone());
-            tokio::spawn(supervise(
-                Instance { world, slot, restarts: 0, healed, stop },
-                Arc::clone(&main),
-            ))
+            entity::spawn_as(
+                &format!("instance {slot}"),
+                supervise(Instance { world, slot, restarts: 0, healed, stop }, Arc::clone(&main)),
+            )
         });
         Self { slots: slots.collect(), healed, stop }
     }
@@ -105,7 +106,7 @@ async fn supervise(mut instance: Instance, main: Main) {
     while !instance.stop.is_stopped() {
         let process = Process::start(&instance, &main);
         loop {
-            let due = Instant::now() + thread_rng().gen_range(POLL_INTERVAL..UPTIME_MAX);
+            let due = Instant::now() + task_rng().gen_range(POLL_INTERVAL..UPTIME_MAX);
             let is_due = || Instant::now() >= due && !instance.healed.is_stopped();
             process.run_until(|| is_due() || instance.stop.is_stopped()).await;
             if process.task.is_finished() || instance.stop.is_stopped() {
@@ -113,17 +114,17 @@ async fn supervise(mut instance: Instance, main: Main) {
                 break;
             }
             let all = [Disruption::Crash, Disruption::Pause, Disruption::Replacement];
-            let disruption = all[thread_rng().gen_range(0..all.len())];
+            let disruption = all[task_rng().gen_range(0..all.len())];
             instance.world.trace.note(format_args!("instance {}: {disruption:?}", instance.slot));
             match disruption {
                 Disruption::Crash => {
                     process.kill_within(Duration::ZERO).await;
-                    sleep_below(if thread_rng().gen_bool(0.3) { PAUSE_MS_MAX } else { 100 }).await;
+                    sleep_below(if task_rng().gen_bool(0.3) { PAUSE_MS_MAX } else { 100 }).await;
                     break;
                 }
                 Disruption::Pause => process.pause().await,
                 Disruption::Replacement => {
-                    zombies.push(tokio::spawn(process.linger()));
+                    zombies.push(entity::spawn(process.linger()));
                     break;
                 }
             }
@@ -143,11 +144,11 @@ impl Process {
         let name = format!("instance {}.{}", instance.slot, instance.restarts);
         let node = Handle::current().create_node().name(&name).build();
         let (trace, running) = (instance.world.trace.clone(), main(instance.clone()));
-        let task = node.spawn(async move {
+        let task = node.spawn(Entity::child().run(async move {
             if let Err(error) = running.await {
                 trace.note(format_args!("{name} exits: {error:#}"));
             }
-        });
+        }));
         Self { node, task }
     }
 
@@ -160,12 +161,12 @@ impl Process {
 
     async fn pause(&self) {
         Handle::current().pause(self.node.id());
-        sleep_below(if thread_rng().gen_bool(0.5) { PAUSE_MS_MAX } else { 500 }).await;
+        sleep_below(if task_rng().gen_bool(0.5) { PAUSE_MS_MAX } else { 500 }).await;
         Handle::current().resume(self.node.id());
     }
 
     async fn linger(self) {
-        if thread_rng().gen_bool(0.5) {
+        if task_rng().gen_bool(0.5) {
             self.pause().await;
         }
         self.kill_within(ZOMBIE_TIME_MAX).await;

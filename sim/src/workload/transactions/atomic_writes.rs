@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::Result;
 use bytes::Bytes;
 use client::{ProducerRecord, producer::DeliveryFuture};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{Offset, TopicPartition};
 use tokio::time::sleep;
 
@@ -15,7 +14,10 @@ use super::{
     producer::{Protocols, RecordedProducer, Transaction},
     sleep_below,
 };
-use crate::world::World;
+use crate::{
+    entity::{self, Rng, task_rng},
+    world::World,
+};
 
 /// The number of producers.
 pub(crate) const SLOTS: u32 = 3;
@@ -60,21 +62,21 @@ impl AtomicWrites {
         while !stop.is_stopped() {
             let mut transaction = producer.begin()?;
             self.write(&mut transaction).await;
-            if !healed.is_stopped() && thread_rng().gen_bool(0.02) {
+            if !healed.is_stopped() && task_rng().gen_bool(0.02) {
                 // The coordinator aborts the transaction before, while or after it goes on.
-                sleep(timeout.mul_f64(thread_rng().gen_range(0.8..1.6))).await;
+                sleep(timeout.mul_f64(task_rng().gen_range(0.8..1.6))).await;
                 self.write(&mut transaction).await;
             }
-            if thread_rng().gen_bool(0.7) {
+            if task_rng().gen_bool(0.7) {
                 transaction.commit().await?;
             } else {
-                if thread_rng().gen_bool(0.8) {
+                if task_rng().gen_bool(0.8) {
                     transaction.flush().await;
                 }
                 transaction.abort().await?;
             }
             // The next transaction often begins while the markers of this one are on their way.
-            if thread_rng().gen_bool(0.5) {
+            if task_rng().gen_bool(0.5) {
                 sleep_below(300).await;
             }
         }
@@ -82,20 +84,20 @@ impl AtomicWrites {
     }
 
     async fn write(&self, transaction: &mut Transaction<'_>) {
-        for _ in 0..thread_rng().gen_range(2..6) {
-            transaction.send(&self.plain[thread_rng().gen_range(0..self.plain.len())], None).await;
-            if thread_rng().gen_bool(0.3) {
+        for _ in 0..task_rng().gen_range(2..6) {
+            transaction.send(&self.plain[task_rng().gen_range(0..self.plain.len())], None).await;
+            if task_rng().gen_bool(0.3) {
                 sleep_below(80).await;
             }
         }
-        if let Some(to) = self.compacted.as_ref().filter(|_| thread_rng().gen_bool(0.6)) {
+        if let Some(to) = self.compacted.as_ref().filter(|_| task_rng().gen_bool(0.6)) {
             let key = random_key();
             let record = padded_record(to).with_key(key.clone());
             if let Some(delivery) = transaction.send_unrecorded(record).await {
-                tokio::spawn(self.clone().record_keyed_write(key, delivery));
+                entity::spawn(self.clone().record_keyed_write(key, delivery));
             }
         }
-        if let Some(to) = self.retained.as_ref().filter(|_| thread_rng().gen_bool(0.6)) {
+        if let Some(to) = self.retained.as_ref().filter(|_| task_rng().gen_bool(0.6)) {
             transaction.send_unrecorded(padded_record(to)).await;
         }
     }
@@ -109,12 +111,12 @@ impl AtomicWrites {
 
 /// A record that is large enough to fill segments soon.
 fn padded_record(to: &TopicPartition) -> ProducerRecord {
-    let value = Bytes::from(vec![b'.'; thread_rng().gen_range(1..200)]);
+    let value = Bytes::from(vec![b'.'; task_rng().gen_range(1..200)]);
     ProducerRecord::new(to.topic.clone(), value).with_partition(to.partition)
 }
 
 /// Low keys are the most frequent. Keys 0 and 1 equal those of the markers (KAFKA-14055).
 fn random_key() -> Bytes {
-    let number = thread_rng().gen_range(0..KEYS).pow(2) / KEYS;
+    let number = task_rng().gen_range(0..KEYS).pow(2) / KEYS;
     Bytes::copy_from_slice(&number.to_be_bytes())
 }

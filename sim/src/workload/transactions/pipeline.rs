@@ -9,7 +9,6 @@ use client::{
     OffsetReset, Offsets, Producer, ProducerOptions, ProducerRecord,
 };
 use jepsen::transactions::{Event, Group, Source};
-use madsim::rand::{Rng, seq::SliceRandom, thread_rng};
 use protocol::TopicPartition;
 use tokio::{
     task::JoinHandle,
@@ -22,6 +21,7 @@ use super::{
     sleep_below,
 };
 use crate::{
+    entity::{self, Rng, seq::SliceRandom, task_rng},
     history::{
         History,
         transactions::{decode, encode},
@@ -87,7 +87,7 @@ impl Pipeline {
             ..ProducerOptions::default()
         };
         let producer = Producer::new(cluster.clone(), options);
-        tokio::spawn(async move {
+        entity::spawn_as("input writer", async move {
             let mut pending = Vec::new();
             while !stop.is_stopped() {
                 for to in &input {
@@ -169,7 +169,7 @@ impl Pipeline {
                 self.transform(&world.history, record, &mut transaction).await;
             }
             // A rebalance may happen while the offsets are unsent, and while they are pending.
-            let is_disrupted = |chance| !healed.is_stopped() && thread_rng().gen_bool(chance);
+            let is_disrupted = |chance| !healed.is_stopped() && task_rng().gen_bool(chance);
             sleep_below(if is_disrupted(0.03) { 3_000 } else { 30 }).await;
             transaction.send_offsets(GROUP, consumer.group_metadata(), &consumer.positions()).await;
             sleep_below(if is_disrupted(0.03) { 3_000 } else { 30 }).await;
@@ -194,8 +194,8 @@ impl Pipeline {
     ) {
         let key = history.transactions(|log| log.key(&record.partition));
         let source = Source::new(GROUP, key, decode(record).value);
-        let count = thread_rng().gen_range(1..=2);
-        for to in self.output.choose_multiple(&mut thread_rng(), count) {
+        let count = task_rng().gen_range(1..=2);
+        for to in self.output.choose_multiple(&mut task_rng(), count) {
             transaction.send(to, Some(source)).await;
         }
     }
@@ -209,7 +209,7 @@ impl Pipeline {
             consumer: ConsumerOptions {
                 isolation: Isolation::ReadCommitted,
                 offset_reset: OffsetReset::Earliest,
-                poll_records_max: thread_rng().gen_range(3..30),
+                poll_records_max: task_rng().gen_range(3..30),
                 ..ConsumerOptions::default()
             },
             ..GroupOptions::new(GROUP_ID)

@@ -11,11 +11,11 @@ use client::{
     TransactionOptions, TransactionalProducer, producer::DeliveryFuture,
 };
 use jepsen::transactions::{Event, Group, Outcome, Source, TransactionNumber};
-use madsim::rand::{Rng, thread_rng};
 use protocol::{TopicPartition, TransactionProtocol};
 use tokio::time::sleep;
 
 use crate::{
+    entity::{Rng, task_rng},
     history::{
         History,
         transactions::{Session, encode},
@@ -43,8 +43,8 @@ impl Protocols {
     /// The options of a new instance, with a transaction timeout of a few seconds.
     pub(crate) fn options(self, transactional_id: &str) -> TransactionOptions {
         let mut options = TransactionOptions::new(transactional_id);
-        options.timeout = Duration::from_millis(thread_rng().gen_range(800..4_000));
-        if self == Self::OnlyV1 || self == Self::Mixed && thread_rng().gen_bool(0.5) {
+        options.timeout = Duration::from_millis(task_rng().gen_range(800..4_000));
+        if self == Self::OnlyV1 || self == Self::Mixed && task_rng().gen_bool(0.5) {
             options.protocol_max = TransactionProtocol::V1;
         }
         options.producer = ProducerOptions {

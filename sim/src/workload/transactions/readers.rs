@@ -14,7 +14,6 @@ use jepsen::{
     Process,
     transactions::{Event, Reader},
 };
-use madsim::rand::{Rng, thread_rng};
 use protocol::{
     BrokerId, ErrorCode, Offset, TopicPartition,
     api::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData},
@@ -23,6 +22,7 @@ use tokio::{task::JoinHandle, time::timeout};
 
 use super::sleep_below;
 use crate::{
+    entity::{self, Rng, task_rng},
     history::{History, transactions::decode},
     world::World,
 };
@@ -51,9 +51,16 @@ impl Readers {
         others: &[TopicPartition],
     ) -> Self {
         let fetchers = recorded.iter().chain(others);
-        let fetchers = fetchers
-            .map(|at| tokio::spawn(fetch_repeatedly(world.clone(), cluster.clone(), at.clone())));
-        let consumer = tokio::spawn(consume(world.clone(), cluster.clone(), recorded.to_vec()));
+        let fetchers = fetchers.map(|at| {
+            entity::spawn_as(
+                "fetcher",
+                fetch_repeatedly(world.clone(), cluster.clone(), at.clone()),
+            )
+        });
+        let consumer = entity::spawn_as(
+            "consumer",
+            consume(world.clone(), cluster.clone(), recorded.to_vec()),
+        );
         Self(fetchers.chain([consumer]).collect())
     }
 }
@@ -65,7 +72,7 @@ impl Drop for Readers {
 }
 
 async fn consume(world: World, cluster: Cluster, partitions: Vec<TopicPartition>) {
-    let mut consumer = read_committed(&cluster, thread_rng().gen_range(200..4_000));
+    let mut consumer = read_committed(&cluster, task_rng().gen_range(200..4_000));
     consumer.assign(partitions.iter().cloned());
     loop {
         let mut positions = BTreeMap::new();
@@ -74,7 +81,7 @@ async fn consume(world: World, cluster: Cluster, partitions: Vec<TopicPartition>
             consumer.seek(at, OffsetSpec::At(offset)).expect("the partition is assigned");
             positions.insert(at, offset);
         }
-        for _ in 0..thread_rng().gen_range(1..30) {
+        for _ in 0..task_rng().gen_range(1..30) {
             sleep_below(200).await;
             // A corrupt batch is an error, and so is an offset that a deposed leader lacks.
             let Ok(records) = consumer.poll(POLL_TIME_MAX).await else { break };
@@ -102,9 +109,9 @@ async fn fetch_repeatedly(world: World, cluster: Cluster, at: TopicPartition) {
     loop {
         sleep_below(150).await;
         // Any other broker may be a deposed leader.
-        let leader = world.cast.leader_of(&at).filter(|_| thread_rng().gen_bool(0.9));
+        let leader = world.cast.leader_of(&at).filter(|_| task_rng().gen_bool(0.9));
         let broker = leader.unwrap_or_else(|| world.any_broker().id());
-        let (from, bytes_max) = (random_offset(&world, &at), thread_rng().gen_range(1..3_000));
+        let (from, bytes_max) = (random_offset(&world, &at), task_rng().gen_range(1..3_000));
         if let Some(response) = fetch(&pool, broker, &at, from, bytes_max).await {
             world.observer.check_read_committed(&at, &response);
         }
@@ -143,8 +150,8 @@ async fn fetch(
 /// The last stable offset, at which a fetch waits; an offset just below it; or any earlier one.
 fn random_offset(world: &World, at: &TopicPartition) -> Offset {
     let Offset(end) = world.observer.last_stable_offset(at);
-    let distance_max = [0, end.min(20), end][thread_rng().gen_range(0..3)];
-    Offset(end - thread_rng().gen_range(0..=distance_max))
+    let distance_max = [0, end.min(20), end][task_rng().gen_range(0..3)];
+    Offset(end - task_rng().gen_range(0..=distance_max))
 }
 
 fn read_committed(cluster: &Cluster, partition_max_bytes: i32) -> Consumer {

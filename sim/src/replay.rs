@@ -1,0 +1,47 @@
+//! Loads a stored schedule and runs it.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{
+    nemesis::{FaultKind, moments::MOMENTS, operations::is_operation},
+    planted_bugs,
+    run::{Recording, record_scenario},
+    scenario,
+    schedule::{Schedule, Scheduler},
+};
+
+/// Reads a schedule from a JSON file.
+///
+/// # Errors
+/// The file cannot be read, or is no schedule.
+pub fn load(file: &Path) -> Result<Schedule> {
+    let read = || Ok::<_, anyhow::Error>(serde_json::from_str(&std::fs::read_to_string(file)?)?);
+    read().with_context(|| format!("reading the schedule {}", file.display()))
+}
+
+/// Runs a schedule. That of a recorded run gives the same run again.
+///
+/// # Errors
+/// The schedule names a scenario, bug, action or marker that this build lacks.
+pub fn replay(schedule: &Schedule) -> Result<Recording> {
+    let scenario = scenario::pick(Some(&schedule.scenario), schedule.seed)?;
+    let find =
+        |name: &String| planted_bugs::find(name).with_context(|| format!("unknown bug {name}"));
+    let bug = schedule.bug.as_ref().map(find).transpose()?.map(|planted| planted.bug);
+    for event in schedule.periods.iter().flat_map(|period| &period.events) {
+        let action = &event.action;
+        ensure!(
+            FaultKind::named(action).is_some() || is_operation(action),
+            "unknown action {action}"
+        );
+        if let Some(marker) = &event.when {
+            ensure!(
+                MOMENTS.contains(&marker.as_str()),
+                "no fault can wait for {marker:?}; the markers are {MOMENTS:?}"
+            );
+        }
+    }
+    Ok(record_scenario(scenario, bug, Scheduler::replaying(schedule)))
+}

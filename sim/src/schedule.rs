@@ -1,0 +1,210 @@
+//! A run's schedule: its faults, operations and optional clients, as data.
+//!
+//! A run of a seed draws its schedule and then follows it. A replay follows a stored one, which may
+//! have been shrunk or edited. All else, such as the cluster and its latencies, comes from the seed.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use protocol::BrokerId;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::entity::{Entity, Stream, draw_seed};
+
+/// Everything that determines a run of a given build.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Schedule {
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The seed of all streams but those of the events.
+    pub seed: u64,
+    /// The seed of the order in which tasks run. A run of a seed uses that seed.
+    pub task_order: u64,
+    /// The name of the planted bug.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    /// Whether only the client history is checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub blind: bool,
+    /// The optional clients that run.
+    pub clients: Vec<String>,
+    /// The scenario's periods of random faults, in order. A directed scenario has none.
+    pub periods: Vec<Period>,
+}
+
+/// A period of random faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Period {
+    /// Its length.
+    pub duration_ms: u32,
+    /// Its faults and operations.
+    pub events: Vec<Event>,
+}
+
+/// A fault or an operation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Event {
+    /// When it is due, from the start of its period.
+    pub at_ms: u32,
+    /// The name of the fault or the operation.
+    pub action: String,
+    /// The target of a fault. Without one, the stream picks it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<i32>,
+    /// A coverage marker. The fault waits for it, and hits the node that reaches it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<String>,
+    /// The seed of the event's own choices, such as its duration.
+    pub stream: u64,
+    /// Whether it started in the recorded run. The fault budget refuses some. A replay ignores this.
+    #[serde(default)]
+    pub started: bool,
+}
+
+impl Event {
+    /// An event with a fresh stream.
+    pub(crate) fn new(at: Duration, action: impl Into<String>) -> Self {
+        Self { at_ms: millis(at), action: action.into(), stream: draw_seed(), ..Self::default() }
+    }
+}
+
+impl Schedule {
+    /// The events that started in the recorded run.
+    pub fn started(&self) -> impl Iterator<Item = &Event> {
+        self.periods.iter().flat_map(|period| &period.events).filter(|event| event.started)
+    }
+}
+
+fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+/// The schedule of the run in progress. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scheduler(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The schedule to follow, in a replay.
+    stored: Option<Schedule>,
+    /// The schedule as it has run so far.
+    recorded: Schedule,
+}
+
+impl Scheduler {
+    /// Draws a schedule. `header` has no clients or periods yet.
+    pub(crate) fn drawing(header: Schedule) -> Self {
+        Self(Arc::new(Mutex::new(State { stored: None, recorded: header })))
+    }
+
+    /// Follows a stored schedule.
+    pub(crate) fn replaying(stored: &Schedule) -> Self {
+        let recorded = Schedule { clients: Vec::new(), periods: Vec::new(), ..stored.clone() };
+        Self(Arc::new(Mutex::new(State { stored: Some(stored.clone()), recorded })))
+    }
+
+    pub(crate) fn recorded(&self) -> Schedule {
+        self.state().recorded.clone()
+    }
+
+    /// Whether an optional client runs. `is_drawn` is the seed's choice, which a replay overrides.
+    pub(crate) fn has_client(&self, name: &str, is_drawn: bool) -> bool {
+        let mut state = self.state();
+        let is_listed = |stored: &Schedule| stored.clients.iter().any(|client| client == name);
+        let runs = state.stored.as_ref().map_or(is_drawn, is_listed);
+        state.recorded.clients.extend(runs.then(|| name.to_owned()));
+        runs
+    }
+
+    /// Starts the next period now. Unless this is a replay, `draw` gives its events.
+    pub(crate) fn begin_period(
+        &self,
+        duration: Duration,
+        draw: impl FnOnce() -> Vec<Event>,
+    ) -> CurrentPeriod {
+        let mut state = self.state();
+        let (index, duration_ms) = (state.recorded.periods.len(), millis(duration));
+        let mut period = match &state.stored {
+            None => Period { duration_ms, events: Entity::named("schedule").enter(draw) },
+            Some(stored) => {
+                let unreached = || Period { duration_ms, events: Vec::new() };
+                stored.periods.get(index).cloned().unwrap_or_else(unreached)
+            }
+        };
+        period.events.sort_by_key(|event| event.at_ms);
+        period.events.iter_mut().for_each(|event| event.started = false);
+        state.recorded.periods.push(period.clone());
+        CurrentPeriod { scheduler: self.clone(), index, start: Instant::now(), period }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A period that has started.
+#[derive(Debug)]
+pub(crate) struct CurrentPeriod {
+    scheduler: Scheduler,
+    index: usize,
+    start: Instant,
+    period: Period,
+}
+
+impl CurrentPeriod {
+    pub(crate) fn end(&self) -> Instant {
+        self.after(self.period.duration_ms)
+    }
+
+    /// The events whose action `parse` accepts, in order.
+    pub(crate) fn events<A>(&self, parse: impl Fn(&str) -> Option<A>) -> Vec<(A, DueEvent)> {
+        let due = |(position, event): (usize, &Event)| {
+            let due = DueEvent {
+                at: self.after(event.at_ms),
+                event: event.clone(),
+                scheduler: self.scheduler.clone(),
+                position: (self.index, position),
+            };
+            Some((parse(&event.action)?, due))
+        };
+        self.period.events.iter().enumerate().filter_map(due).collect()
+    }
+
+    fn after(&self, millis: u32) -> Instant {
+        self.start + Duration::from_millis(millis.into())
+    }
+}
+
+/// An event of the current period.
+#[derive(Clone, Debug)]
+pub(crate) struct DueEvent {
+    pub(crate) at: Instant,
+    pub(crate) event: Event,
+    scheduler: Scheduler,
+    /// The index of its period, and its index there.
+    position: (usize, usize),
+}
+
+impl DueEvent {
+    /// The entity to run the event as.
+    pub(crate) fn entity(&self) -> Entity {
+        Entity::new("operator", Stream::new(self.event.stream))
+    }
+
+    /// Records that the event has started, with this target.
+    pub(crate) fn mark_started(&self, node: Option<BrokerId>) {
+        let (period, position) = self.position;
+        let mut state = self.scheduler.state();
+        let event = &mut state.recorded.periods[period].events[position];
+        (event.started, event.node) = (true, node.map(|node| node.0));
+    }
+}
