@@ -2,7 +2,12 @@
 //! planted bugs are detected.
 
 mod campaign;
+mod corpus;
+mod mutants;
+mod options;
+mod parallel;
 mod planted_bugs;
+mod rules;
 mod seed_run;
 
 use crate::project::Project;
@@ -26,8 +31,11 @@ const TRANSACTIONS: &str = "transactions";
 const SCALE_TIME_MAX: Duration = Duration::from_secs(900);
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let request = Request::parse(arguments)?;
     let project = Project::locate()?;
+    if let Some((_, rest)) = arguments.split_first().filter(|(first, _)| *first == "mutants") {
+        return mutants::run(&project, &Toolchain::prepare(&project)?, rest);
+    }
+    let request = Request::parse(arguments)?;
     let toolchain = Toolchain::prepare(&project)?;
     if !build(&toolchain).status().context("running cargo build")?.success() {
         bail!("failed to build the simulator");

@@ -1,0 +1,63 @@
+//! The runs that stand for the whole simulator in coverage reports and in mutation testing.
+
+use anyhow::{Context, Result, ensure};
+use std::path::Path;
+use std::process::Command;
+
+/// The number of seeds of a directed scenario. Its seed varies only the timing.
+const DIRECTED_SEEDS: u64 = 2;
+
+/// Scenarios that measure costs, and reach no further state.
+const EXCLUDED: [&str; 2] = ["failover_with_30_brokers", "failover_with_100_brokers"];
+
+/// One run of the simulator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Run {
+    pub(crate) scenario: String,
+    pub(crate) seed: u64,
+}
+
+impl Run {
+    pub(crate) fn is_swarm(&self) -> bool {
+        self.scenario.contains("swarm")
+    }
+
+    pub(crate) fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.args(["--scenario", &self.scenario, "--seed", &self.seed.to_string()]);
+        command
+    }
+}
+
+impl std::fmt::Display for Run {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "--scenario {} --seed {}", self.scenario, self.seed)
+    }
+}
+
+/// Every scenario, from seed 1 on. A swarm with all faults gets `swarm_seeds` seeds, and another
+/// swarm a quarter of that.
+pub(crate) fn runs(program: &Path, swarm_seeds: u64) -> Result<Vec<Run>> {
+    let mut runs = Vec::new();
+    for scenario in
+        lines_of(program, "list")?.into_iter().filter(|name| !EXCLUDED.contains(&name.as_str()))
+    {
+        let seeds = match scenario.contains("swarm") {
+            true if scenario.ends_with("all_faults") => swarm_seeds,
+            true => swarm_seeds.div_ceil(4),
+            false => DIRECTED_SEEDS,
+        };
+        runs.extend((1..=seeds).map(|seed| Run { scenario: scenario.clone(), seed }));
+    }
+    Ok(runs)
+}
+
+/// The output of a listing command of the simulator.
+pub(crate) fn lines_of(program: &Path, command: &str) -> Result<Vec<String>> {
+    let output = Command::new(program)
+        .arg(command)
+        .output()
+        .with_context(|| format!("running `sim {command}`"))?;
+    ensure!(output.status.success(), "`sim {command}` failed");
+    Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
+}
