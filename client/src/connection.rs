@@ -452,7 +452,8 @@ impl Connection {
 pub(crate) fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        // A broker refuses the `+` of a version with build metadata (KIP-511).
+        client_software_version: env!("CARGO_PKG_VERSION").replace('+', "-"),
         ..ApiVersionsRequest::default()
     }
 }

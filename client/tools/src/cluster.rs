@@ -163,7 +163,7 @@ async fn api_versions(cluster: &Connected) -> Result<ApiVersionsResponse, client
 fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").replace('+', "-"),
         ..ApiVersionsRequest::default()
     }
 }

@@ -103,7 +103,7 @@ async fn api_versions(
     let request = ApiVersionsRequest {
         // A node reports its version only to this client name.
         client_software_name: "ottla".into(),
-        client_software_version: build_info::VERSION.into(),
+        client_software_version: build_info::VERSION.replace('+', "-"),
         ..ApiVersionsRequest::default()
     };
     Some(source.peers.call(kind, at?, &request).await)
