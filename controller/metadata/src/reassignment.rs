@@ -54,6 +54,7 @@ impl Reassignment<'_> {
     /// - the target has as many replicas in the ISR as the original replicas have, and as many in ISR
     ///   and ELR together, unless all of its replicas are;
     /// - a partition that meets the minimum ISR still meets it afterwards;
+    /// - a target that adds no replica keeps as many copies as a cancellation would have to;
     /// - as in Kafka, a smaller target is entirely in the ISR.
     pub(crate) fn complete(&self) -> Option<PartitionChangeRecord> {
         let before = self.partition;
@@ -66,10 +67,12 @@ impl Reassignment<'_> {
         let complete = |ids: &[BrokerId]| count(ids, |id| self.has_committed_records(*id));
         let min_isr = effective_min_insync_replicas(self.config.min_insync_replicas, target.len());
         let has_min_isr = before.isr.len() >= before.effective_min_insync_replicas(self.config);
+        let adds_replica = target.iter().any(|id| !original.contains(id));
         let is_safe = target.iter().all(|id| original.contains(id) || before.isr.contains(id))
             && in_sync(&target) >= in_sync(&original).min(target.len())
             && complete(&target) >= complete(&original).min(target.len())
             && (in_sync(&target) >= min_isr || !has_min_isr)
+            && (adds_replica || complete(&target) >= complete(&before.replicas).min(min_isr))
             && (target.len() >= original.len() || in_sync(&target) == target.len());
         if !is_safe && !bug!(ReassignmentCompletesEarly) {
             return None;

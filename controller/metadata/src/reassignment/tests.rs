@@ -205,6 +205,17 @@ fn new_target_drops_an_unfinished_replica_and_keeps_one_in_sync() {
     assert_eq!(state(&cluster), "12 + -, 1, 12/");
 }
 
+#[test]
+fn return_to_the_original_replicas_waits_like_a_cancellation() {
+    let mut cluster = moving(&[1, 2], &[3, 4], "2");
+    cluster.propose_isr("t", &[1, 3]);
+    cluster.fence(3);
+    cluster.reassign("t", Some(&[1, 2])).unwrap();
+    assert_eq!(state(&cluster), "123 +3 -3, 1, 1/3");
+    cluster.propose_isr("t", &[1, 2]);
+    assert_eq!(state(&cluster), "12 + -, 1, 12/");
+}
+
 /// The first replaced disk is reported while the partition still has a leader.
 #[test]
 fn replica_with_records_is_elected_before_two_emptied_ones() {
