@@ -61,8 +61,16 @@ impl ConsumerGroup {
         let subscription = self.check_protocols(request);
         let subscription = subscription.map_err(|code| error(code, &request.member_id))?;
         let is_new = request.member_id.as_str().is_empty();
-        if is_new && instance.is_none() && context.api_version >= 4 {
+        let claims_partitions =
+            subscription.owned_partitions.iter().any(|topic| !topic.partitions.is_empty());
+        // A new member that claims partitions joins at once, or the next check would refuse its id.
+        if is_new && instance.is_none() && context.api_version >= 4 && !claims_partitions {
             return Err(error(ErrorCode::MemberIdRequired, &context.new_member_id()));
+        }
+        // A removed member must learn that it has lost its partitions. If it rejoined under its old
+        // id, it could commit their offsets in its new generation, over those of their new owners.
+        if !is_new && claims_partitions {
+            self.member(&request.member_id, instance).map_err(rejected)?;
         }
         let sender = self.resolve_classic_member(context, request).map_err(rejected)?;
         let changes_protocol = sender.replaces.is_some() && sender.member.classic().is_none();
