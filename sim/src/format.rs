@@ -3,7 +3,7 @@
 use broker::{Env, FormatMode, InitialControllers, config::BrokerConfig, format_node};
 
 /// The id of every simulated cluster.
-const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
+pub(crate) const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 /// Formats the directories that are not formatted yet: on a new node, after an interrupted format,
 /// or on a replaced disk.

@@ -36,10 +36,13 @@ thread_local! {
 /// must be created inside the simulation.
 #[must_use]
 pub fn listener() -> Dispatch {
-    // Off by default, since injected faults cause many warnings.
-    let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
-    let printer = layer().with_writer(stderr).without_time().with_ansi(false);
     let truncation_filter = Targets::new().with_target(TRUNCATION_TARGET, LevelFilter::INFO);
+    // Printing is off by default, since injected faults cause many warnings. A filter for the whole
+    // subscriber then also turns off the span that the executor enters at every poll.
+    let Ok(filter) = std::env::var("RUST_LOG") else {
+        return Dispatch::new(registry().with(CaptureLayer).with(truncation_filter));
+    };
+    let printer = layer().with_writer(stderr).without_time().with_ansi(false);
     let task_spans = Targets::new().with_target("madsim", LevelFilter::ERROR);
     let meter = filter.contains(cpu::REPORT_TARGET).then(|| CpuLayer.with_filter(task_spans));
     let subscriber = registry()

@@ -45,6 +45,9 @@ properties! {
     SAFE_TRUNCATION: "safe-truncation" = "L11",
     /// Offsets and producer sequences in a log are in order, with no gaps but those of compaction.
     LOG_ORDER: "log-order" = "L12",
+    /// A leader acknowledges a batch only in the epoch of its append. With `flush.messages=1`, no
+    /// replica acknowledges a record before it has synced it, be it by a response or by a fetch.
+    VALID_ACKNOWLEDGEMENT: "valid-acknowledgement" = "valid-acknowledgement",
 
     // Controller quorum
     /// At most one controller is active in a term, and none after one of a later term.
@@ -164,6 +167,8 @@ properties! {
     RECREATED_TOPIC_IS_CLEAN: "recreated-topic-is-clean" = "recreated topic",
     /// The balancer moves nothing in an even cluster, during a restart, or during a large outage.
     BALANCER_RESTRAINT: "balancer-restraint" = "balancer-restraint",
+    /// A response, and the state after it, are those that the protocol prescribes.
+    PROTOCOL_CONFORMANCE: "protocol-conformance" = "protocol-conformance",
     /// A throttled client finishes at about the rate of its quota.
     QUOTA_RATE: "quota-rate" = "quota-rate",
 }

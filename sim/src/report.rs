@@ -172,7 +172,7 @@ mod tests {
             ">writer 1<",
             ">orders-0<",
             "leader, epoch 0",
-            ", ISR 1 2<",
+            ", ISR 1 2: ",
             "down",
             "&#60;script&#62;",
             "a &#38;&#38; b",

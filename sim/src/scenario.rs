@@ -6,6 +6,7 @@ mod balancing;
 mod client_library;
 mod cluster;
 mod compaction;
+mod conformance;
 mod coordinators;
 mod credentials;
 mod damaged_store;
@@ -56,6 +57,10 @@ mod zero_copy;
 
 use anyhow::{Context, Result, bail};
 
+use self::conformance::{
+    classic_groups, consumer_groups, controller, group_migration, group_offsets, leader, log,
+    log_reports, transaction_coordinator,
+};
 pub use crate::run::Scenario;
 use crate::{cluster_spec::ClusterSpec, deprecated};
 
@@ -211,6 +216,7 @@ scenarios! {
     REASSIGNMENTS on (reassignment::five_brokers) {
         reassignment::reassignment_survives_a_crash_at_any_stage,
         reassignment::cancellation_waits_for_the_original_replicas,
+        reassignment::return_to_the_original_replicas_keeps_two_copies,
         reassignment::removed_replica_is_deleted_and_can_return,
         reassignment::single_replica_stays_writable_while_it_moves,
         reassignment::moved_records_survive_power_loss_at_completion,
@@ -289,6 +295,26 @@ scenarios! {
     }
     SECURED_FAILURE_DETECTION on (|| failure_detection::combined_nodes().with_security()) {
         secured::unresponsive_secured_broker_is_replaced_within_3_s,
+    }
+    CONFORMANCE on (conformance::single_node) {
+        classic_groups::classic_groups_conform,
+        consumer_groups::consumer_groups_conform,
+        group_migration::group_migration_conforms,
+        group_offsets::group_offsets_conform,
+        log::log_conforms_to_model,
+    }
+    OFFSET_EXPIRY_CONFORMANCE on (conformance::with_short_lived_offsets) {
+        group_offsets::offset_expiry_conforms,
+    }
+    TRANSACTION_CONFORMANCE on (conformance::with_short_lived_producers) {
+        transaction_coordinator::transaction_coordinator_conforms,
+    }
+    SCRIPTED_BROKERS on (conformance::for_scripted_brokers) {
+        controller::controller_conforms_to_model,
+        leader::leader_conforms,
+    }
+    RECOVERY_CONFORMANCE on (conformance::for_recovery) {
+        log_reports::log_reports_conform_to_model,
     }
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
         late_requests::late_produce_opens_no_transaction,
@@ -411,9 +437,21 @@ const SECURITY_CAMPAIGN: &str = "security";
 
 const SECURITY_SWARMS: &[&[Scenario]] = &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY];
 
+/// The name that lets the seed pick among the conformance scenarios.
+const CONFORMANCE_CAMPAIGN: &str = "conformance";
+
+const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
+    CONFORMANCE,
+    OFFSET_EXPIRY_CONFORMANCE,
+    TRANSACTION_CONFORMANCE,
+    SCRIPTED_BROKERS,
+    RECOVERY_CONFORMANCE,
+];
+
 /// Returns the named scenario. Without a name the seed picks one, and half of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
-/// with `operations` a swarm with operations, and with `security` one on a secured cluster.
+/// with `operations` a swarm with operations, with `security` one on a secured cluster, and with
+/// `conformance` a conformance scenario.
 ///
 /// # Errors
 /// No scenario has that name.
@@ -432,6 +470,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         }
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
+        (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),
         (Some(name), _) => name,
     };
     let name = deprecated::current_scenario_name(name);

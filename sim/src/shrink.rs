@@ -178,7 +178,7 @@ mod tests {
         let event = |n: u32| Event {
             at_ms: n * 1_000,
             action: n.to_string(),
-            started: n % 4 != 0,
+            started: !n.is_multiple_of(4),
             ..Event::default()
         };
         Schedule {

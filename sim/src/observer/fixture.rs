@@ -623,6 +623,18 @@ impl Fixture {
         self.emit(leader, &event)
     }
 
+    /// Acknowledges an append of this leader epoch with acks=1.
+    pub(crate) fn acknowledge_alone(&mut self, leader: i32, end: i64, epoch: i32) -> &mut Self {
+        let event = Event::Acknowledged {
+            end: Offset(end),
+            acks: Acks::Leader,
+            leader_epoch: LeaderEpoch(epoch),
+            isr: &BTreeSet::new(),
+            min_insync_replicas: 2,
+        };
+        self.emit(leader, &event)
+    }
+
     pub(crate) fn serve(&mut self, broker: i32, from: i64, up_to: i64) -> &mut Self {
         let leader_epoch = self.epoch(broker);
         let (from, up_to) = (Offset(from), Offset(up_to));

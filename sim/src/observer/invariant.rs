@@ -2,6 +2,7 @@
 
 pub(super) mod acked_change;
 pub(super) mod acked_durable;
+pub(super) mod acknowledgement;
 pub(super) mod compaction;
 pub(super) mod election_safety;
 pub(super) mod epoch_unique;
@@ -190,6 +191,7 @@ pub(crate) const EVENT_CHECKS: &[EventCheck] = &[
     retention::check,
     compaction::check,
     no_uncommitted_read::check,
+    acknowledgement::check,
 ];
 
 /// The checks that run whenever a partition's state may have changed.

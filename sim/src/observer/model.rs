@@ -209,7 +209,16 @@ impl Model {
     ) -> CheckResult {
         let partition_id = PartitionId { topic: id.topic, partition: id.partition };
         if let Event::FollowerFetched { follower, broker_epoch, fetch_offset } = *event {
-            // A fast path for the most frequent event, which has no checks of its own.
+            // A fast path for the most frequent event, which has one check.
+            let fetcher = (follower, broker_epoch);
+            invariant::acknowledgement::check_fetch(
+                self,
+                partition_id,
+                id.broker,
+                fetcher,
+                fetch_offset,
+            )
+            .map_err(|finding| self.violation(finding, Some(partition_id)))?;
             let replicas =
                 self.partitions.get_mut(&partition_id).map(|partition| &mut partition.replicas);
             let leader = replicas.and_then(|replicas| replicas.get_mut(&id.broker));

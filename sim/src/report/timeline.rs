@@ -127,7 +127,8 @@ impl Timeline {
                 }
             }
             Change::ActiveController(active) => {
-                self.nodes.values_mut().for_each(|node| node.controller.close(at));
+                let others = self.nodes.iter_mut().filter(|(id, _)| *id != active);
+                others.for_each(|(_, node)| node.controller.close(at));
                 let track = &mut self.nodes.entry(*active).or_default().controller;
                 track.set(at, "controller", "active controller".to_owned());
             }

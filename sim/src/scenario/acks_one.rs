@@ -6,6 +6,7 @@ use protocol::{LeaderEpoch, Offset};
 use super::partition_fixture::{AckedRecord, PartitionFixture, by_offset, sleep_up_to};
 use crate::{
     entity::{Rng, task_rng},
+    logs,
     machine::Machine,
     net::SLOWNESS_MAX,
     workload::Flush,
@@ -73,6 +74,10 @@ pub(super) async fn acks_1_loss_begins_at_next_leader_epoch(world: World) -> Res
             lost += usize::from(present.is_none());
         }
     }
+    ensure!(
+        !logs::has_loss_warning(&fixture.partition),
+        "a broker warns of lost committed records"
+    );
     world.trace.note(format_args!("lost: {lost} of {count} records acknowledged with acks=1"));
     fixture.expect_acked_records().await
 }

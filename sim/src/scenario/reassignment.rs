@@ -102,6 +102,35 @@ pub(super) async fn cancellation_waits_for_the_original_replicas(world: World) -
     expect_no_other_copies(&world, &at)
 }
 
+/// An adding replica has one of the two copies of the committed records when the original replicas
+/// become the target again. It stays until they have two copies themselves.
+pub(super) async fn return_to_the_original_replicas_keeps_two_copies(world: World) -> Result<()> {
+    let topic = topic(Flush::Sometime).replication_factor(2);
+    let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
+    let at = fixture.partition.clone();
+    let (original, others) = replicas_and_others(&world, &at)?;
+    let (stuck, added) = (world.machine(others[0]), world.machine(others[1]));
+    let _cut = world.isolate_from(stuck, world.brokers().filter(|it| it.id() != stuck.id()));
+    reassign(&world, &at, Some(&others[..2])).await??;
+    world.wait_for_isr_size(&at, 3).await?;
+    crash(world.machine(original[1]));
+    world.wait_for_isr_size(&at, 2).await?;
+    fixture.write(30).await?;
+    crash(added);
+    world.wait_for_isr_size(&at, 1).await?;
+
+    reassign(&world, &at, Some(&original)).await??;
+    let eligible = state(&world, &at).context("no such partition")?.elr;
+    ensure!(eligible == [added.id()], "the eligible replicas are {eligible:?}");
+    world.machine(original[1]).start();
+    wait_until_on(&world, &at, &original).await?;
+    added.start();
+    added.wait_until_serving().await?;
+    fixture.write(30).await?;
+    fixture.expect_acked_records().await?;
+    expect_no_other_copies(&world, &at)
+}
+
 /// One replica is removed while its broker is down. Another is removed and added again at once,
 /// possibly before its broker has seen the removal.
 pub(super) async fn removed_replica_is_deleted_and_can_return(world: World) -> Result<()> {

@@ -269,14 +269,14 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
 }
 
 /// A random controller, and the others.
-fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
+pub(super) fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
     let mut controllers: Vec<_> = world.controllers().cloned().collect();
     controllers.shuffle(&mut task_rng());
     (controllers.remove(0), controllers)
 }
 
 /// Repeats the recovery until the brokers have noticed that no controller is active.
-async fn recover(machine: &Machine, options: RecoverOptions) -> Result<()> {
+pub(super) async fn recover(machine: &Machine, options: RecoverOptions) -> Result<()> {
     Box::pin(repeat("the recovery", || machine.recover_quorum(options.clone()))).await
 }
 

@@ -2,6 +2,7 @@
 #![cfg(madsim)]
 
 mod history_checker;
+mod schedules;
 
 use std::process::{Command, Output};
 
