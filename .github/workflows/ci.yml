@@ -1,4 +1,4 @@
-# All logic is in `.ci/run`, so that any machine can run the same CI.
+# All logic is in `.ci/run` and `cargo xtask`, so that any machine can run the same CI.
 name: CI
 on:
   push:
@@ -24,7 +24,30 @@ jobs:
             ~/.cache/ottla-ci/target/*
             !~/.cache/ottla-ci/target/clusters
             !~/.cache/ottla-ci/target/nodes
+            !~/.cache/ottla-ci/target/sim-failures
             !~/.cache/ottla-ci/target/xtask-logs
           key: build-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-${{ github.run_id }}
           restore-keys: build-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}-
       - run: bash .ci/run ${{ github.event_name == 'schedule' && '--full' || '' }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: sim-failures
+          path: ~/.cache/ottla-ci/target/sim-failures
+          if-no-files-found: ignore
+
+  # The job above repeats the same seeds. This one draws new ones every night.
+  fresh-seeds:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    env:
+      CARGO_INCREMENTAL: "0"
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo xtask sim fresh --minutes 120
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: sim-failures-of-fresh-seeds
+          path: target/sim-failures

@@ -81,6 +81,17 @@ cargo xtask COMMAND
       [--history FILE]     write the clients' history in Jepsen's format; for one seed
   sim list                 list the scenarios
   sim bugs                 enable each planted bug in turn, and report how soon it is detected
+  sim fresh [--minutes N]  run seeds that were never used, and shrink the failures
+  sim replay FILE          run the schedule that a failure has stored
+  sim shrink FILE [--seconds N]
+                           reduce that schedule to the faults that the failure needs
+  sim shrink-bugs [--seconds N]
+                           shrink a failure of each of ten planted bugs, and report the sizes
+  sim coverage [--swarm-seeds N] [--no-lines]
+                           list the markers and the lines of the state machines that a campaign
+                           never reaches
+  sim mutants [--sample N] [--minutes N] [--only ID,..]
+                           report which of 100 mutants the simulator and the unit tests kill
   jepsen [--time SECONDS] [--nemesis FAULT,..] [--kafka] [OPTION..]
                            check a real three-node cluster under faults; `jepsen --help` lists the
                            faults and the options

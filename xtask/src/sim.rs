@@ -1,14 +1,19 @@
-//! `cargo xtask sim`: runs simulator seeds on all cores, one process per seed, and checks that
-//! planted bugs are detected.
+//! `cargo xtask sim`: runs simulator seeds on all cores, one process per seed. Its subcommands
+//! shrink failures, and measure how well the simulator finds bugs.
 
 mod campaign;
 mod corpus;
+pub(crate) mod coverage;
+mod fresh;
 mod mutants;
 mod options;
+pub(crate) mod outside_crate;
 mod parallel;
 mod planted_bugs;
+pub(crate) mod regressions;
 mod rules;
 mod seed_run;
+mod shrink;
 
 use crate::project::Project;
 use crate::step::{Level, Outcome, StepContext};
@@ -27,26 +32,40 @@ const CLIENT_LIBRARY: &str = "client_survives_kills_and_power_loss";
 /// The name that lets each seed select a scenario of transactions.
 const TRANSACTIONS: &str = "transactions";
 
+/// The variable that tells the simulator where to write the reports of failures.
+const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
+
 /// A run of a large cluster that takes longer is considered hung.
 const SCALE_TIME_MAX: Duration = Duration::from_secs(900);
 
 pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
     let project = Project::locate()?;
-    if let Some((_, rest)) = arguments.split_first().filter(|(first, _)| *first == "mutants") {
-        return mutants::run(&project, &Toolchain::prepare(&project)?, rest);
+    let (first, rest) =
+        arguments.split_first().map_or(("", arguments), |(it, rest)| (it.as_str(), rest));
+    match first {
+        "coverage" => coverage::run(&project, rest),
+        "fresh" => fresh::run(&project, rest),
+        "mutants" => mutants::run(&project, rest),
+        "replay" | "shrink" => {
+            let mut command = Command::new(built_program(&project)?);
+            let status = command.args(arguments).env(REPORTS_VARIABLE, reports(&project)).status();
+            let code = status.context("starting the simulator")?.code();
+            Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1).into())
+        }
+        "shrink-bugs" => shrink::planted_bugs(&project, rest),
+        _ => run_seeds(&project, Request::parse(arguments)?),
     }
-    let request = Request::parse(arguments)?;
-    let toolchain = Toolchain::prepare(&project)?;
-    if !build(&toolchain).status().context("running cargo build")?.success() {
-        bail!("failed to build the simulator");
-    }
-    let (program, logs) = (program(&project), logs(&project));
+}
+
+fn run_seeds(project: &Project, request: Request) -> Result<ExitCode> {
+    let program = built_program(project)?;
     match request {
         Request::List => run_in_foreground(Command::new(program).arg("list")),
-        Request::Bugs => planted_bugs::check_all(&program, &logs),
+        Request::Bugs => planted_bugs::check_all(project),
         Request::One(seed, options) => {
-            let code =
-                run_in_foreground(options.command(&program, seed).env("RUST_BACKTRACE", "1"))?;
+            let mut command = options.command(&program, seed);
+            command.env("RUST_BACKTRACE", "1").env(REPORTS_VARIABLE, reports(project));
+            let code = run_in_foreground(&mut command)?;
             if code != ExitCode::SUCCESS {
                 println!("{}", options.reproduce(seed));
             }
@@ -57,7 +76,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
                 Some(_) => Until::FirstViolation,
                 None => Until::LastSeed,
             };
-            let campaign = Campaign::new(&program, &logs, options)?;
+            let campaign = Campaign::new(project, options)?;
             let report = campaign.run(seeds, until)?;
             print_report(&campaign, &report);
             Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -66,7 +85,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
 }
 
 fn print_report(campaign: &Campaign, report: &Report) {
-    for failure in failures(campaign, report) {
+    for failure in campaign.failures(report) {
         println!("{failure}\n");
     }
     println!(
@@ -81,13 +100,6 @@ fn print_report(campaign: &Campaign, report: &Report) {
         let count = report.late_end_txn_anomalies;
         println!("{count} anomalies in transaction protocol 1 were traced to a late EndTxn");
     }
-}
-
-fn failures(campaign: &Campaign, report: &Report) -> Vec<String> {
-    let failure = |(seed, violation): &(u64, seed_run::Violation)| {
-        format!("seed {seed}: {violation}\n{}", campaign.reproduce(*seed))
-    };
-    report.violations.iter().map(failure).collect()
 }
 
 /// A step of `cargo xtask test`: each seed runs the scenario that it selects.
@@ -124,8 +136,7 @@ pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome>
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
 pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
-    let (program, logs) = (program(stage.project), logs(stage.project));
-    let bugs = planted_bugs::list(&program)?;
+    let bugs = planted_bugs::list(stage.project)?;
     let names = match stage.level {
         Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
         Level::Quick | Level::Standard => planted_bugs::QUICK_BUGS.to_vec(),
@@ -134,7 +145,7 @@ pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome>
     for &name in &names {
         let bug = bugs.iter().find(|bug| bug.name == name);
         let bug = bug.with_context(|| format!("`sim bugs` does not list {name}"))?;
-        let detection = planted_bugs::detect(&program, &logs, bug)?;
+        let detection = planted_bugs::detect(stage.project, bug)?;
         stage.log.note(&format!("{detection:?}"))?;
         if !detection.is_detected() {
             undetected.push(name);
@@ -165,9 +176,9 @@ fn check(
 ) -> Result<Outcome> {
     stage.build(build(stage.toolchain).arg("--quiet"))?;
     let options = RunOptions { scenario: scenario.map(str::to_owned), ..RunOptions::default() };
-    let campaign = Campaign::new(&program(stage.project), &logs(stage.project), options)?;
+    let campaign = Campaign::new(stage.project, options)?;
     let report = campaign.run(seeds, Until::LastSeed)?;
-    for failure in failures(&campaign, &report) {
+    for failure in campaign.failures(&report) {
         stage.log.note(&failure)?;
     }
     if !report.violations.is_empty() {
@@ -245,8 +256,18 @@ pub(crate) fn program(project: &Project) -> PathBuf {
     project.target.join("sim/sim/sim")
 }
 
-fn logs(project: &Project) -> PathBuf {
-    project.target.join("xtask-logs")
+/// Builds the simulator, and returns its path.
+fn built_program(project: &Project) -> Result<PathBuf> {
+    if !build(&Toolchain::prepare(project)?).status().context("running cargo build")?.success() {
+        bail!("failed to build the simulator");
+    }
+    Ok(program(project))
+}
+
+/// The directory for the schedules and timelines of failures.
+fn reports(project: &Project) -> PathBuf {
+    let default = || project.target.join("sim-failures");
+    std::env::var_os(REPORTS_VARIABLE).map_or_else(default, PathBuf::from)
 }
 
 fn run_in_foreground(command: &mut Command) -> Result<ExitCode> {

@@ -88,7 +88,7 @@ impl StepContext<'_> {
             }
             // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
             BuildMode::Simulation => command
-                .args(["--package", "sim", "--", "-D", "warnings"])
+                .args(["--package", "sim", "--package", "billing", "--", "-D", "warnings"])
                 .args(["-A", "clippy::disallowed_methods"]),
         };
         command

@@ -33,8 +33,11 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
     Step { name: "simulation: transactions", level: Quick, run: sim::check_transactions },
+    Step { name: "simulation: regression seeds", level: Quick, run: sim::regressions::check },
     Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
     Step { name: "simulation: scale", level: Full, run: sim::check_scale },
+    Step { name: "simulation: coverage", level: Full, run: sim::coverage::check },
+    Step { name: "simulation: outside crate", level: Full, run: sim::outside_crate::check },
     Step { name: "client: ottla commands", level: Quick, run: clients::cli_commands },
     Step { name: "client: tour", level: Quick, run: clients::tour },
     Step { name: "client: ottla library", level: Quick, run: clients::ottla_library },
@@ -229,7 +232,14 @@ fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut command = context.cargo(BuildMode::Simulation, "test");
-    context.tests(command.args(["--quiet", "--package", "sim", "--no-fail-fast"]))
+    context.tests(command.args([
+        "--quiet",
+        "--package",
+        "sim",
+        "--package",
+        "billing",
+        "--no-fail-fast",
+    ]))
 }
 
 fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {

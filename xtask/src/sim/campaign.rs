@@ -1,11 +1,11 @@
 //! A campaign runs many seeds on all cores, each in its own process.
 
 use super::seed_run::{RunOptions, SeedRun, Violation};
-use crate::project::cores;
+use crate::project::{Project, cores};
 use anyhow::{Context, Result};
 use std::io::{IsTerminal, Write};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -31,6 +31,7 @@ pub(crate) enum Until {
 pub(crate) struct Campaign {
     program: PathBuf,
     logs: PathBuf,
+    reports: PathBuf,
     options: RunOptions,
 }
 
@@ -64,8 +65,11 @@ impl Drop for Campaign {
 }
 
 impl Campaign {
-    pub(crate) fn new(program: &Path, logs: &Path, options: RunOptions) -> Result<Self> {
-        let logs = logs.join("seeds").join(options.name());
+    pub(crate) fn new(project: &Project, options: RunOptions) -> Result<Self> {
+        let program = &super::program(project);
+        let logs = project.target.join("xtask-logs/seeds").join(options.name());
+        // The expected failures of planted bugs stay apart from real ones.
+        let reports = if options.bug.is_some() { logs.clone() } else { super::reports(project) };
         std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
         // Run a private link to the binary, because a concurrent build replaces the original.
         let private_copy = logs.join(format!("sim-{}", std::process::id()));
@@ -74,7 +78,7 @@ impl Campaign {
         if std::fs::hard_link(program, &private_copy).is_err() {
             std::fs::copy(program, &private_copy).context("copying the simulator binary")?;
         }
-        Ok(Self { program: private_copy, logs, options })
+        Ok(Self { program: private_copy, logs, reports, options })
     }
 
     pub(crate) fn run(&self, seeds: RangeInclusive<u64>, until: Until) -> Result<Report> {
@@ -121,8 +125,19 @@ impl Campaign {
         self.options.reproduce(seed)
     }
 
+    /// Each failure of a report, with the command that reproduces it.
+    pub(crate) fn failures(&self, report: &Report) -> Vec<String> {
+        let failure = |(seed, violation): &(u64, Violation)| {
+            format!("seed {seed}: {violation}\n{}", self.reproduce(*seed))
+        };
+        report.violations.iter().map(failure).collect()
+    }
+
     fn check(&self, seed: u64, twice: bool) -> Result<SeedRun> {
-        let run_once = || SeedRun::run(&self.program, &self.options, seed, &self.logs);
+        let run_once = || {
+            let mut command = self.options.command(&self.program, seed);
+            SeedRun::run(command.env(super::REPORTS_VARIABLE, &self.reports), seed, &self.logs)
+        };
         let mut result = run_once()?;
         if twice {
             let again = run_once()?;
@@ -132,7 +147,8 @@ impl Campaign {
                     result.trace, again.trace
                 );
                 let property = Some("determinism".to_owned());
-                result.violation = Some(Violation { property, history: None, message });
+                result.violation =
+                    Some(Violation { property, history: None, schedule: None, message });
             }
         }
         Ok(result)

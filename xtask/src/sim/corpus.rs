@@ -17,9 +17,21 @@ pub(crate) struct Run {
     pub(crate) seed: u64,
 }
 
+/// The kinds of scenarios, which their names tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Conformance,
+    Directed,
+    Swarm,
+}
+
 impl Run {
-    pub(crate) fn is_swarm(&self) -> bool {
-        self.scenario.contains("swarm")
+    pub(crate) fn kind(&self) -> Kind {
+        match &self.scenario {
+            name if name.contains("swarm") => Kind::Swarm,
+            name if name.contains("_conform") => Kind::Conformance,
+            _ => Kind::Directed,
+        }
     }
 
     pub(crate) fn command(&self, program: &Path) -> Command {
@@ -36,13 +48,13 @@ impl std::fmt::Display for Run {
 }
 
 /// Every scenario, from seed 1 on. A swarm with all faults gets `swarm_seeds` seeds, and another
-/// swarm a quarter of that.
+/// swarm or a scenario with a model a quarter of that.
 pub(crate) fn runs(program: &Path, swarm_seeds: u64) -> Result<Vec<Run>> {
     let mut runs = Vec::new();
     for scenario in
         lines_of(program, "list")?.into_iter().filter(|name| !EXCLUDED.contains(&name.as_str()))
     {
-        let seeds = match scenario.contains("swarm") {
+        let seeds = match scenario.contains("swarm") || scenario.ends_with("_model") {
             true if scenario.ends_with("all_faults") => swarm_seeds,
             true => swarm_seeds.div_ceil(4),
             false => DIRECTED_SEEDS,
@@ -56,6 +68,8 @@ pub(crate) fn runs(program: &Path, swarm_seeds: u64) -> Result<Vec<Run>> {
 pub(crate) fn lines_of(program: &Path, command: &str) -> Result<Vec<String>> {
     let output = Command::new(program)
         .arg(command)
+        // An instrumented simulator would leave its counters in the current directory.
+        .env("LLVM_PROFILE_FILE", "/dev/null")
         .output()
         .with_context(|| format!("running `sim {command}`"))?;
     ensure!(output.status.success(), "`sim {command}` failed");

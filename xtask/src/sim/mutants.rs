@@ -33,16 +33,13 @@ const EQUIVALENT: &str = "sim/equivalent-mutants.txt";
 /// The exit status when the time is up. The same command then continues.
 const UNFINISHED: u8 = 3;
 
-pub(super) fn run(
-    project: &Project,
-    toolchain: &Toolchain,
-    arguments: &[String],
-) -> Result<ExitCode> {
+pub(super) fn run(project: &Project, arguments: &[String]) -> Result<ExitCode> {
     let options = Options::parse(arguments, &["--sample", "--minutes", "--only"], &[])?;
     let sample = options.number("--sample")?.unwrap_or(1);
     ensure!(sample > 0, "samples are numbered from 1");
     let time_max =
         Duration::from_secs(options.number("--minutes")?.unwrap_or(60).saturating_mul(60));
+    let toolchain = &Toolchain::prepare(project)?;
     let started_at = Instant::now();
 
     let scratch = Scratch::prepare(project, project.target.join("mutants/source"))?;

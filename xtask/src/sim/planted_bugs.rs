@@ -4,10 +4,11 @@
 
 use super::campaign::{Campaign, Until};
 use super::seed_run::RunOptions;
+use crate::project::Project;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 /// The number of seeds to run with `--blind`, starting at the one that detected the bug.
@@ -33,11 +34,11 @@ pub(crate) const QUICK_BUGS: [&str; 12] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlantedBug {
     pub(crate) name: String,
-    tier: String,
+    pub(crate) tier: String,
     /// The number of seeds within which it must be detected.
     seeds: u64,
     /// The scenario to run.
-    scenario: String,
+    pub(crate) scenario: String,
     /// The names of the properties that are expected to detect it.
     properties: Vec<String>,
     /// A one-line description.
@@ -74,6 +75,7 @@ pub(crate) struct Detection {
 struct FailedSeed {
     seed: u64,
     property: String,
+    schedule: Option<PathBuf>,
 }
 
 /// The anomalies that the client history of a seed revealed.
@@ -90,8 +92,9 @@ impl fmt::Display for HistoryAnomalies {
 }
 
 /// Lists the simulator's planted bugs.
-pub(crate) fn list(program: &Path) -> Result<Vec<PlantedBug>> {
-    let listed = Command::new(program).arg("bugs").output().context("running `sim bugs`")?;
+pub(crate) fn list(project: &Project) -> Result<Vec<PlantedBug>> {
+    let listed =
+        Command::new(super::program(project)).arg("bugs").output().context("running `sim bugs`")?;
     if !listed.status.success() {
         bail!("`sim bugs` failed: {}", String::from_utf8_lossy(&listed.stderr).trim_end());
     }
@@ -105,22 +108,22 @@ pub(crate) fn list(program: &Path) -> Result<Vec<PlantedBug>> {
 /// Runs seeds with the bug enabled, up to its seed limit, until an expected property is violated.
 /// Any other failure does not count as a detection; the first one is reported if there is no
 /// detection.
-pub(crate) fn detect(program: &Path, logs: &Path, exhibit: &PlantedBug) -> Result<Detection> {
-    let campaign = Campaign::new(program, logs, exhibit.run_options())?;
+pub(crate) fn detect(project: &Project, bug: &PlantedBug) -> Result<Detection> {
+    let campaign = Campaign::new(project, bug.run_options())?;
     let (mut from, mut unexpected) = (1, None);
-    while from <= exhibit.seeds {
-        let report = campaign.run(from..=exhibit.seeds, Until::FirstViolation)?;
+    while from <= bug.seeds {
+        let report = campaign.run(from..=bug.seeds, Until::FirstViolation)?;
         let Some((seed, violation)) = report.violations.into_iter().next() else { break };
         let property = violation.property.unwrap_or_else(|| "-".to_owned());
-        let detection =
-            Detection { bug: exhibit.clone(), failed_seed: Some(FailedSeed { seed, property }) };
+        let failed_seed = Some(FailedSeed { seed, property, schedule: violation.schedule });
+        let detection = Detection { bug: bug.clone(), failed_seed };
         if detection.is_detected() {
             return Ok(detection);
         }
         unexpected.get_or_insert(detection);
         from = seed + 1;
     }
-    Ok(unexpected.unwrap_or_else(|| Detection { bug: exhibit.clone(), failed_seed: None }))
+    Ok(unexpected.unwrap_or_else(|| Detection { bug: bug.clone(), failed_seed: None }))
 }
 
 impl Detection {
@@ -132,13 +135,17 @@ impl Detection {
             .is_some_and(|failed_seed| expected.contains(&failed_seed.property))
     }
 
+    /// The stored schedule of the run that failed.
+    pub(crate) fn schedule(&self) -> Option<&Path> {
+        self.failed_seed.as_ref()?.schedule.as_deref()
+    }
+
     /// Checks only the client history, for the seed that detected the bug and the following ones.
-    fn check_history(&self, program: &Path, logs: &Path) -> Result<Option<HistoryAnomalies>> {
+    fn check_history(&self, project: &Project) -> Result<Option<HistoryAnomalies>> {
         let Some(FailedSeed { seed: first, .. }) = self.failed_seed else { return Ok(None) };
         let last = self.bug.seeds.min(first + BLIND_SEEDS - 1);
         let options = RunOptions { is_blind: true, ..self.bug.run_options() };
-        let report =
-            Campaign::new(program, logs, options)?.run(first..=last, Until::FirstViolation)?;
+        let report = Campaign::new(project, options)?.run(first..=last, Until::FirstViolation)?;
         let mut anomalies = report.violations.into_iter();
         Ok(anomalies.find_map(|(seed, violation)| {
             Some(HistoryAnomalies { seed, anomalies: violation.history? })
@@ -154,10 +161,10 @@ impl Detection {
     fn row(&self, anomalies: Option<&HistoryAnomalies>) -> [String; 6] {
         let PlantedBug { name, tier, seeds, properties, title, .. } = &self.bug;
         let (found, by) = match &self.failed_seed {
-            Some(FailedSeed { seed, property }) if properties.contains(property) => {
+            Some(FailedSeed { seed, property, .. }) if properties.contains(property) => {
                 (seed.to_string(), property.clone())
             }
-            Some(FailedSeed { seed, property }) => {
+            Some(FailedSeed { seed, property, .. }) => {
                 (seed.to_string(), format!("{property}, not {}", properties.join(" ")))
             }
             None => (format!("none of {seeds}"), String::new()),
@@ -172,14 +179,14 @@ impl Detection {
 }
 
 /// `cargo xtask sim bugs`: prints a row for every bug, then runs the same seeds without a bug.
-pub(crate) fn check_all(program: &Path, logs: &Path) -> Result<ExitCode> {
-    let bugs = list(program)?;
+pub(crate) fn check_all(project: &Project) -> Result<ExitCode> {
+    let bugs = list(project)?;
     let table = Table::new(&bugs);
     table.print_header();
     let (mut missed, mut last_seeds) = (Vec::new(), BTreeMap::<String, u64>::new());
     for bug in bugs {
-        let detection = detect(program, logs, &bug)?;
-        let anomalies = detection.check_history(program, logs)?;
+        let detection = detect(project, &bug)?;
+        let anomalies = detection.check_history(project)?;
         table.print_row(&detection.row(anomalies.as_ref()));
         let last = last_seeds.entry(bug.scenario).or_default();
         *last = detection.last_seed().max(*last);
@@ -190,7 +197,7 @@ pub(crate) fn check_all(program: &Path, logs: &Path) -> Result<ExitCode> {
     let mut false_alarms = 0;
     for (scenario, last) in last_seeds {
         let options = RunOptions { scenario: Some(scenario.clone()), ..RunOptions::default() };
-        let control = Campaign::new(program, logs, options)?;
+        let control = Campaign::new(project, options)?;
         let report = control.run(1..=last, Until::LastSeed)?;
         false_alarms += report.violations.len();
         println!(
@@ -265,8 +272,9 @@ mod tests {
             let detection = Detection { bug: bug(), failed_seed };
             Table { widths: [0; 6] }.line(&detection.row(anomalies))
         };
-        let failed_seed =
-            |property: &str| Some(FailedSeed { seed: 3, property: property.to_owned() });
+        let failed_seed = |property: &str| {
+            Some(FailedSeed { seed: 3, property: property.to_owned(), schedule: None })
+        };
         let anomalies = HistoryAnomalies { seed: 5, anomalies: "lost-write".to_owned() };
         assert_eq!(
             row(failed_seed("isr-rules"), Some(&anomalies)),

@@ -5,13 +5,13 @@
 //! prints `seed N violates PROPERTY (ID): ..`, where the id is optional, or `seed N failed: ..`.
 //! Either may add `seed N history: ANOMALIES` or `seed N history: nothing`. A blind run fails only
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
-//! traced to a late EndTxn.
+//! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
 
 use crate::step_log::wait;
 use anyhow::{Context, Result};
 use std::fmt;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -85,6 +85,8 @@ pub(crate) struct Violation {
     pub(crate) property: Option<String>,
     /// The anomalies in the client history, if any.
     pub(crate) history: Option<String>,
+    /// The file with the run's schedule.
+    pub(crate) schedule: Option<PathBuf>,
     /// The reason for the failure, with the last lines of the output.
     pub(crate) message: String,
 }
@@ -97,16 +99,10 @@ impl fmt::Display for Violation {
 
 impl SeedRun {
     /// Runs a seed, and writes its output to a file in `logs`.
-    pub(crate) fn run(
-        program: &Path,
-        options: &RunOptions,
-        seed: u64,
-        logs: &Path,
-    ) -> Result<Self> {
+    pub(crate) fn run(command: &mut Command, seed: u64, logs: &Path) -> Result<Self> {
         let log = logs.join(format!("{seed}.log"));
         let output = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
-        let mut child = options
-            .command(program, seed)
+        let mut child = command
             .stdin(Stdio::null())
             .stdout(output.try_clone().context("duplicating the log file handle")?)
             .stderr(output)
@@ -131,6 +127,7 @@ impl SeedRun {
         let violation = failure.map(|reason| Violation {
             property: line("violates ").map(|rest| first_word(rest).to_owned()),
             history: line("history: ").filter(|found| *found != "nothing").map(str::to_owned),
+            schedule: line("schedule ").map(PathBuf::from),
             message: format!("{reason}: {}\nfull output: {}", tail(text), log.display()),
         });
         let simulated = line("simulated ").and_then(|seconds| first_word(seconds).parse().ok());

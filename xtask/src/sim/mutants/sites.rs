@@ -51,7 +51,7 @@ pub(crate) fn mutate(
         copied = range.end;
     }
     Ok(format!(
-        "{rewritten}{}\n#[allow(unused_imports)]\nuse {SWITCH}::Bound as _;\n",
+        "#![allow(unused_parens)] {rewritten}{}\n#[allow(unused_imports)]\nuse {SWITCH}::Bound as _;\n",
         &source[copied..]
     ))
 }
@@ -146,6 +146,12 @@ impl Finder<'_> {
                 self.edits.push((name, format!("mutant_{}({number}, ", call.method)));
                 self.visit_expr(&call.args[0]);
             }
+            Expr::MethodCall(call)
+                if is_method_of_bool(call) && !needs_planted_bug(&call.receiver) =>
+            {
+                self.condition(without_parentheses(&call.receiver), &[true, false]);
+                self.visit_expr(&call.args[0]);
+            }
             _ => visit::visit_expr(self, expression),
         }
     }
@@ -211,6 +217,15 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
 fn is_conditional(attributes: &[syn::Attribute]) -> bool {
     attributes.iter().any(|attribute| attribute.path().is_ident("cfg"))
+}
+
+/// Whether the call is `bool::then_some` or `bool::then`. No other `then` takes a closure without
+/// parameters.
+fn is_method_of_bool(call: &syn::ExprMethodCall) -> bool {
+    match call.args.first() {
+        Some(Expr::Closure(closure)) if call.method == "then" => closure.inputs.is_empty(),
+        argument => argument.is_some() && call.method == "then_some",
+    }
 }
 
 fn without_parentheses(expression: &Expr) -> &Expr {
@@ -290,6 +305,10 @@ mod tests {
         assert_eq!(
             changes("v.any(|a| a != b)"),
             ["`a != b` is always true", "`a != b` is always false"]
+        );
+        assert_eq!(
+            changes("(a).then_some(1); b.then(c)"),
+            ["`a` is always true", "`a` is always false"]
         );
         assert_eq!(changes("a.min(b); v.iter().min()"), ["`a.min(b)` ignores the last min"]);
     }

@@ -5,7 +5,7 @@
 
 use super::build::TestProgram;
 use super::sites::Mutant;
-use crate::sim::corpus::Run;
+use crate::sim::corpus::{Kind, Run};
 use crate::step_log::wait;
 use anyhow::{Context, Result, ensure};
 use std::cmp::Reverse;
@@ -16,6 +16,9 @@ use std::time::Duration;
 
 /// The most runs of the simulator for one mutant.
 pub(super) const SEEDS_MAX: usize = 40;
+
+/// The most swarms among them. One takes as long as ten other runs.
+const SWARMS_MAX: usize = 6;
 
 /// A run or a group of tests that takes longer has hung.
 const TIME_MAX: Duration = Duration::from_secs(120);
@@ -136,7 +139,7 @@ pub(super) fn test_command(program: &TestProgram) -> Command {
     command
 }
 
-/// The runs to try, best first. Directed scenarios and swarms take turns. Within each kind, every
+/// The runs to try, best first. The kinds of scenarios take turns. Within each kind, every
 /// scenario comes once before any comes again, and those that reach the mutant most come first.
 fn choose_runs<'a>(runs: &'a [(Run, Reached)], mutant: &Mutant) -> Vec<&'a Run> {
     let mut reaching: Vec<_> =
@@ -144,7 +147,9 @@ fn choose_runs<'a>(runs: &'a [(Run, Reached)], mutant: &Mutant) -> Vec<&'a Run> 
     reaching.sort_by_key(|(_, reached)| Reverse(reached.times(mutant)));
     let mut runs: Vec<_> = reaching.into_iter().map(|(run, _)| run).collect();
     interleave(&mut runs, |run| run.scenario.as_str());
-    interleave(&mut runs, Run::is_swarm);
+    interleave(&mut runs, Run::kind);
+    let mut swarms = 0..;
+    runs.retain(|run| run.kind() != Kind::Swarm || swarms.next() < Some(SWARMS_MAX));
     runs.truncate(SEEDS_MAX);
     runs
 }
@@ -212,7 +217,9 @@ mod tests {
 
     #[test]
     fn no_mutant_gets_more_than_the_limit() {
-        let runs: Vec<_> = (0..100).map(|seed| run("a_swarm", seed, 1)).collect();
-        assert_eq!(choose_runs(&runs, &mutant(3)).len(), SEEDS_MAX);
+        for (scenario, limit) in [("directed", SEEDS_MAX), ("a_swarm", SWARMS_MAX)] {
+            let runs: Vec<_> = (0..100).map(|seed| run(scenario, seed, 1)).collect();
+            assert_eq!(choose_runs(&runs, &mutant(3)).len(), limit);
+        }
     }
 }

@@ -1,0 +1,159 @@
+//! `cargo xtask sim coverage`: runs a campaign, and lists the markers and the lines of the state
+//! machines that it never reached.
+
+mod lines;
+
+use super::{corpus, options::Options, parallel};
+use crate::project::Project;
+use crate::step::{Outcome, StepContext};
+use crate::tidy::tracked_files;
+use anyhow::{Context, Result, ensure};
+use lines::Instrumented;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+
+/// The seeds of each swarm with all faults.
+const SWARM_SEEDS: u64 = 40;
+
+/// The markers that a campaign need not reach, each with the reason.
+const OPTIONAL: &str = "sim/optional-markers.txt";
+
+/// Their markers are examples and tests.
+const NOT_MARKED: [&str; 2] = ["client/protocol/src/coverage.rs", "xtask/"];
+
+pub(super) fn run(project: &Project, arguments: &[String]) -> Result<ExitCode> {
+    let options = Options::parse(arguments, &["--swarm-seeds"], &["--no-lines"])?;
+    let seeds = options.number("--swarm-seeds")?.unwrap_or(SWARM_SEEDS);
+    let markers = if options.text("--no-lines").is_some() {
+        Markers::measure(project, &super::built_program(project)?, seeds, |_| {})?
+    } else {
+        let build = Instrumented::build(project)?;
+        let markers = Markers::measure(project, &build.program, seeds, |it| build.prepare(it))?;
+        println!("{}", build.report(project)?);
+        markers
+    };
+    print!("{}", markers.report()?);
+    markers.verdict().map(|()| ExitCode::SUCCESS)
+}
+
+/// A step of `cargo xtask test`: the campaign reaches every required marker.
+pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
+    stage.build(super::build(stage.toolchain).arg("--quiet"))?;
+    let program = super::program(stage.project);
+    let markers = Markers::measure(stage.project, &program, SWARM_SEEDS, |_| {})?;
+    stage.log.note(&markers.report()?)?;
+    markers.verdict()?;
+    Ok(Outcome::Passed(format!("{} markers", markers.runs_reaching.len())))
+}
+
+/// The markers that a campaign has reached.
+#[derive(Debug, Default)]
+struct Markers {
+    runs: usize,
+    failed_runs: Vec<String>,
+    /// For every marker, the number of runs that reached it.
+    runs_reaching: BTreeMap<String, usize>,
+    optional: BTreeMap<String, String>,
+}
+
+impl Markers {
+    fn measure(
+        project: &Project,
+        program: &Path,
+        swarm_seeds: u64,
+        prepare: impl Fn(&mut Command) + Sync,
+    ) -> Result<Self> {
+        let mut all: BTreeSet<_> = corpus::lines_of(program, "markers")?.into_iter().collect();
+        for file in tracked_files(&project.root)? {
+            if file.ends_with(".rs") && !NOT_MARKED.iter().any(|path| file.starts_with(path)) {
+                all.extend(markers_in(&std::fs::read_to_string(project.root.join(file))?));
+            }
+        }
+        let mut markers = Self::default();
+        let optional = std::fs::read_to_string(project.root.join(OPTIONAL)).context(OPTIONAL)?;
+        for line in optional.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let entry = line.split_once(": ").filter(|(marker, _)| all.contains(*marker));
+            let (marker, reason) =
+                entry.with_context(|| format!("{OPTIONAL}: expected MARKER: REASON in {line}"))?;
+            markers.optional.insert(marker.to_owned(), reason.to_owned());
+        }
+        markers.runs_reaching = all.into_iter().map(|marker| (marker, 0)).collect();
+        let runs = corpus::runs(program, swarm_seeds)?;
+        let outputs = parallel::map(&runs, |run| {
+            let mut command = run.command(program);
+            prepare(
+                command.arg("--coverage").env(super::REPORTS_VARIABLE, super::reports(project)),
+            );
+            command.output().context("starting the simulator")
+        })?;
+        for (run, output) in runs.iter().zip(outputs) {
+            markers.runs += 1;
+            markers.failed_runs.extend((!output.status.success()).then(|| run.to_string()));
+            let prefix = format!("seed {} reached ", run.seed);
+            let text = String::from_utf8_lossy(&output.stdout);
+            for marker in text.lines().filter_map(|line| line.strip_prefix(&prefix)) {
+                *markers.runs_reaching.entry(marker.to_owned()).or_default() += 1;
+            }
+        }
+        Ok(markers)
+    }
+
+    /// Every marker, the rarest last.
+    fn report(&self) -> Result<String> {
+        let mut rows: Vec<_> = self.runs_reaching.iter().collect();
+        rows.sort_by_key(|(_, runs)| std::cmp::Reverse(**runs));
+        let mut text = "| runs | marker |\n|---|---|\n".to_owned();
+        for (marker, runs) in &rows {
+            match (runs, self.optional.get(*marker)) {
+                (0, None) => writeln!(text, "| never | {marker} |")?,
+                (0, Some(reason)) => writeln!(text, "| never | {marker} (optional: {reason}) |")?,
+                _ => writeln!(text, "| {runs} | {marker} |")?,
+            }
+        }
+        let reached = rows.iter().filter(|(_, runs)| **runs > 0).count();
+        writeln!(text, "\n{} runs reach {reached} of {} markers.", self.runs, rows.len())?;
+        Ok(text)
+    }
+
+    fn verdict(&self) -> Result<()> {
+        ensure!(self.failed_runs.is_empty(), "these runs fail: {}", self.failed_runs.join("; "));
+        let unreached = self.runs_reaching.iter().filter(|(_, runs)| **runs == 0);
+        let missed: Vec<_> = unreached
+            .map(|(marker, _)| marker.as_str())
+            .filter(|marker| !self.optional.contains_key(*marker))
+            .collect();
+        ensure!(missed.is_empty(), "required markers were never reached: {}", missed.join("; "));
+        Ok(())
+    }
+}
+
+/// The first argument of each `sometimes!` in a source file.
+fn markers_in(source: &str) -> impl Iterator<Item = String> {
+    source.split("sometimes!(").skip(1).filter_map(|arguments| {
+        let (marker, _) = arguments.trim_start().strip_prefix('"')?.split_once('"')?;
+        Some(marker.to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn markers_are_found_also_across_lines() {
+        let source = "sometimes!(\"a\"); f(\"b\"); sometimes!(\n  \"c\",\n  x == \"d\")";
+        assert_eq!(markers_in(source).collect::<Vec<_>>(), ["a", "c"]);
+    }
+
+    #[test]
+    fn unreached_marker_fails_unless_it_is_optional() {
+        let runs_reaching = BTreeMap::from([("common".to_owned(), 3), ("rare".to_owned(), 0)]);
+        let mut markers = Markers { runs: 3, runs_reaching, ..Markers::default() };
+        assert!(markers.verdict().unwrap_err().to_string().ends_with("never reached: rare"));
+        markers.optional.insert("rare".to_owned(), "a reason".to_owned());
+        markers.verdict().unwrap();
+        assert!(markers.report().unwrap().contains("| never | rare (optional: a reason) |"));
+    }
+}
