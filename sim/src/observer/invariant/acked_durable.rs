@@ -167,12 +167,12 @@ mod tests {
     #[test]
     fn synced_topic_is_durable_on_all_replicas_when_acknowledged() {
         let mut fixture = Fixture::with_sync_per_batch();
-        fixture.append(1, 5).sync(1, 5).replicate_to_all();
-        fixture.sync(2, 5).sync(3, 5).acknowledge(1, 5);
-        assert_eq!(fixture.violated(), None);
+        fixture.append(1, 5).sync(1, 5).replicate(2).sync(2, 5).replicate(3).sync(3, 5);
+        assert_eq!(fixture.replicate_to_all().acknowledge(1, 5).violated(), None);
 
         let mut fixture = Fixture::with_sync_per_batch();
-        fixture.append(1, 5).sync(1, 5).replicate_to_all().sync(2, 5).acknowledge(1, 5);
+        fixture.append(1, 5).sync(1, 5).replicate(2).sync(2, 5).replicate(3);
+        fixture.acknowledge(1, 5);
         assert_eq!(fixture.violated(), Some(ACKED_DURABLE), "broker 3 has not synced the batch");
     }
 
@@ -185,7 +185,7 @@ mod tests {
         }
         // The leader handles the fetches late, and learns of broker 2's removal even later.
         fixture.wipe(2).opens(2).commit_isr(&[1, 3], None).register(2);
-        fixture.claim_high_watermark(1, 5).acknowledge(1, 5);
+        fixture.acknowledge(1, 5);
         assert_eq!(fixture.violated(), None);
 
         fixture.fetched(1, 2).commit_isr(&[1, 2, 3], None);
