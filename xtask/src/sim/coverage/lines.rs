@@ -26,10 +26,11 @@ impl Instrumented {
             std::fs::remove_dir_all(&profiles).context("removing earlier counters")?;
         }
         std::fs::create_dir_all(&profiles).context("creating the directory of the counters")?;
-        // Unlike RUSTFLAGS, a wrapper leaves the dependencies' builds valid.
+        // Unlike RUSTFLAGS, a wrapper leaves the dependencies' builds valid. The build serves one
+        // campaign, so full optimisation would cost more time than it saves.
         let wrapper = directory.join("rustc-wrapper");
         let script = format!(
-            "#!/bin/sh\ncase \"$CARGO_CRATE_NAME\" in {}) exec \"$@\" -Cinstrument-coverage;; esac\nexec \"$@\"\n",
+            "#!/bin/sh\nset -- \"$@\" -Copt-level=1\ncase \"$CARGO_CRATE_NAME\" in {}) exec \"$@\" -Cinstrument-coverage;; esac\nexec \"$@\"\n",
             rules::packages().join("|")
         );
         std::fs::write(&wrapper, script).context("writing the wrapper")?;
