@@ -185,7 +185,7 @@ mod tests {
         }
         // The leader handles the fetches late, and learns of broker 2's removal even later.
         fixture.wipe(2).opens(2).commit_isr(&[1, 3], None).register(2);
-        fixture.acknowledge(1, 5);
+        fixture.claim_high_watermark(1, 5).acknowledge(1, 5);
         assert_eq!(fixture.violated(), None);
 
         fixture.fetched(1, 2).commit_isr(&[1, 2, 3], None);
