@@ -242,7 +242,7 @@ async fn subscriptions_change(group: Group) -> Result<()> {
     expect!(a.heartbeat().await?, (3, 4));
     group.client.create_topic("later", &on_one_node(1), &[]).await?;
     expect!(a.heartbeat().await?, (4, 5));
-    // A pattern that was given up is resolved anew.
+    // A pattern that no member used in between is resolved again.
     a.request.subscribed_topic_regex = Some("ref.*".to_owned());
     expect!(a.heartbeat().await?, (5, 11));
 

@@ -1,5 +1,5 @@
-//! Damages the files of a stopped node. Recovery must repair whatever the segments can rebuild, remove
-//! what a crash leaves behind, and refuse a log that has lost durable records.
+//! Damages the files of a stopped node. Recovery must rebuild the indexes and checkpoints, remove the
+//! temporary files of a crash, and refuse a log that has lost durable records.
 
 use std::{
     collections::BTreeMap,
