@@ -448,8 +448,10 @@ impl Connection {
     }
 }
 
-/// An ApiVersions request that names this client, as Kafka requires from version 3.
-pub(crate) fn api_versions_request() -> ApiVersionsRequest {
+/// An ApiVersions request that names this client, as Kafka requires from version 3. An Ottla node
+/// reports its own version only to this name.
+#[must_use]
+pub fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "ottla".into(),
         // A broker refuses the `+` of a version with build metadata (KIP-511).

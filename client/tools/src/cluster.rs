@@ -19,13 +19,10 @@ mod unregister;
 mod upgrade;
 
 use clap::{Args, Subcommand};
-use client::{Admin, Cluster as Connected};
+use client::{Admin, Cluster as Connected, connection::api_versions_request};
 use protocol::{
     BrokerId,
-    api::{
-        api_versions::{ApiVersionsRequest, ApiVersionsResponse},
-        describe_cluster::DescribeClusterResponse,
-    },
+    api::{api_versions::ApiVersionsResponse, describe_cluster::DescribeClusterResponse},
 };
 use serde::Serialize;
 
@@ -158,14 +155,6 @@ impl Cluster {
 
 async fn api_versions(cluster: &Connected) -> Result<ApiVersionsResponse, client::Error> {
     cluster.any().await?.call(&api_versions_request()).await
-}
-
-fn api_versions_request() -> ApiVersionsRequest {
-    ApiVersionsRequest {
-        client_software_name: "ottla".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").replace('+', "-"),
-        ..ApiVersionsRequest::default()
-    }
 }
 
 fn features(api_versions: ApiVersionsResponse) -> Vec<FeatureView> {

@@ -5,13 +5,13 @@ use std::{
     sync::Mutex,
 };
 
-use client::Endpoint;
+use client::{Endpoint, connection::api_versions_request};
 use futures_util::future::join_all;
 use metadata::{BrokerRegistration, record::FenceReason};
 use protocol::{
     BrokerId,
     api::{
-        api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+        api_versions::ApiVersionsResponse,
         describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
         describe_quorum::DescribeQuorumPartitionResult,
     },
@@ -25,7 +25,7 @@ use super::{
     replication::PartitionCounts,
     source::Source,
 };
-use crate::{network::ListenerKind, runtime::build_info};
+use crate::network::ListenerKind;
 
 /// A voter responds to its leader several times a second.
 const VOTER_SILENCE_MS_MAX: i64 = 5_000;
@@ -100,13 +100,7 @@ async fn api_versions(
     kind: ListenerKind,
     at: Option<&Endpoint>,
 ) -> Option<Result<ApiVersionsResponse, String>> {
-    let request = ApiVersionsRequest {
-        // A node reports its version only to this client name.
-        client_software_name: "ottla".into(),
-        client_software_version: build_info::VERSION.replace('+', "-"),
-        ..ApiVersionsRequest::default()
-    };
-    Some(source.peers.call(kind, at?, &request).await)
+    Some(source.peers.call(kind, at?, &api_versions_request()).await)
 }
 
 async fn log_dirs(source: &Source<'_>, at: Option<&Endpoint>) -> Vec<LogDir> {

@@ -3,12 +3,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
-use client::{Admin, Cluster, admin::NewLevel, cluster::Pool};
+use client::{Admin, Cluster, admin::NewLevel, cluster::Pool, connection::api_versions_request};
 use futures_util::future::try_join_all;
 use protocol::{BrokerId, api::api_versions::ApiVersionsResponse};
 use tokio::time::sleep;
 
-use super::api_versions_request;
 use crate::{Context, Error, connect::Connect, outcomes::Outcomes, output::Output};
 
 /// How often the brokers are asked whether they have applied the new levels.

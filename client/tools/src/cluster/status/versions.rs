@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use client::{Connection, ConnectionOptions, admin::Quorum, net::Net};
+use client::{
+    Connection, ConnectionOptions, admin::Quorum, connection::api_versions_request, net::Net,
+};
 use futures_util::future::join_all;
 use protocol::{
     BrokerId,
@@ -10,8 +12,6 @@ use protocol::{
 };
 use serde::Serialize;
 use tokio::time::timeout;
-
-use crate::cluster::api_versions_request;
 
 /// The maximum length of a displayed version or commit.
 const CHARS_MAX: usize = 64;
