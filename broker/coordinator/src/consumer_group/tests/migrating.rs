@@ -76,6 +76,21 @@ fn two_of_each_protocol() -> (Scenario, [ClassicConsumer; 2], [Consumer; 2]) {
 }
 
 #[test]
+fn removed_classic_member_that_claims_partitions_needs_a_new_id() {
+    let (mut group, [a, _], _) = two_of_each_protocol();
+    group.leave(&a.client);
+    let mut removed = a.client;
+    let range = removed.protocols[0].name.clone();
+    removed = removed.owning(&[0]);
+    removed.protocols[0].name = range;
+    let join = group.join(&removed);
+    assert_eq!(group.take_join_response(&mut removed, join).error_code, ErrorCode::UnknownMemberId);
+    removed.member_id = "".into();
+    let join = group.join(&removed);
+    assert_eq!(group.take_join_response(&mut removed, join).error_code, ErrorCode::None);
+}
+
+#[test]
 fn member_with_an_older_epoch_can_commit_after_a_downgrade() {
     let (mut group, [mut a, mut b], [c, d]) = two_of_each_protocol();
     group.leave_with_epoch(&c, -1);
