@@ -276,8 +276,9 @@ impl Log {
         let end = self.log_end_offset;
         self.epochs.truncate_from_end(end.plus(self.was_emptied().into()));
         // If two epochs started at the log end offset, the older one wrote the records and is
-        // already checkpointed.
-        if self.epochs.has_epoch_starting_at(end)
+        // already checkpointed. While records are unsynced, the checkpoint may predate a truncation.
+        if self.recovery_point == end
+            && self.epochs.has_epoch_starting_at(end)
             && let Some(written) =
                 self.checkpointed_epochs.as_ref().filter(|known| known.has_epoch_starting_at(end))
         {

@@ -470,3 +470,26 @@ fn emptied_log_keeps_its_last_epoch() {
     assert!(fixture.log.log_dir().is_marked_clean(), "nothing was written");
     assert_eq!(fixture.reopen(LogConfig::default(), &mut ()).log.last_epoch(), written);
 }
+
+#[test]
+fn emptied_log_does_not_take_a_truncated_epoch_from_its_checkpoint() {
+    let mut fixture = Fixture::new(LogConfig::default());
+    let append = |log: &mut Log, epoch| {
+        let batch = batch(log.log_end_offset(), epoch, 0, 10);
+        log.append(&batch, &BatchHeader::parse(&batch).unwrap(), Timestamp(0), Vec::new).unwrap();
+    };
+    append(&mut fixture.log, 0);
+    append(&mut fixture.log, 1);
+    let job = fixture.log.begin_sync().unwrap();
+    job.run().unwrap();
+    fixture.log.finish_sync(job);
+    fixture.log.truncate_to(Offset(0), Timestamp(0)).unwrap();
+    append(&mut fixture.log, 5);
+    fixture.log.advance_log_start_offset(Offset(2)).unwrap();
+    fixture.log.close(&[]).unwrap();
+    fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
+    assert_eq!(
+        fixture.reopen(LogConfig::default(), &mut ()).log.last_epoch(),
+        Some(LeaderEpoch(5))
+    );
+}
