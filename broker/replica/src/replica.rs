@@ -17,6 +17,7 @@ use crate::{
 mod admission;
 mod assignment;
 mod fencing;
+mod first_fetch;
 mod following;
 mod high_watermark;
 mod initial_copy;

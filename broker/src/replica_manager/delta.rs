@@ -86,7 +86,7 @@ impl ReplicaManager {
         let mut keys = Vec::new();
         for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
             if let Some(partition) = hosted.get(&key) {
-                partition.assign(&assignment(newer), None, &active);
+                partition.assign(&assignment(newer), &newer.elr, None, &active);
             }
             if !bug!(RemovedReplicaKeepsLog) {
                 keys.push(key);
@@ -245,7 +245,8 @@ impl ReplicaManager {
                 if change.newer.replicas.contains(&node_id) {
                     self.report_directory(partition, change.newer.directory(node_id));
                     let config = configs.get(partition);
-                    if partition.assign(&assignment(&change.newer), config.as_ref(), &active) {
+                    let (assignment, elr) = (assignment(&change.newer), &change.newer.elr);
+                    if partition.assign(&assignment, elr, config.as_ref(), &active) {
                         self.alter_partition.schedule_isr_check(partition);
                     }
                     let leader = change.newer.leader.filter(|leader| *leader != node_id);

@@ -46,8 +46,8 @@ use bytes::BytesMut;
 pub(crate) use extent::log_extent;
 use metadata::config::TopicConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
-    TransactionProtocol, bug,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName,
+    TopicPartition, TransactionProtocol, bug,
     records::{set_base_offset, set_partition_leader_epoch},
     sometimes,
 };
@@ -330,16 +330,18 @@ impl Partition {
         Ok(Some(AppendResult { appended, wait }))
     }
 
-    /// Applies an assignment from the controller, together with the active brokers of the same
-    /// image and the topic configuration if it changed. Returns whether a follower may now join the
-    /// ISR.
+    /// Applies an assignment from the controller, together with the ELR and the active brokers of
+    /// the same image, and the topic configuration if it changed. Returns whether a follower may
+    /// now join the ISR.
     pub(crate) fn assign(
         self: &Arc<Self>,
         assignment: &Assignment,
+        elr: &[BrokerId],
         config: Option<&TopicConfig>,
         active: &Arc<ActiveBrokers>,
     ) -> bool {
         let mut state = self.state();
+        state.electable = [&assignment.isr, elr].concat();
         let advance = state.replica.update_active_brokers(Arc::clone(active));
         state.on_external_advance(advance);
         if let Some(config) = config {

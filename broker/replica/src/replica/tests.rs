@@ -87,6 +87,25 @@ fn fetch(replica: &mut Replica, broker: BrokerId, offset: i64) -> Option<Offset>
 }
 
 #[test]
+fn new_follower_without_common_records_restarts_at_the_log_start() {
+    let (log_start_offset, log_end_offset) = (Offset(5), Offset(9));
+    let log = LogOffsets { log_start_offset, log_end_offset, synced_end: log_end_offset };
+    let (config, follower) = (ReplicaConfig::default(), FOLLOWERS[0]);
+    let mut replica = Replica::open(LOCAL, config, log, log_end_offset, ProducerStates::new());
+    let _ = replica.assign(&assignment(1, LOCAL, &[1]), NOW);
+    let check = |replica: &Replica, start, end| {
+        replica.check_first_fetch(follower, Offset(start)..Offset(end))
+    };
+    assert_eq!(check(&replica, 2, 5), Ok(Some(Offset(2))));
+    assert_eq!(check(&replica, 6, 6), Err(ErrorCode::OffsetOutOfRange));
+    for (start, end) in [(2, 6), (6, 7), (5, 5), (-1, 5)] {
+        assert_eq!(check(&replica, start, end), Ok(None), "{start}..{end}");
+    }
+    fetch(&mut replica, follower, 5);
+    assert_eq!([check(&replica, 2, 5), check(&replica, 6, 6)], [Ok(None); 2]);
+}
+
+#[test]
 fn sole_isr_member_commits_immediately() {
     let mut replica = leader(1, &[1]);
     let wait = produce(&mut replica, plain(3), Acks::All).unwrap();

@@ -22,14 +22,17 @@ impl Truncation {
         leader_log_start_offset: Offset,
     ) -> Option<Self> {
         let offset = truncation_offset(leader_end, own_end, log.log_end_offset);
-        // If the leader has deleted everything that would remain, it cannot be shown to match.
-        let is_comparable =
-            offset > leader_log_start_offset || log.log_start_offset >= leader_log_start_offset;
+        // Records that either log has deleted cannot be shown to match, so they must not stay in the
+        // segments or in the producer state.
+        let keeps_start = offset == log.log_start_offset && offset >= leader_log_start_offset;
+        let is_comparable = offset > log.log_start_offset.max(leader_log_start_offset);
         // An empty log can diverge only in its last epoch, which the truncation removes.
-        (offset < log.log_end_offset || log.is_empty()).then_some(match is_comparable {
-            true => Self::To(offset),
-            false => Self::FullyAndStartAt(leader_log_start_offset),
-        })
+        (offset < log.log_end_offset || log.is_empty()).then_some(
+            match keeps_start || is_comparable {
+                true => Self::To(offset),
+                false => Self::FullyAndStartAt(offset.max(leader_log_start_offset)),
+            },
+        )
     }
 
     /// The truncation for a fetched batch that starts before the fetch offset (KAFKA-6975).
@@ -175,13 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn diverging_log_keeps_only_a_prefix_that_the_leader_still_has() {
+    fn diverging_log_keeps_only_a_prefix_that_both_still_have() {
         let truncation = |log, leader_end, leader_start| {
             let leader_end = (LeaderEpoch(1), Offset(leader_end));
             Truncation::for_diverging_epoch(log, leader_end, None, Offset(leader_start))
         };
         assert_eq!(truncation(log(0, 10), 6, 2), Some(To(Offset(6))));
         assert_eq!(truncation(log(0, 10), 6, 6), Some(FullyAndStartAt(Offset(6))));
+        assert_eq!(truncation(log(8, 10), 6, 2), Some(FullyAndStartAt(Offset(6))));
+        assert_eq!(truncation(log(2, 10), 2, 10), Some(FullyAndStartAt(Offset(10))));
         assert_eq!(truncation(log(0, 10), 10, 2), None);
         assert_eq!(truncation(log(10, 10), 10, 2), Some(To(Offset(10))));
     }

@@ -181,6 +181,13 @@ impl Partition {
         }
         bounds.check(spec.offset)?;
         if let Some(origin) = spec.follower {
+            let (broker, log) = (origin.follower.broker, spec.log_start_offset..spec.offset);
+            if !state.electable.contains(&broker)
+                && let Some(end) = state.replica.check_first_fetch(broker, log)?
+            {
+                read.diverging = Some((spec.last_fetched_epoch, end));
+                return Ok(read);
+            }
             // Count the fetch offset only now that the follower's log is known not to diverge
             // (KAFKA-8400).
             read.may_join_isr = Self::update_follower_fetch_state(&mut state, origin, spec.offset)?;

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use metadata::config::TopicConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp,
     api::fetch::PartitionData,
     bug,
     records::{BatchHeader, EndTransactionMarker},
@@ -30,6 +30,8 @@ pub(crate) struct PartitionState {
     pub(crate) config: Arc<TopicConfig>,
     /// The latest assignment from the controller.
     pub(super) assignment: Option<Assignment>,
+    /// The ISR and the ELR in the latest metadata image. An AlterPartition response lacks the ELR.
+    pub(super) electable: Vec<BrokerId>,
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
     pub(super) queued: QueuedAppends,
@@ -92,6 +94,7 @@ impl PartitionState {
             log,
             config,
             assignment: None,
+            electable: Vec::new(),
             deferred_assignment: None,
             queued: QueuedAppends::default(),
             observer,
