@@ -222,7 +222,7 @@ fn check_logs_equal(world: &World) -> Result<(), Violation> {
         let mut logs: BTreeMap<BrokerId, Result<Vec<u8>>> =
             partition.replicas.iter().map(read).collect();
         if config.retention_bytes.is_some() {
-            trim_to_common_start(&mut logs);
+            trim_to_common_start(&mut logs, world.observer.lowest_log_start_offset(&at));
         }
         let mut logs = logs.into_iter();
         let Some((first, expected)) = logs.next() else { continue };
@@ -258,13 +258,16 @@ fn check_logs_equal(world: &World) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Trims the logs to the highest first offset, because replicas apply retention independently.
-fn trim_to_common_start(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>) {
+/// Trims the logs to the highest first offset, because replicas apply retention independently. Also
+/// trims the batches before `deleted_end`, which no replica serves, but a segment may still hold.
+fn trim_to_common_start(logs: &mut BTreeMap<BrokerId, Result<Vec<u8>>>, deleted_end: Offset) {
     let first = |log: &Vec<u8>| BatchHeader::parse(log).ok().map(|first| first.base_offset);
     let latest = logs.values().flatten().filter_map(first).max();
     for log in logs.values_mut().flatten() {
         let trimmed = Batches::new(log).map_while(Result::ok);
-        let trimmed = trimmed.take_while(|(header, _)| Some(header.base_offset) < latest);
+        let trimmed = trimmed.take_while(|(header, _)| {
+            Some(header.base_offset) < latest || header.next_offset() <= deleted_end
+        });
         let length = trimmed.map(|(_, batch)| batch.len()).sum::<usize>();
         log.drain(..length);
     }

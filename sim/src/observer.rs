@@ -162,6 +162,14 @@ impl Observer {
         self.model().last_stable_offset(partition)
     }
 
+    /// The offset before which every replica of a partition has deleted its records.
+    pub(crate) fn lowest_log_start_offset(&self, partition: &TopicPartition) -> Offset {
+        let model = self.model();
+        let replicas =
+            model.partition_named(partition).into_iter().flat_map(|it| it.replicas.values());
+        replicas.map(|replica| replica.log.start()).min().unwrap_or(Offset(0))
+    }
+
     /// Looks at the committed state of the transactions.
     pub(crate) fn transactions<T>(&self, look: impl FnOnce(&Transactions) -> T) -> T {
         look(&self.model().transactions)
@@ -292,6 +300,13 @@ impl broker::observer::Observer for ProcessObserver {
         if self.observer.violation().is_some() {
             return;
         }
+        tracing::debug!(
+            target: "sim::replicas",
+            "{:.6} node {}, {}: {event:?}",
+            now().as_secs_f64(),
+            self.broker,
+            self.directory(replica).unwrap_or_default()
+        );
         if let Event::Appended { header, .. } = event {
             self.read_appended(replica, header);
         }
@@ -361,7 +376,7 @@ impl controller::Observer for ProcessObserver {
 
 impl fmt::Debug for ProcessObserver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Seat({}, {})", self.broker, self.incarnation)
+        write!(f, "ProcessObserver({}, {})", self.broker, self.incarnation)
     }
 }
 

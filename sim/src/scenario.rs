@@ -11,6 +11,7 @@ mod coordinators;
 mod credentials;
 mod damaged_store;
 mod deleted_records;
+mod divergence;
 mod epochs;
 mod failover;
 mod failure_detection;
@@ -148,6 +149,7 @@ scenarios! {
         recreation::recreated_topic_has_no_old_records,
         deleted_records::delete_records_survives_failover,
         deleted_records::follower_ending_at_log_start_offset_rejoins,
+        deleted_records::follower_ending_at_first_batch_discards_its_log,
         silence::half_open_controller_connection_does_not_block_isr_expansion,
         silence::broker_paused_before_registration_starts,
         replaced_disk::last_known_leader_with_empty_disk_is_not_elected,
@@ -161,6 +163,8 @@ scenarios! {
         unclean::follower_discards_log_if_divergence_point_is_deleted,
         unclean::follower_emptied_by_retention_truncates_after_unclean_election,
         unclean::wiped_follower_restarts_log_after_unclean_election,
+        unclean::follower_without_segments_restarts_log_after_unclean_election,
+        unclean::emptied_log_forgets_its_truncated_epochs,
         new_topics::log_creation_is_retried_after_full_disk,
         new_topics::new_log_keeps_first_segment_after_power_loss,
         new_topics::late_leader_keeps_first_batches_in_order,
@@ -254,6 +258,9 @@ scenarios! {
     RECOVERY_SWARMS on (recovery::several_voters) {
         recovery::recovery_swarm,
     }
+    DIVERGENCE_SWARMS on (divergence::three_brokers) {
+        divergence::divergence_swarm,
+    }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
     }
@@ -319,6 +326,7 @@ scenarios! {
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
         late_requests::late_produce_opens_no_transaction,
         late_requests::verification_does_not_survive_a_marker,
+        late_requests::batch_overtaken_by_its_marker_is_fenced,
         late_requests::marker_of_deposed_coordinator_is_refused,
         late_requests::late_marker_does_not_end_next_transaction_in_protocol_1,
         late_requests::late_marker_does_not_end_next_transaction_in_protocol_2,

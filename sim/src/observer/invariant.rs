@@ -90,6 +90,11 @@ impl<'a> EventContext<'a> {
         self.model.is_compacted(self.partition_id)
     }
 
+    /// Whether the replica may discard its whole log, and fetch it again.
+    pub(crate) fn may_discard_log(&self) -> bool {
+        self.is_compacted() && !self.partition.may_elect(self.broker)
+    }
+
     /// The identity of a batch in this log.
     pub(crate) fn batch_info(&self, header: &BatchHeader) -> BatchInfo {
         self.model.batch_info(self.partition_id, header)

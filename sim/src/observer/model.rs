@@ -281,10 +281,13 @@ impl Model {
 
     /// The last stable offset of the committed log.
     pub(crate) fn last_stable_offset(&self, name: &TopicPartition) -> Offset {
-        let topic = self.quorum.image.topics().get(name.topic.as_str());
-        let id = topic.map(|topic| PartitionId { topic: topic.id, partition: name.partition });
-        let end = id.and_then(|id| self.partitions.get(&id)).map(Partition::true_high_watermark);
+        let end = self.partition_named(name).map(Partition::true_high_watermark);
         self.transactions.first_unstable_offset(name).or(end).unwrap_or(Offset(0))
+    }
+
+    pub(crate) fn partition_named(&self, name: &TopicPartition) -> Option<&Partition> {
+        let topic = self.quorum.image.topics().get(name.topic.as_str())?;
+        self.partitions.get(&PartitionId { topic: topic.id, partition: name.partition })
     }
 
     pub(crate) fn check_read_committed(
@@ -653,6 +656,7 @@ impl Model {
         let replica = partition.replicas.entry(id).or_default();
         match *event {
             Event::Opened { log_start_offset, log_end_offset, high_watermark } => {
+                partition.batches.mark_deleted(&replica.log, log_start_offset);
                 let mut log = log_of(replica, found, log_end_offset);
                 log.move_start(log_start_offset);
                 let died_in_an_append = register_unseen(partition, &log);
@@ -686,7 +690,7 @@ impl Model {
                     coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_APPENDS);
                 }
             }
-            Event::Truncating { from } => replica.unsync(from),
+            Event::Truncating { from } => replica.begin_truncation(from),
             Event::Truncated { log_end_offset } => {
                 let before = replica.log.clone();
                 replica.truncate(log_end_offset);
@@ -697,7 +701,10 @@ impl Model {
                 coverage.reach_if(epochs.len() > 1, point::TRUNCATION_OVER_EPOCHS);
                 partition.forget_acks_by_leader(&before, id, coverage);
             }
-            Event::LogStartMoved { log_start_offset } => replica.move_start(log_start_offset),
+            Event::LogStartMoved { log_start_offset } => {
+                partition.batches.mark_deleted(&replica.log, log_start_offset);
+                replica.move_start(log_start_offset);
+            }
             Event::Compacted { .. } => coverage.reach(point::COMPACTION),
             Event::Synced { synced_end } => {
                 replica.synced_end = replica.synced_end.max(synced_end);

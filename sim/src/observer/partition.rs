@@ -124,6 +124,8 @@ impl Partition {
         self.losses.settled(leader_epoch);
         let Some(replica) = self.replicas.get(&leader) else { return 0 };
         let before = self.committed.end();
+        // The leader may have deleted other records at these offsets, which nothing shows.
+        self.batches.mark_deleted(&self.committed, replica.log.start());
         // If the leader has deleted the records, the predecessors of its first batch identify them.
         // An empty log, or a batch that started a log, has no predecessors.
         let first = replica.log.batches().next();
@@ -176,6 +178,8 @@ pub(crate) struct KnownBatch {
     pub(crate) batch: BatchInfo,
     /// The key of its predecessor. `None` for the first batch of a log.
     pub(crate) previous: Option<(Offset, LeaderEpoch)>,
+    /// Whether retention or DeleteRecords has removed it from any replica.
+    pub(crate) is_deleted: bool,
 }
 
 impl Batches {
@@ -194,8 +198,15 @@ impl Batches {
     /// Records a batch and its predecessor.
     pub(crate) fn add(&mut self, batch: BatchInfo, previous: Option<&BatchInfo>) {
         let previous = previous.map(|previous| (previous.base, previous.epoch));
-        let known =
-            self.0.entry((batch.base, batch.epoch)).or_insert(KnownBatch { batch, previous });
+        let new = KnownBatch { batch, previous, is_deleted: false };
+        let known = self.0.entry((batch.base, batch.epoch)).or_insert(new);
         known.previous = known.previous.or(previous);
+    }
+
+    /// Records that a replica with this log moves its log start offset to `start`.
+    pub(crate) fn mark_deleted(&mut self, log: &Log, start: Offset) {
+        for batch in log.batches().take_while(|batch| batch.end <= start) {
+            self.0.entry((batch.base, batch.epoch)).and_modify(|known| known.is_deleted = true);
+        }
     }
 }

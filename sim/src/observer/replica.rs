@@ -20,6 +20,8 @@ pub(crate) struct Replica {
     pub(crate) synced_end: Offset,
     /// The log end offset at open. Recovery may have synced up to it without reporting that.
     pub(crate) recovered_end: Offset,
+    /// Whether a truncation of the whole log has begun, and is not reported as finished.
+    pub(crate) is_discarding: bool,
     pub(crate) high_watermark: Offset,
     /// The epoch in which the high watermark last rose, in this process or an earlier one.
     high_watermark_epoch: LeaderEpoch,
@@ -91,12 +93,18 @@ impl Replica {
         }
     }
 
+    /// The end of the records that have reached the device.
+    pub(crate) fn durable_end(&self) -> Offset {
+        self.synced_end.max(self.recovered_end)
+    }
+
     pub(crate) fn opened(&mut self, log: Log, high_watermark: Offset) {
         // Data that survived a power loss is durable.
         let synced_end = if self.power_lost { log.end() } else { self.synced_end };
         *self = Self {
             synced_end: synced_end.min(log.end()),
             recovered_end: log.end(),
+            is_discarding: false,
             last_by_producer: producers_of(&log),
             log,
             deleted: std::mem::take(&mut self.deleted),
@@ -154,13 +162,19 @@ impl Replica {
         }
     }
 
-    /// Drops the durability guarantee from `from` on, because a truncation may follow.
-    pub(crate) fn unsync(&mut self, from: Offset) {
+    pub(crate) fn begin_truncation(&mut self, from: Offset) {
+        self.is_discarding = from <= self.log.start();
+        self.unsync(from);
+    }
+
+    /// Drops the durability guarantee from `from` on.
+    fn unsync(&mut self, from: Offset) {
         self.synced_end = self.synced_end.min(from);
         self.recovered_end = self.recovered_end.min(from);
     }
 
     pub(crate) fn truncate(&mut self, end: Offset) {
+        self.is_discarding = false;
         self.log.truncate(end);
         self.join_deleted_to_log();
         self.last_by_producer = producers_of(&self.log);

@@ -62,6 +62,16 @@ pub(super) async fn delete_records_survives_failover(world: World) -> Result<()>
 /// and a client deletes records exactly up to the old leader's log end offset. No record is left to
 /// show where the two logs diverge.
 pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) -> Result<()> {
+    delete_up_to_the_end_of_a_diverged_log(world, 20).await
+}
+
+/// The same where a batch of the next leader starts at that offset, so no fetched batch overlaps
+/// the diverged records. The follower must still discard them.
+pub(super) async fn follower_ending_at_first_batch_discards_its_log(world: World) -> Result<()> {
+    delete_up_to_the_end_of_a_diverged_log(world, 1).await
+}
+
+async fn delete_up_to_the_end_of_a_diverged_log(world: World, batch_records: usize) -> Result<()> {
     let topic = topic(Flush::Sometime).config("retention.bytes", "1000000000");
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
@@ -80,8 +90,10 @@ pub(super) async fn follower_ending_at_log_start_offset_rejoins(world: World) ->
         batch_bytes: 64 << 10,
         ..reliable_options()
     };
-    for (_, result) in fixture.send(20, in_one_batch).await {
-        result.context("a record was not acknowledged")?;
+    for _ in 0..20 / batch_records {
+        for (_, result) in fixture.send(batch_records, in_one_batch.clone()).await {
+            result.context("a record was not acknowledged")?;
+        }
     }
     let admin = Admin::new(fixture.cluster.clone());
     let before = BTreeMap::from([(fixture.partition.clone(), old_leader_end)]);

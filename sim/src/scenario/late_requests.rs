@@ -71,6 +71,26 @@ pub(super) async fn verification_does_not_survive_a_marker(world: World) -> Resu
     fixture.expect_values(TRANSACTION_ATOMICITY, &["next"]).await
 }
 
+/// The same in protocol 2, whose marker has a higher epoch. The batch must be refused for that epoch,
+/// since a producer cannot recover from INVALID_TXN_STATE (KAFKA-19690).
+pub(super) async fn batch_overtaken_by_its_marker_is_fenced(world: World) -> Result<()> {
+    let fixture = TransactionFixture::start(world.clone()).await?;
+    let mut producer = RawProducer::init(&fixture, V2).await?;
+    world.network.stall_responses(ApiKey::AddPartitionsToTxn);
+    let late = producer.clone();
+    let late = entity::spawn(async move { late.produce("late").await });
+    sleep(TWO_HOPS).await;
+    producer.end(false).await?;
+    fixture.wait_until_complete().await?;
+    world.network.heal();
+    let code = late.await.context("cancelled")??;
+    let details = format!("expected INVALID_PRODUCER_EPOCH for a late batch, got {code:?}");
+    require(code == ErrorCode::InvalidProducerEpoch, WRITE_IN_TRANSACTION, &details)?;
+    producer.write("next").await?;
+    producer.end(true).await?;
+    fixture.expect_values(TRANSACTION_ATOMICITY, &["next"]).await
+}
+
 /// In protocol 1 the producer epoch does not show that a marker is old. The coordinator epoch must,
 /// once the partition has a marker of the next coordinator.
 pub(super) async fn marker_of_deposed_coordinator_is_refused(world: World) -> Result<()> {

@@ -50,9 +50,7 @@ const STEP_TIME_MAX: Duration = Duration::from_secs(120);
 pub(super) async fn stale_survivor_elects_the_most_complete_log(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
     fixture.write(5).await?;
-    let (survivor, lost) = survivor_and_others(&world);
-    let index = world.cast.applied();
-    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
     survivor.kill();
     let behind = world.leader(&fixture.partition).await?;
     behind.stop().await?;
@@ -166,9 +164,7 @@ pub(super) async fn recovery_follows_a_lost_reassignment(world: World) -> Result
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     let at = fixture.partition.clone();
     fixture.write(5).await?;
-    let (survivor, lost) = survivor_and_others(&world);
-    let index = world.cast.applied();
-    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
     survivor.kill();
 
     let source = world.leader(&at).await?.id();
@@ -238,9 +234,7 @@ pub(super) async fn recovery_swarm(world: World) -> Result<()> {
 
 /// Leaves the survivor running, and the other controllers ready to join it.
 async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Result<()> {
-    let (survivor, lost) = survivor_and_others(world);
-    let index = world.cast.applied();
-    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    let (survivor, lost) = up_to_date_survivor_and_others(world).await?;
     survivor.kill();
     let reservation = survivor.try_reserve();
     faults.run(world, FAULT_TIME).await?;
@@ -269,10 +263,20 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
 }
 
 /// A random controller, and the others.
-pub(super) fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
+fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
     let mut controllers: Vec<_> = world.controllers().cloned().collect();
     controllers.shuffle(&mut task_rng());
     (controllers.remove(0), controllers)
+}
+
+/// Also waits until the survivor has applied the metadata that is committed now.
+pub(super) async fn up_to_date_survivor_and_others(
+    world: &World,
+) -> Result<(Machine, Vec<Machine>)> {
+    let (survivor, others) = survivor_and_others(world);
+    let index = world.cast.applied();
+    world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+    Ok((survivor, others))
 }
 
 /// Repeats the recovery until the brokers have noticed that no controller is active.

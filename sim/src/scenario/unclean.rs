@@ -9,6 +9,7 @@ use client::{
     admin::{ConfigChange, Election},
 };
 use protocol::{Offset, TopicPartition};
+use storage::{disk::Disk, formats::PARTITION_METADATA};
 use tokio::time::{Instant, sleep};
 
 use super::partition_fixture::{PartitionFixture, sleep_up_to, topic};
@@ -23,6 +24,9 @@ use crate::{
 
 /// The time limit for an election or for retention to take effect.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The number of records that a lagging replica misses.
+const LAG_RECORDS: usize = 50;
 
 /// Without an unclean election, the partition waits for a replica that has all committed records.
 pub(super) async fn partition_stays_offline_without_unclean_election(world: World) -> Result<()> {
@@ -200,25 +204,44 @@ pub(super) async fn reelected_unclean_leader_with_deleted_prefix(world: World) -
 pub(super) async fn follower_emptied_by_retention_truncates_after_unclean_election(
     world: World,
 ) -> Result<()> {
-    expect_successor_without_gaps(world, false).await
+    expect_successor_without_gaps(world, Loss::Nothing).await
 }
 
 /// The same with a new disk. A log that restarts at the log start offset has no leader epoch, and
 /// the next leader has different records below that offset.
 pub(super) async fn wiped_follower_restarts_log_after_unclean_election(world: World) -> Result<()> {
-    expect_successor_without_gaps(world, true).await
+    expect_successor_without_gaps(world, Loss::Disk).await
 }
 
-async fn expect_successor_without_gaps(world: World, has_a_new_disk: bool) -> Result<()> {
+/// The same after a power loss that leaves the checkpointed log start offset, but neither a segment
+/// nor a leader epoch.
+pub(super) async fn follower_without_segments_restarts_log_after_unclean_election(
+    world: World,
+) -> Result<()> {
+    expect_successor_without_gaps(world, Loss::LogFiles).await
+}
+
+/// The data that a follower loses after retention has emptied its log.
+#[derive(PartialEq)]
+enum Loss {
+    Nothing,
+    Disk,
+    LogFiles,
+}
+
+async fn expect_successor_without_gaps(world: World, loss: Loss) -> Result<()> {
     let mut fixture = start_without_guarantee(&world, topic(Flush::Sometime)).await?;
     let end = fixture.last_acked_offset().context("no record was acknowledged")?.plus(1);
     let [lagging, successor, other] = make_one_replica_lag(&mut fixture).await?;
     apply_retention(&fixture, "retention.ms", |[first, end]| first == end).await?;
-    if has_a_new_disk {
+    if loss == Loss::Disk {
         successor.wipe()?;
         successor.start();
         successor.wait_until_serving().await?;
         world.wait_for_isr_size(&fixture.partition, 2).await?;
+    }
+    if loss == Loss::LogFiles {
+        remove_log_files(&successor).await?;
     }
     successor.kill();
     other.kill();
@@ -237,6 +260,19 @@ async fn expect_successor_without_gaps(world: World, has_a_new_disk: bool) -> Re
     world.wait_for_leadership(&fixture.partition, &successor).await?;
     let [first, _] = bounds(&fixture).await?;
     ensure!(first <= Some(end), "the log starts at {first:?} and lacks the new records from {end}");
+    Ok(())
+}
+
+/// Stops a broker, which checkpoints its offsets, and removes its segments and leader epochs.
+async fn remove_log_files(broker: &Machine) -> Result<()> {
+    broker.stop().await?;
+    broker.mark_disk_damaged();
+    let files = broker.files();
+    for log in broker.logs() {
+        for entry in files.list(&log)?.into_iter().filter(|it| it.name != PARTITION_METADATA) {
+            files.remove_file(&log.join(entry.name))?;
+        }
+    }
     Ok(())
 }
 
@@ -262,6 +298,36 @@ pub(super) async fn follower_discards_log_if_divergence_point_is_deleted(
     world.wait_until_all_serve().await?;
     world.wait_for_isr_size(&fixture.partition, 3).await?;
     fixture.write(10).await
+}
+
+/// A truncation leaves the leader epoch checkpoint stale until the next sync. If the log is then
+/// filled and emptied up to the start of a truncated epoch, a clean shutdown must not keep that epoch.
+pub(super) async fn emptied_log_forgets_its_truncated_epochs(world: World) -> Result<()> {
+    // A roll would cause a sync.
+    let topic = topic(Flush::Sometime)
+        .config("internal.segment.bytes", "1000000")
+        .config("min.insync.replicas", "1");
+    let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    let [lagging, replica, other] = make_one_replica_lag(&mut fixture).await?;
+    let second_epoch_start = BTreeMap::from([(fixture.partition.clone(), fixture.end())]);
+    replica.stop().await?;
+    replica.start();
+    fixture.write(1).await?;
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    replica.stop().await?;
+    other.kill();
+
+    start_and_elect_uncleanly(&fixture, &lagging).await?;
+    replica.start();
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    fixture.write(LAG_RECORDS).await?;
+    let deleted = Admin::new(fixture.cluster.clone()).delete_records(&second_epoch_start).await?;
+    deleted.into_values().try_for_each(|result| result.map(drop))?;
+    replica.stop().await?;
+    // The observer compares the checkpoint with the batches.
+    replica.start();
+    world.wait_for_isr_size(&fixture.partition, 2).await
 }
 
 /// Starts a fixture with a few records and `min.insync.replicas=1`, so no record is guaranteed to
@@ -319,7 +385,7 @@ async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine
     let lagging = followers.remove(task_rng().gen_range(0..followers.len()));
     lagging.kill();
     world.wait_for_isr_size(&fixture.partition, 2).await?;
-    fixture.write(50).await?;
+    fixture.write(LAG_RECORDS).await?;
     Ok([lagging, leader, followers.remove(0)])
 }
 

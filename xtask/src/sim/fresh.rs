@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 7] = [
+const TURNS: [Option<&str>; 8] = [
     None,
     Some(TRANSACTIONS),
     Some("conformance"),
@@ -16,6 +16,7 @@ const TURNS: [Option<&str>; 7] = [
     Some("operations"),
     Some("security"),
     Some(CLIENT_LIBRARY),
+    Some("divergence_swarm"),
 ];
 
 /// The length of a turn. A multiple of ten, since a seed's last digit selects its scenario.

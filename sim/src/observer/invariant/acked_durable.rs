@@ -38,7 +38,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
             // Check the controller's ISR, not the leader's: a follower may have lost its disk since
             // it fetched, and the leader learns of its removal late.
             for (member, other) in model.candidates(partition) {
-                let synced_end = other.synced_end.max(other.recovered_end);
+                let synced_end = other.durable_end();
                 demand!(
                     synced_end >= *end,
                     ACKED_DURABLE,

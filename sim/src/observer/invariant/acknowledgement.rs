@@ -30,7 +30,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         "broker {broker} acknowledges an append of epoch {leader_epoch}, but leads {current:?}"
     );
     demand!(
-        acks != Acks::Leader || !context.is_synced() || end <= durable_end(replica),
+        acks != Acks::Leader || !context.is_synced() || end <= synced_or_deleted_end(replica),
         VALID_ACKNOWLEDGEMENT,
         "broker {broker} acknowledges offsets before {end}, but has synced only up to {}",
         replica.synced_end
@@ -60,7 +60,9 @@ pub(crate) fn check_fetch(
         && matches!(replica.role, Role::Follower { leader_epoch, .. } if leader_epoch == leading.leader_epoch);
     // A fetch offset beyond the log is from before a truncation.
     demand!(
-        !is_current || fetch_offset <= durable_end(replica) || fetch_offset > replica.log.end(),
+        !is_current
+            || fetch_offset <= synced_or_deleted_end(replica)
+            || fetch_offset > replica.log.end(),
         VALID_ACKNOWLEDGEMENT,
         "broker {follower} fetches from offset {fetch_offset}, but has synced only up to {}",
         replica.synced_end
@@ -68,9 +70,8 @@ pub(crate) fn check_fetch(
     Ok(())
 }
 
-/// The end of the records that are on the device, or deleted.
-fn durable_end(replica: &Replica) -> Offset {
-    replica.synced_end.max(replica.recovered_end).max(replica.log.start())
+fn synced_or_deleted_end(replica: &Replica) -> Offset {
+    replica.durable_end().max(replica.log.start())
 }
 
 #[cfg(test)]

@@ -60,6 +60,17 @@ pub(crate) fn check_candidates(model: &Model, _: PartitionId, partition: &Partit
              records before offset {end}",
             replica.log.end()
         );
+        let start = replica.log.start();
+        let absent = partition.committed.before(start).filter(|batch| batch.end == start);
+        if let Some(known) = absent.and_then(|batch| partition.batches.get(batch)) {
+            demand!(
+                known.is_deleted,
+                LEADER_COMPLETENESS,
+                "broker {broker} may become leader, but its log starts after the committed {}, \
+                 which no replica has deleted",
+                known.batch
+            );
+        }
     }
     Ok(())
 }
@@ -85,6 +96,20 @@ mod tests {
         // KAFKA-7128: the controller adds broker 3 to the ISR although it lags.
         fixture.commit_isr(&[1, 2, 3], None);
         assert_eq!(fixture.violated(), Some(LEADER_COMPLETENESS));
+    }
+
+    #[test]
+    fn isr_member_may_lack_only_deleted_records() {
+        for (is_deleted, violated) in [(true, None), (false, Some(LEADER_COMPLETENESS))] {
+            let mut fixture = Fixture::new();
+            fixture.commit_isr(&[1, 2], None).assign(1);
+            fixture.append(1, 5).replicate(2).fetched(1, 2).claim_high_watermark(1, 5);
+            if is_deleted {
+                fixture.delete_before(1, 5);
+            }
+            fixture.truncate(3, 5).commit_isr(&[1, 2, 3], None);
+            assert_eq!(fixture.violated(), violated);
+        }
     }
 
     #[test]

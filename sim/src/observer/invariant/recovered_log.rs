@@ -22,7 +22,9 @@ use crate::{
 pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     let EventContext { broker, replica, .. } = context;
     match *context.event {
-        Event::Opened { log_end_offset, .. } => check_opened(context, log_end_offset),
+        Event::Opened { log_start_offset, log_end_offset, .. } => {
+            check_opened(context, log_start_offset, log_end_offset)
+        }
         Event::Synced { synced_end } => {
             demand!(
                 synced_end <= replica.log.end(),
@@ -36,13 +38,15 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     }
 }
 
-fn check_opened(context: &EventContext<'_>, end: Offset) -> Verdict {
+fn check_opened(context: &EventContext<'_>, start: Offset, end: Offset) -> Verdict {
     let EventContext { model, broker, .. } = context;
     let Some(found) = context.found else { return Ok(()) };
     if !model.is_disk_intact(*broker) {
         return Ok(());
     }
     let log = match &found.log {
+        // If no segment has survived, only the checkpoint of log start offsets places the log.
+        Ok(log) if *log == Log::default() => &Log::empty_at(start),
         Ok(log) => log,
         Err(fault) => {
             demand!(false, RECOVERED_LOG_VALID, "broker {broker} opens an invalid log: {fault}");
@@ -81,8 +85,10 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
         "broker {broker} had synced up to offset {synced_end}, but {missing} is missing"
     );
     // A process may die between truncating and reporting it. It never truncates committed batches,
-    // unless other replicas have deleted them and it discards its whole log.
-    let must_survive = partition.committed.has(missing) && missing.end > deleted_end;
+    // unless other replicas have deleted them, or `safe-truncation` lets it discard its whole log.
+    let must_survive = partition.committed.has(missing)
+        && missing.end > deleted_end
+        && !(replica.is_discarding && context.may_discard_log());
     demand!(
         replica.power_lost || partition.losses.is_election_pending() || !must_survive,
         RECOVERED_LOG_VALID,
@@ -149,6 +155,16 @@ mod tests {
             fixture.claim_high_watermark(1, 9).delete_before(1, deleted);
             fixture.opens(3).assign(3).begin_truncation(3, 0).kill(3).lose_suffix(3, 5).opens(3);
             assert_eq!(fixture.violated(), violated, "the leader's log starts at {deleted}");
+        }
+    }
+
+    #[test]
+    fn crash_may_interrupt_the_discarding_of_a_compacted_log_only_outside_the_isr() {
+        for (isr, violated) in [(&[1, 2][..], None), (&[1, 2, 3], Some(RECOVERED_LOG_VALID))] {
+            let mut fixture = Fixture::compacted();
+            fixture.append(1, 5).replicate_to_all().commit_isr(isr, None);
+            fixture.begin_truncation(3, 0).kill(3).lose_suffix(3, 0).opens(3);
+            assert_eq!(fixture.violated(), violated);
         }
     }
 

@@ -25,7 +25,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         SAFE_TRUNCATION,
         "broker {broker} truncates its log to {end} as leader"
     );
-    if context.is_compacted() && end <= replica.log.start() && !partition.may_elect(*broker) {
+    if end <= replica.log.start() && context.may_discard_log() {
         return Ok(());
     }
     let leader = context.leader();

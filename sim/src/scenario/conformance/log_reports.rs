@@ -19,7 +19,7 @@ use super::{
 use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
-    scenario::recovery::{recover, survivor_and_others},
+    scenario::recovery::{recover, up_to_date_survivor_and_others},
     world::World,
 };
 
@@ -94,9 +94,7 @@ impl Run {
 
     async fn lose_and_recover_the_quorum(&mut self) -> Result<()> {
         let world = self.controller.world.clone();
-        let (survivor, _) = survivor_and_others(&world);
-        let index = world.cast.applied();
-        world.wait_for("the survivor", || world.cast.applied_by(survivor.id()) >= index).await?;
+        let (survivor, _) = up_to_date_survivor_and_others(&world).await?;
         world.controllers().for_each(Machine::kill);
         let mut options = RecoverOptions::default();
         options.use_own_store = true;

@@ -1,0 +1,204 @@
+//! A swarm for followers' truncation (KIP-101, KIP-279, KIP-595). Random subsets of the brokers take
+//! turns to run, so most elections are unclean. Each turn appends and deletes a few records in many
+//! partitions, so that log starts, log ends and epoch boundaries often coincide.
+//!
+//! Records may be lost. The observer checks every truncation and append, and the running replicas
+//! must always return to the ISR.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use client::{Acks, Admin, Cluster, Producer, ProducerOptions, ProducerRecord};
+use futures_util::future::try_join_all;
+use protocol::{BrokerId, ErrorCode, Offset, TopicPartition};
+use tokio::time::sleep;
+
+use super::partition_fixture::sleep_up_to;
+use crate::{
+    cluster_spec::ClusterSpec,
+    convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    machine::Machine,
+    nemesis::{self, FaultKind},
+    property::{REPLICAS_CONVERGE, Violation},
+    workload::{Flush, create, small_topic},
+    world::World,
+};
+
+const TURNS: usize = 12;
+
+/// The number of partitions of each topic.
+const PARTITIONS: i32 = 8;
+
+/// Few keys, so that compaction removes most records.
+const KEYS: u32 = 4;
+
+/// The faults that may hit a broker while it truncates.
+const FAULTS: [FaultKind; 3] =
+    [FaultKind::KillWithinChange, FaultKind::PowerLossWithinChange, FaultKind::FullDisk];
+
+/// Lets a killed process be torn down before the next one starts.
+const RESTART_DELAY: Duration = Duration::from_millis(50);
+
+struct Swarm {
+    world: World,
+    /// The partitions whose records are deleted by request.
+    deleted: Vec<TopicPartition>,
+    compacted: Vec<TopicPartition>,
+    records_sent: u64,
+}
+
+/// Three brokers, whose failures are noticed soon, and a controller that stays up.
+pub(super) fn three_brokers() -> ClusterSpec {
+    ClusterSpec::separate(1, 3)
+        .with("replica.lag.time.max.ms=2000")
+        .with("broker.session.timeout.ms=2000")
+        .with("ottla.log.dir.free.bytes.min=0")
+        .with("auto.leader.rebalance.enable=false")
+}
+
+pub(super) async fn divergence_swarm(world: World) -> Result<()> {
+    let mut swarm = Swarm::start(world.clone()).await?;
+    for _ in 0..TURNS {
+        let running = swarm.run_other_brokers().await?;
+        let cluster = world.client_of(&running[0]).await?;
+        for _ in 0..task_rng().gen_range(0..4) {
+            swarm.append(&cluster, 0.5).await?;
+        }
+        swarm.delete(&cluster).await?;
+        if task_rng().gen_bool(0.3) {
+            swarm.append(&cluster, 0.3).await?;
+        }
+        // Time for checkpoints, retention and compaction.
+        if task_rng().gen_bool(0.4) {
+            sleep_up_to(4).await;
+        }
+    }
+    nemesis::heal(&world).await?;
+    swarm.wait_for_isr(&world.brokers().cloned().collect::<Vec<_>>()).await?;
+    // The logs are compared from their first common batch on.
+    swarm.append(&world.client().await?, 1.0).await?;
+    convergence::wait_for_quiescence(&world).await
+}
+
+impl Swarm {
+    async fn start(world: World) -> Result<Self> {
+        world.start().await?;
+        let cluster = world.client().await?;
+        let topic = |name| {
+            let segment_bytes = if task_rng().gen_bool(0.5) { "200" } else { "1000" };
+            small_topic(name, PARTITIONS, Flush::Sometime)
+                .config("internal.segment.bytes", segment_bytes)
+                .config("min.insync.replicas", task_rng().gen_range(1..=2).to_string())
+                .config("unclean.leader.election.enable", "true")
+        };
+        // With `retention.bytes` set, the checks allow replicas to start at different offsets.
+        let mut deleted = topic("deleted").config("retention.bytes", "1000000000");
+        if task_rng().gen_bool(0.3) {
+            // Each replica applies retention by itself, so a follower may delete before its leader.
+            deleted = deleted.config("retention.ms", "2000");
+        }
+        let compacted = topic("compacted")
+            .config("cleanup.policy", "compact")
+            .config("min.cleanable.dirty.ratio", "0.01");
+        let (deleted, compacted) =
+            (create(&cluster, deleted).await?, create(&cluster, compacted).await?);
+        Ok(Self { world, deleted, compacted, records_sent: 0 })
+    }
+
+    /// Ends the brokers outside a random subset, then starts those in it. Returns them once they
+    /// are in sync.
+    async fn run_other_brokers(&self) -> Result<Vec<Machine>> {
+        let mut chosen: Vec<_> = self.world.brokers().cloned().collect();
+        chosen.shuffle(&mut task_rng());
+        for other in chosen.split_off([1, 1, 2, 2, 3][task_rng().gen_range(0..5)]) {
+            match task_rng().gen_range(0..10) {
+                _ if !other.is_running() => {}
+                0 => other.wipe()?,
+                1..4 => other.lose_power(),
+                // It stays in the ELR.
+                4..6 => other.stop().await?,
+                _ => other.kill(),
+            }
+        }
+        try_join_all(chosen.iter().map(|broker| self.start_broker(broker))).await?;
+        self.wait_for_isr(&chosen).await?;
+        Ok(chosen)
+    }
+
+    async fn start_broker(&self, broker: &Machine) -> Result<()> {
+        if broker.is_running() {
+            return Ok(());
+        }
+        sleep(RESTART_DELAY).await;
+        broker.start();
+        broker.wait_until_serving().await?;
+        if task_rng().gen_bool(0.2) {
+            FAULTS[task_rng().gen_range(0..FAULTS.len())].inject(&self.world, broker).await?;
+            broker.wait_until_serving().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the ISR of every partition consists of these brokers.
+    async fn wait_for_isr(&self, brokers: &[Machine]) -> Result<()> {
+        let (world, ids) = (&self.world, brokers.iter().map(Machine::id));
+        let expected: BTreeSet<BrokerId> = ids.collect();
+        let lagging = || self.partitions().find(|at| world.cast.isr_of(at) != expected);
+        if world.wait_for("the ISR", || lagging().is_none()).await.is_err() {
+            let details = format!("brokers {expected:?} run, but are not the ISR");
+            let partition = lagging().cloned();
+            return Err(Violation { property: REPLICAS_CONVERGE, partition, details }.into());
+        }
+        world.wait_for_metadata_propagation().await
+    }
+
+    /// Writes a batch of up to three records to a `share` of the partitions, with acks=1.
+    async fn append(&mut self, cluster: &Cluster, share: f64) -> Result<()> {
+        let options = ProducerOptions {
+            acks: Acks::Leader,
+            idempotence: false,
+            linger: Duration::from_secs(1),
+            ..ProducerOptions::default()
+        };
+        let producer = Producer::new(cluster.clone(), options);
+        let chosen: Vec<_> =
+            self.partitions().filter(|_| task_rng().gen_bool(share)).cloned().collect();
+        for at in chosen {
+            for _ in 0..task_rng().gen_range(1..=3) {
+                self.records_sent += 1;
+                let value = Bytes::from(self.records_sent.to_string());
+                let record = ProducerRecord::new(at.topic.clone(), value)
+                    .with_key(task_rng().gen_range(0..KEYS).to_string())
+                    .with_partition(at.partition);
+                // No check depends on the result.
+                let _delivery = producer.queue(record).await?;
+            }
+        }
+        producer.flush().await;
+        Ok(())
+    }
+
+    /// Deletes all records of some partitions, or all but the last few.
+    async fn delete(&self, cluster: &Cluster) -> Result<()> {
+        let mut before = BTreeMap::new();
+        for at in self.deleted.iter().filter(|_| task_rng().gen_bool(0.3)) {
+            let kept = [0, 0, 1, 2, 3, 5][task_rng().gen_range(0..6)];
+            let end = self.world.observer.last_stable_offset(at);
+            before.insert(at.clone(), Offset((end.0 - kept).max(0)));
+        }
+        let results = Admin::new(cluster.clone()).delete_records(&before).await?;
+        // Below `min.insync.replicas`, a new leader's high watermark stays behind.
+        let mut errors = results.into_values().filter_map(Result::err);
+        let unexpected = errors.find(|error| error.code() != Some(ErrorCode::OffsetOutOfRange));
+        unexpected.map_or(Ok(()), Err).context("deleting records")
+    }
+
+    fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.deleted.iter().chain(&self.compacted)
+    }
+}
