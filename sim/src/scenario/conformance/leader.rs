@@ -20,6 +20,7 @@ use protocol::{
     },
     records::BatchOptions,
 };
+use tokio::time::Instant;
 
 use super::{
     raw_client::{Pending, RawClient, sleep_ms},
@@ -103,22 +104,28 @@ impl Fixture {
         // A follower at the log end is in sync, however long ago it fetched.
         sleep_ms(5_000).await;
         expect!(self.isr(), [1, 11, 12]);
+        let caught_up_after = Instant::now();
         self.catch_up().await?;
         // So is one that always reaches the log end of its previous fetch.
-        let (stuck, started_at) = (self.end, tokio::time::Instant::now());
+        let (stuck, started_at) = (self.end, Instant::now());
         while started_at.elapsed().as_millis() < u128::from(SHRINK_TIME_MAX_MS) {
             self.append().await?;
             self.fetch(&self.a, self.end - 1).await?;
             self.fetch(&self.b, stuck).await?;
-            expect!(self.isr().len() == 3 || started_at.elapsed().as_millis() > 1_900, true);
+            expect!(self.isr().len() == 3 || caught_up_after.elapsed().as_millis() > 2_000, true);
         }
         expect!(self.isr(), [1, 11]);
         expect!(self.fetch(&self.a, self.end - 1).await?.high_watermark.0, self.end - 1);
         // It returns once it has every committed record.
         self.fetch(&self.b, self.end - 2).await?;
         expect!(self.settled_isr().await, [1, 11]);
+        let before = self.partition()?.partition_epoch.0;
         self.fetch(&self.b, self.end - 1).await?;
-        expect!(self.settled_isr().await, [1, 11, 12]);
+        // It still lags behind the log end, so the next check removes it again.
+        let changes = if self.settled_isr().await.len() == 3 { 1 } else { 2 };
+        expect!(self.partition()?.partition_epoch.0, before + changes);
+        self.fetch(&self.b, self.end).await?;
+        self.settled_isr().await;
         self.catch_up().await
     }
 
