@@ -107,7 +107,8 @@ mod tests {
             if is_deleted {
                 fixture.delete_before(1, 5);
             }
-            fixture.truncate(3, 5).commit_isr(&[1, 2, 3], None);
+            fixture.truncate(3, 5).fetched(1, 3).propose(1, &[1, 2, 3]);
+            fixture.commit_isr(&[1, 2, 3], None);
             assert_eq!(fixture.violated(), violated);
         }
     }
