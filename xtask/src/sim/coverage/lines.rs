@@ -27,11 +27,12 @@ impl Instrumented {
         }
         std::fs::create_dir_all(&profiles).context("creating the directory of the counters")?;
         // Unlike RUSTFLAGS, a wrapper leaves the dependencies' builds valid. The build serves one
-        // campaign, so full optimisation would cost more time than it saves.
+        // campaign, so full optimisation would cost more time than it saves. Only an instrumented
+        // binary crate links the runtime that writes the counters.
         let wrapper = directory.join("rustc-wrapper");
         let script = format!(
-            "#!/bin/sh\nset -- \"$@\" -Copt-level=1\ncase \"$CARGO_CRATE_NAME\" in {}) exec \"$@\" -Cinstrument-coverage;; esac\nexec \"$@\"\n",
-            rules::packages().join("|")
+            "#!/bin/sh\nset -- \"$@\" -Copt-level=1\ncase \"$CARGO_CRATE_NAME:$CARGO_BIN_NAME\" in {}:|sim:sim) exec \"$@\" -Cinstrument-coverage;; esac\nexec \"$@\"\n",
+            rules::packages().join(":|")
         );
         std::fs::write(&wrapper, script).context("writing the wrapper")?;
         std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755))?;
@@ -40,7 +41,13 @@ impl Instrumented {
         ensure!(status.context("running cargo build")?.success(), "failed to build the simulator");
         // The next ordinary build restores the simulator that this one has replaced.
         std::fs::copy(crate::sim::program(project), &program).context("copying the simulator")?;
-        Ok(Self { program, profiles })
+        let build = Self { program, profiles };
+        // Fail before the campaign, which takes many minutes.
+        let mut list = Command::new(&build.program);
+        build.prepare(list.arg("list"));
+        output_of(&mut list)?;
+        build.report(project).context("the simulator's line counters cannot be read")?;
+        Ok(build)
     }
 
     /// Makes a run add its counters to those of the others.
