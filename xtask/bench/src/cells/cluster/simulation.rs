@@ -15,7 +15,7 @@ const SEEDS: u64 = 8;
 const SEEDS_QUICK: u64 = 2;
 
 const SPEED: [Quantity; 1] =
-    [Quantity::new("simulated", "s for each second of a core").aim(Aim::AtLeast(20.0))];
+    [Quantity::new("simulated", "s for each second of a core").aim(Aim::AtLeast(60.0))];
 
 pub(super) fn cells() -> Vec<Cell> {
     vec![Cell::new("the simulator, a swarm's seed", simulate)]
