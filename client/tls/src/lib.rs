@@ -28,7 +28,7 @@ pub use handshake_error::{HandshakeError, is_refusal};
 pub use principal_mapping::PrincipalMapping;
 pub use protocols::provider;
 pub use settings::{ClientAuth, KEYS, Settings};
-pub use stores::{Fingerprint, Stores, trusted_certificates};
+pub use stores::{Stores, trusted_certificates};
 pub use stream::Stream;
 
 /// The entry point of the JKS fuzz target: reads a store, with and without its integrity check, and

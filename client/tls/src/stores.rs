@@ -1,21 +1,17 @@
 //! Loads a key store and a trust store. The format is told from the content, because Java also
 //! reads PKCS12 under the default type JKS.
 
+mod files;
 pub(crate) mod jks;
 mod pem;
 mod pkcs12;
 
-use std::{
-    fs,
-    io::{self, Read as _},
-    path::Path,
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use aws_lc_rs::digest;
 use protocol::Secret;
 use rustls::{pki_types::PrivateKeyDer, sign::CertifiedKey};
 
+use self::files::ReadFiles;
 use crate::{
     Certificate, ClientAuth, Error, Settings,
     certificate::Role,
@@ -26,9 +22,6 @@ use crate::{
     },
     verifier::Trust,
 };
-
-/// The size limit of a store. The bundle of all public roots has about 200 KB.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// A private key with its certificate chain, the own certificate first.
 #[derive(Clone, Debug)]
@@ -43,6 +36,7 @@ pub struct Stores {
     pub(crate) identities: Vec<Identity>,
     /// Empty if no trust store is configured.
     trusted: Vec<Certificate>,
+    files: ReadFiles,
 }
 
 /// The reason why a store can't be read. It decides which key the error names.
@@ -106,7 +100,16 @@ impl Stores {
     /// # Errors
     /// A store is unreadable, a password is wrong, or rustls can't use a key or its certificate.
     pub fn load(settings: &Settings) -> Result<Self, Error> {
-        Ok(Self { identities: identities(settings)?, trusted: trusted(settings)? })
+        let mut files = ReadFiles::default();
+        let identities = identities(settings, &mut files)?;
+        let trusted = trusted(settings, &mut files)?;
+        Ok(Self { identities, trusted, files })
+    }
+
+    /// Whether a file is unreadable, or differs from the bytes that were loaded. It blocks.
+    #[must_use]
+    pub fn have_files_changed(&self) -> bool {
+        self.files.have_changed()
     }
 
     /// The certificate of each private key.
@@ -170,7 +173,10 @@ impl Stores {
 /// # Errors
 /// The trust store can't be read.
 pub fn trusted_certificates(settings: &Settings) -> Result<Vec<Vec<u8>>, Error> {
-    let all = if settings.has_trust_store() { trusted(settings)? } else { system_roots()? };
+    let all = match settings.has_trust_store() {
+        true => trusted(settings, &mut ReadFiles::default())?,
+        false => system_roots()?,
+    };
     Ok(all.iter().map(|certificate| certificate.der.to_vec()).collect())
 }
 
@@ -188,7 +194,7 @@ fn exposed(password: Option<&Secret<String>>) -> Option<&str> {
     password.map(|password| password.expose().as_str())
 }
 
-fn identities(settings: &Settings) -> Result<Vec<Identity>, Error> {
+fn identities(settings: &Settings, files: &mut ReadFiles) -> Result<Vec<Identity>, Error> {
     let store_password = exposed(settings.keystore_password.as_ref());
     let key_password = exposed(settings.key_password.as_ref()).or(store_password);
     let identities = match &settings.key_source {
@@ -199,7 +205,9 @@ fn identities(settings: &Settings) -> Result<Vec<Identity>, Error> {
             let chain = pem::certificates(chain.expose()).map_err(of(KEYSTORE_CHAIN))?;
             vec![identity(key, &chain).map_err(of(KEYSTORE_KEY))?]
         }
-        Some(KeySource::File(path)) => file_identities(path, store_password, key_password)
+        Some(KeySource::File(path)) => files
+            .read(path)
+            .and_then(|bytes| file_identities(&bytes, store_password, key_password))
             .map_err(|error| {
                 error.of(&path.display().to_string(), KEYSTORE_LOCATION, KEYSTORE_PASSWORD)
             })?,
@@ -211,26 +219,25 @@ fn identities(settings: &Settings) -> Result<Vec<Identity>, Error> {
 }
 
 fn file_identities(
-    path: &Path,
+    bytes: &[u8],
     store_password: Option<&str>,
     key_password: Option<&str>,
 ) -> Result<Vec<Identity>, StoreError> {
-    let bytes = read(path)?;
     let mut identities = Vec::new();
-    match Format::of(&bytes)? {
+    match Format::of(bytes)? {
         Format::Pem => {
-            let text = String::from_utf8_lossy(&bytes);
+            let text = String::from_utf8_lossy(bytes);
             let key = pem::private_key(&text, key_password)?;
             identities.push(identity(key, &pem::certificates(&text)?)?);
         }
         Format::Pkcs12 => {
-            let store = pkcs12::read(&bytes, store_password.or(key_password).unwrap_or_default())?;
+            let store = pkcs12::read(bytes, store_password.or(key_password).unwrap_or_default())?;
             for key in store.keys {
                 identities.push(identity(key, &store.certificates)?);
             }
         }
         Format::Jks => {
-            for entry in jks::read(&bytes, store_password)? {
+            for entry in jks::read(bytes, store_password)? {
                 let jks::Entry::Key { protected_key, chain } = entry else { continue };
                 let key = jks::decrypt_key(protected_key, key_password.unwrap_or_default())?;
                 let chain = chain.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
@@ -272,25 +279,26 @@ fn identity(
     Ok(Identity { key: Arc::new(CertifiedKey::new(encoded, key)), chain })
 }
 
-fn trusted(settings: &Settings) -> Result<Vec<Certificate>, Error> {
+fn trusted(settings: &Settings, files: &mut ReadFiles) -> Result<Vec<Certificate>, Error> {
     let password = exposed(settings.truststore_password.as_ref());
     match &settings.trust_source {
         TrustSource::System => Ok(Vec::new()),
         TrustSource::Inline(text) => pem::certificates(text.expose())
             .map_err(|error| error.of("the value", TRUSTSTORE_CERTIFICATES, TRUSTSTORE_PASSWORD)),
-        TrustSource::File(path) => file_trusted(path, password).map_err(|error| {
-            error.of(&path.display().to_string(), TRUSTSTORE_LOCATION, TRUSTSTORE_PASSWORD)
-        }),
+        TrustSource::File(path) => {
+            files.read(path).and_then(|bytes| file_trusted(&bytes, password)).map_err(|error| {
+                error.of(&path.display().to_string(), TRUSTSTORE_LOCATION, TRUSTSTORE_PASSWORD)
+            })
+        }
     }
 }
 
 /// As in Java, a key entry contributes its own certificate, but not those of its issuers.
-fn file_trusted(path: &Path, password: Option<&str>) -> Result<Vec<Certificate>, StoreError> {
-    let bytes = read(path)?;
-    let trusted = match Format::of(&bytes)? {
-        Format::Pem => pem::certificates(&String::from_utf8_lossy(&bytes))?,
-        Format::Pkcs12 => pkcs12::read(&bytes, password.unwrap_or_default())?.trusted,
-        Format::Jks => jks::read(&bytes, password)?
+fn file_trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<Certificate>, StoreError> {
+    let trusted = match Format::of(bytes)? {
+        Format::Pem => pem::certificates(&String::from_utf8_lossy(bytes))?,
+        Format::Pkcs12 => pkcs12::read(bytes, password.unwrap_or_default())?.trusted,
+        Format::Jks => jks::read(bytes, password)?
             .into_iter()
             .filter_map(|entry| match entry {
                 jks::Entry::Trusted(certificate) => Some(certificate),
@@ -307,47 +315,4 @@ fn file_trusted(path: &Path, password: Option<&str>) -> Result<Vec<Certificate>,
 
 fn parse(der: &[u8]) -> Result<Certificate, StoreError> {
     Certificate::parse(der).ok_or_else(|| StoreError::content("holds a malformed certificate"))
-}
-
-#[allow(clippy::disallowed_methods)] // The simulator has no TLS.
-fn read(path: &Path) -> Result<Vec<u8>, StoreError> {
-    let read = || {
-        // Opening a FIFO would wait for a writer.
-        if !fs::metadata(path)?.is_file() {
-            return Err(io::Error::other("not a regular file"));
-        }
-        let mut bytes = Vec::new();
-        let mut limited = fs::File::open(path)?.take(FILE_BYTES_MAX + 1);
-        limited.read_to_end(&mut bytes)?;
-        match limited.limit() {
-            0 => Err(io::Error::other(format!("larger than {FILE_BYTES_MAX} bytes"))),
-            _ => Ok(bytes),
-        }
-    };
-    read().map_err(|error| StoreError::Content(format!("can't be read: {error}")))
-}
-
-/// A digest of the files that some settings name. Unlike a modification time, it also changes when
-/// a symbolic link is swapped, as Kubernetes does for a mounted secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fingerprint([Option<Vec<u8>>; 2]);
-
-impl Fingerprint {
-    /// Reads the files. It blocks. An unreadable file has a fingerprint too.
-    #[must_use]
-    pub fn of(settings: &Settings) -> Self {
-        let of = |path: &Path| {
-            read(path).ok().map(|bytes| digest::digest(&digest::SHA256, &bytes).as_ref().to_vec())
-        };
-        Self([
-            match &settings.key_source {
-                Some(KeySource::File(path)) => of(path),
-                _ => None,
-            },
-            match &settings.trust_source {
-                TrustSource::File(path) => of(path),
-                _ => None,
-            },
-        ])
-    }
 }

@@ -14,7 +14,7 @@ use std::{
 use arc_swap::{ArcSwap, ArcSwapOption};
 use client::net::Stream;
 use metadata::config::Overrides;
-use tls::{Fingerprint, HandshakeError, Settings};
+use tls::{HandshakeError, Settings};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
@@ -158,7 +158,7 @@ impl ListenerTls {
 
     fn switch_to(&self, settings: Settings) -> Result<(), String> {
         let current = self.current.load_full();
-        if settings == current.settings && Fingerprint::of(&settings) == current.fingerprint {
+        if settings == current.settings && !current.stores.have_files_changed() {
             return Ok(());
         }
         let loaded = self.read_replacement(settings).map_err(LoadError::into_text)?;

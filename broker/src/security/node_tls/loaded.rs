@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use tls::{Acceptor, Certificate, Connector, Fingerprint, Settings, Stores};
+use tls::{Acceptor, Certificate, Connector, Settings, Stores};
 
 use crate::config::TlsListener;
 
 #[derive(Debug)]
 pub(super) struct Loaded {
     pub(super) settings: Settings,
-    pub(super) fingerprint: Fingerprint,
     pub(super) stores: Stores,
     pub(super) acceptor: Option<Acceptor>,
     pub(super) connector: Option<Connector>,
@@ -33,8 +32,6 @@ impl LoadError {
 impl Loaded {
     /// Reads the stores. It blocks.
     pub(super) fn read(config: &TlsListener, settings: Settings) -> Result<Self, LoadError> {
-        // Taken first: if a file changes while it is read, the next check reads it again.
-        let fingerprint = Fingerprint::of(&settings);
         let stores = Stores::load(&settings)
             .map_err(|error| LoadError::Unreadable(config.explain(&error)))?;
         let refused = |error: tls::Error| LoadError::Refused(config.explain(&error));
@@ -58,7 +55,7 @@ impl Loaded {
                 own.check_host(host).map_err(|reason| for_nodes(&reason))?;
             }
         }
-        Ok(Self { settings, fingerprint, stores, acceptor, connector })
+        Ok(Self { settings, stores, acceptor, connector })
     }
 
     /// The defects, apart from its dates, for which some clients would refuse the certificate.
