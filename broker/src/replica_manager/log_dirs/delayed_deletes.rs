@@ -38,10 +38,11 @@ struct Delayed {
 }
 
 impl Delayed {
-    fn is_due(&self, needs_space: bool) -> bool {
+    fn is_due(&self, now: Instant, needs_space: bool) -> bool {
         let delay = if needs_space { Duration::ZERO } else { self.delay };
-        let for_readers = if self.files.has_readers() { READER_WAIT_MAX } else { Duration::ZERO };
-        self.since.elapsed() >= delay.saturating_add(for_readers)
+        // Every deletion scans the whole queue, so the readers are checked last.
+        let overdue = now.duration_since(self.since).checked_sub(delay);
+        overdue.is_some_and(|overdue| overdue >= READER_WAIT_MAX || !self.files.has_readers())
     }
 }
 
@@ -73,8 +74,9 @@ impl DelayedDeletes {
                 () = self.added.notified(), if is_idle => {}
                 _ = timeout(CHECK_INTERVAL, self.added.notified()), if !is_idle => {}
             }
-            let needs_space = needs_space();
-            let due: Vec<_> = self.queue().extract_if(.., |it| it.is_due(needs_space)).collect();
+            let (now, needs_space) = (Instant::now(), needs_space());
+            let due: Vec<_> =
+                self.queue().extract_if(.., |it| it.is_due(now, needs_space)).collect();
             for Delayed { files, .. } in due {
                 if shutdown.is_requested() {
                     return;
