@@ -64,7 +64,7 @@ impl Fixture {
         Self::with(&[("min.insync.replicas", "2"), ("log.cleanup.policy", "compact")])
     }
 
-    fn with(config: &[(&str, &str)]) -> Self {
+    pub(crate) fn with(config: &[(&str, &str)]) -> Self {
         let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let mut fixture = Self {
             model: Model::new(config.collect(), Quorum::new(VOTERS.len())),

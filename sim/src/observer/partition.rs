@@ -126,10 +126,10 @@ impl Partition {
         let before = self.committed.end();
         // The leader may have deleted other records at these offsets, which nothing shows.
         self.batches.mark_deleted(&self.committed, replica.log.start());
-        // If the leader has deleted the records, the predecessors of its first batch identify them.
-        // An empty log, or a batch that started a log, has no predecessors.
-        let first = replica.log.batches().next();
-        let had = first.and_then(|first| self.batches.ancestor_before(first, before));
+        // If the leader has deleted or compacted the records, the predecessors of its next batch
+        // identify them. An empty log, or a batch that started a log, has no predecessors.
+        let next = replica.log.beyond(before).next();
+        let had = next.and_then(|next| self.batches.ancestor_before(next, before));
         let had_another = had
             .or_else(|| replica.deleted.before(before))
             .zip(self.committed.before(before))

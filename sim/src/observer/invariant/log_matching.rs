@@ -187,6 +187,19 @@ mod tests {
     }
 
     #[test]
+    fn unclean_election_replaces_a_committed_log_that_ends_in_the_leaders_compaction_gap() {
+        let mut fixture = Fixture::with(&[("log.cleanup.policy", "compact")]);
+        fixture.request_unclean().commit_isr(&[1], None).assign(1);
+        fixture.append(1, 2).append(1, 2).append(1, 2).claim_high_watermark(1, 6);
+        fixture.kill(1).compact(1, 1).commit_isr(&[2], Some(2)).assign(2);
+        fixture.append(2, 3).claim_high_watermark(2, 3);
+        fixture.opens(1).commit_isr(&[1], Some(1)).assign(1);
+        fixture.assign(2).truncate(2, 0).follower_high_watermark(2, 0);
+        fixture.copies(2, 1, 0).follower_high_watermark(2, 2);
+        assert_eq!(fixture.violated(), None);
+    }
+
+    #[test]
     fn high_watermark_may_fall_but_not_rise_within_records_lost_by_an_unclean_election() {
         let mut fixture = Fixture::unclean_allowed();
         fixture.commit_isr(&[1], None).assign(1);
