@@ -222,7 +222,7 @@ fn check_logs_equal(world: &World) -> Result<(), Violation> {
         let mut logs: BTreeMap<BrokerId, Result<Vec<u8>>> =
             partition.replicas.iter().map(read).collect();
         if config.retention_bytes.is_some() {
-            trim_to_common_start(&mut logs, world.observer.lowest_log_start_offset(&at));
+            trim_to_common_start(&mut logs, world.observer.first_matching_offset(&at));
         }
         let mut logs = logs.into_iter();
         let Some((first, expected)) = logs.next() else { continue };

@@ -162,11 +162,13 @@ impl Observer {
         self.model().last_stable_offset(partition)
     }
 
-    /// The offset before which every replica of a partition has deleted its records.
-    pub(crate) fn lowest_log_start_offset(&self, partition: &TopicPartition) -> Offset {
+    /// The offset from which the replicas' segments must match. After an unsafe election, records
+    /// that every replica has deleted may be from different histories.
+    pub(crate) fn first_matching_offset(&self, partition: &TopicPartition) -> Offset {
         let model = self.model();
-        let replicas =
-            model.partition_named(partition).into_iter().flat_map(|it| it.replicas.values());
+        let diverged =
+            model.partition_named(partition).filter(|it| it.losses.had_unsafe_election());
+        let replicas = diverged.into_iter().flat_map(|it| it.replicas.values());
         replicas.map(|replica| replica.log.start()).min().unwrap_or(Offset(0))
     }
 

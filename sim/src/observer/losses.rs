@@ -74,6 +74,11 @@ impl Losses {
         self.unsafe_election.is_some()
     }
 
+    /// Whether the leader of an unsafe election has ever taken over.
+    pub(crate) fn had_unsafe_election(&self) -> bool {
+        self.isr_size_max.is_some()
+    }
+
     /// Whether the leader of this epoch may lack committed records.
     pub(crate) fn permits_loss(
         &self,
