@@ -46,7 +46,7 @@ pub use crate::deprecated::nemesis::*;
 pub use crate::deprecated::nemesis_storm as storm;
 
 /// The delay between killing a process and restarting it, in which its tasks are dropped.
-const TEARDOWN_DELAY: Duration = Duration::from_millis(2);
+pub(crate) const TEARDOWN_DELAY: Duration = Duration::from_millis(2);
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -411,10 +411,14 @@ fn three_nodes() -> ClusterSpec {
     ClusterSpec::combined(3).with("replica.lag.time.max.ms=2000")
 }
 
-/// Three brokers that shrink the ISR quickly, and three separate controllers that stay up when
-/// brokers fail. Automatic leader rebalancing is off.
 fn three_brokers() -> ClusterSpec {
-    ClusterSpec::separate(3, 3)
+    three_brokers_and_controllers(3)
+}
+
+/// Three brokers that shrink the ISR quickly, and separate controllers that stay up when brokers
+/// fail. Automatic leader rebalancing is off.
+fn three_brokers_and_controllers(controllers: i32) -> ClusterSpec {
+    ClusterSpec::separate(controllers, 3)
         .with("replica.lag.time.max.ms=2000")
         .with("ottla.log.dir.free.bytes.min=0")
         .with("auto.leader.rebalance.enable=false")

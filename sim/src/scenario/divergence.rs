@@ -41,8 +41,8 @@ const KEYS: u32 = 4;
 const FAULTS: [FaultKind; 3] =
     [FaultKind::KillWithinChange, FaultKind::PowerLossWithinChange, FaultKind::FullDisk];
 
-/// Lets a killed process be torn down before the next one starts.
-const RESTART_DELAY: Duration = Duration::from_millis(50);
+/// The longest pause after a turn, in which checkpoints, retention and compaction run.
+const PAUSE_MS_MAX: u64 = 4_000;
 
 struct Swarm {
     world: World,
@@ -54,11 +54,7 @@ struct Swarm {
 
 /// Three brokers, whose failures are noticed soon, and a controller that stays up.
 pub(super) fn three_brokers() -> ClusterSpec {
-    ClusterSpec::separate(1, 3)
-        .with("replica.lag.time.max.ms=2000")
-        .with("broker.session.timeout.ms=2000")
-        .with("ottla.log.dir.free.bytes.min=0")
-        .with("auto.leader.rebalance.enable=false")
+    super::three_brokers_and_controllers(1).with("broker.session.timeout.ms=2000")
 }
 
 pub(super) async fn divergence_swarm(world: World) -> Result<()> {
@@ -73,9 +69,8 @@ pub(super) async fn divergence_swarm(world: World) -> Result<()> {
         if task_rng().gen_bool(0.3) {
             swarm.append(&cluster, 0.3).await?;
         }
-        // Time for checkpoints, retention and compaction.
         if task_rng().gen_bool(0.4) {
-            sleep_up_to(4).await;
+            sleep_up_to(PAUSE_MS_MAX).await;
         }
     }
     nemesis::heal(&world).await?;
@@ -134,7 +129,7 @@ impl Swarm {
         if broker.is_running() {
             return Ok(());
         }
-        sleep(RESTART_DELAY).await;
+        sleep(nemesis::TEARDOWN_DELAY).await;
         broker.start();
         broker.wait_until_serving().await?;
         if task_rng().gen_bool(0.2) {
