@@ -297,11 +297,15 @@ fn assign(cluster: &mut TestCluster, broker: i32, name: &str, directory: Directo
     let Some(topic) = cluster.image.topics().get(name) else { return };
     let assignments = BTreeMap::from([((topic.id, FIRST), directory)]);
     let (id, epoch) = (BrokerId(broker), cluster.epoch(broker));
+    let was_removing = cluster.partition(name, FIRST.0).removing_replicas.contains(&id);
     let responses = cluster.decide(|image, context| {
         image.assign_directories(id, epoch, &assignments, context.settings)
     });
     if responses == Ok(vec![ErrorCode::None]) {
-        assert_eq!(cluster.partition(name, FIRST.0).directory(id), Some(directory));
+        // The election that follows may complete a reassignment.
+        let after = cluster.partition(name, FIRST.0);
+        let is_removed = was_removing && !after.is_reassigning();
+        assert_eq!(after.directory(id), (!is_removed).then_some(directory));
     }
 }
 
@@ -381,7 +385,8 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
                 matches!(event, Event::Alter { members, .. } if members & (1 << leader.0) != 0);
             let is_clean =
                 has_joined || before.isr.contains(&leader) || before.elr.contains(&leader);
-            let no_clean_candidate = before.isr.is_empty() && before.elr.is_empty();
+            let no_clean_candidate = before.isr.is_empty()
+                && (before.elr.is_empty() || removes_last_elr_member(before, event));
             // When a replica restarts with an empty log, the other replicas take its place as last
             // known leader.
             let led_last =
@@ -396,6 +401,20 @@ fn check_elections(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
                 assert_eq!(after.isr, [leader], "{before:?} {after:?}");
             }
         }
+    }
+}
+
+/// Whether the event takes the only member out of the ELR. A second record of the same decision
+/// may then elect the last known leader.
+fn removes_last_elr_member(before: &Partition, event: &Event) -> bool {
+    let [member] = before.elr[..] else { return false };
+    match event {
+        Event::Unregister(broker) => *broker == member.0,
+        Event::Restart { broker, clean, directories } => {
+            let has_log = |it: &u8| before.directory(member) == Some(directory(*broker, *it));
+            *broker == member.0 && !(*clean && directories.iter().any(has_log))
+        }
+        _ => false,
     }
 }
 
@@ -435,11 +454,12 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             let elections = after.leader_epoch.0 - before.leader_epoch.0;
             let moves = i32::from(before.directories != after.directories);
             let others = i32::from(after_without_moves(before, after) != *before);
+            let second = i32::from(elections > 0 && removes_last_elr_member(before, event));
             // The ELR changes for a replica that restarts empty are part of the record that assigns
             // its directory.
             assert!(
-                (moves.max(others)..=rejections.max(moves + others)).contains(&changes),
-                "unexpected number of partition epoch bumps"
+                (moves.max(others)..=rejections.max(moves + others + second)).contains(&changes),
+                "unexpected number of partition epoch bumps: {event:?} {before:?} {after:?}"
             );
             assert_eq!(elections, i32::from(before.leader != after.leader), "{before:?} {after:?}");
         }
@@ -503,6 +523,26 @@ impl ImageModel {
                 self.configs.insert(resource, values);
             }
         }
+    }
+}
+
+#[test]
+fn last_known_leader_is_elected_when_the_last_elr_member_is_removed() {
+    let crash = |broker| Event::Restart { broker, clean: false, directories: vec![1] };
+    let new_disk = Event::Restart { broker: 2, clean: true, directories: vec![2] };
+    for removal in [crash(2), new_disk, Event::Unregister(2)] {
+        let mut cluster = TestCluster::with_brokers(BROKERS);
+        cluster.create_with(TOPICS[0], &[&[1, 2]], &[("min.insync.replicas", "2")]);
+        let mut history = History::default();
+        cluster.fence(2);
+        history.apply(&mut cluster, crash(1));
+        cluster.heartbeat(1, |_| {});
+        assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, None);
+        let before = cluster.image.clone();
+        history.apply(&mut cluster, removal.clone());
+        assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, Some(BrokerId(1)), "{removal:?}");
+        check_epochs(&before, &cluster.image, &removal);
+        check_elections(&before, &cluster.image, &removal);
     }
 }
 

@@ -85,6 +85,23 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
+#[test]
+fn reassignment_completes_when_the_only_original_replica_restarts_empty() {
+    let mut cluster = TestCluster::with_brokers(BROKERS);
+    cluster.create_with(TOPICS[0], &[&[1]], &[]);
+    let mut history = History::default();
+    for event in [
+        Event::Restart { broker: 1, clean: false, directories: vec![3] },
+        Event::Reassign { topic: 0, target: Some(vec![2]) },
+    ] {
+        history.apply(&mut cluster, event);
+    }
+    assert_eq!(cluster.partition(TOPICS[0], FIRST.0).leader, None);
+    history.apply(&mut cluster, Event::Assign { broker: 1, topic: 0, directory: 3 });
+    let after = cluster.partition(TOPICS[0], FIRST.0);
+    assert_eq!((after.leader, &after.replicas), (Some(BrokerId(2)), &brokers(&[2])));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
