@@ -28,7 +28,7 @@ use protocol::{
 use crate::{
     client::{Client, Topic, fetch_request, only_partition, produce_request},
     cluster::{self, leader_and_isr, wait_for, wait_for_brokers, wait_for_isr},
-    node::TestNode,
+    node::{Host, TestNode},
     records::{headers, records},
 };
 
@@ -59,8 +59,19 @@ const CODECS: [(&str, Compression); 5] = [
 
 /// A wall clock that resumes where the data set ends, so that no producer or offset ever expires.
 #[derive(Debug)]
-struct ResumedClock {
+pub(crate) struct ResumedClock {
     offset_ms: i64,
+}
+
+impl ResumedClock {
+    /// Gives all hosts one clock, which starts at this time.
+    pub(crate) fn install(hosts: &mut [Host], at_ms: i64) {
+        let clock = Arc::new(Self { offset_ms: at_ms - SystemClock.now().0 });
+        for host in hosts {
+            let clock = Arc::clone(&clock);
+            host.override_env(move |env| env.clock = clock.clone());
+        }
+    }
 }
 
 impl Clock for ResumedClock {
@@ -124,16 +135,14 @@ struct Restored {
 
 impl Restored {
     async fn start() -> Self {
-        let clock = Arc::new(ResumedClock { offset_ms: KILLED_AT_MS - SystemClock.now().0 });
         let mut hosts = cluster::three_hosts(SETTINGS);
-        for (id, host) in (1..).zip(&mut hosts) {
+        for (id, host) in (1..).zip(&hosts) {
             let mut tar = Command::new("tar");
             tar.args(["-xzf", ARCHIVE, "--strip-components=1", "-C"]);
             tar.arg(host.log_dir().parent().unwrap()).arg(format!("node-{id}"));
             assert!(tar.status().unwrap().success(), "{tar:?}");
-            let clock = Arc::clone(&clock);
-            host.override_env(move |env| env.clock = clock.clone());
         }
+        ResumedClock::install(&mut hosts, KILLED_AT_MS);
         Self::once_registered(cluster::start(hosts).await).await
     }
 

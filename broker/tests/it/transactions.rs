@@ -9,6 +9,7 @@ mod offsets;
 mod partition;
 mod pending_offsets;
 mod producer;
+mod released_data;
 
 use std::collections::BTreeSet;
 
@@ -43,32 +44,38 @@ async fn node_with_topic(settings: &[&str]) -> (TestNode, Topic) {
 /// The values that a `read_committed` consumer gets from partition 0, and whether the last stable
 /// offset has reached the high watermark. `None` if the node cannot serve the partition.
 async fn read_committed(client: &mut Client, topic: &Topic) -> Option<(Vec<String>, bool)> {
-    let request = FetchRequest { isolation_level: 1, ..fetch_request(topic, &[(0, 0)]) };
-    let data = only_partition(client.call(18, &request).await);
-    if data.error_code != ErrorCode::None {
-        return None;
-    }
-    let (aborted, records) = (data.aborted_transactions.unwrap(), data.records.unwrap());
-    let (mut aborting, mut values) = (BTreeSet::new(), Vec::new());
-    for batch in Batches::new(&records) {
-        let (header, bytes) = batch.unwrap();
-        let producer = header.producer_id;
-        if aborted
-            .iter()
-            .any(|it| (it.producer_id, it.first_offset) == (producer, header.base_offset))
-        {
-            aborting.insert(producer);
+    let (mut aborting, mut values, mut position) = (BTreeSet::new(), Vec::new(), 0);
+    // A response ends at the end of a segment.
+    loop {
+        let request = FetchRequest { isolation_level: 1, ..fetch_request(topic, &[(0, position)]) };
+        let data = only_partition(client.call(18, &request).await);
+        if data.error_code != ErrorCode::None {
+            return None;
         }
-        if header.attributes.is_control() {
-            aborting.remove(&producer);
-        } else if !aborting.contains(&producer) {
-            let batch = Batch::decode(&Bytes::copy_from_slice(bytes), 1 << 20).unwrap();
-            let value = |record: protocol::records::Record| record.value.unwrap().to_vec();
-            let decoded = batch.owned_records().map(|record| value(record.unwrap()));
-            values.extend(decoded.map(|value| String::from_utf8(value).unwrap()));
+        let (aborted, records) = (data.aborted_transactions.unwrap(), data.records.unwrap());
+        for batch in Batches::new(&records) {
+            let (header, bytes) = batch.unwrap();
+            let producer = header.producer_id;
+            position = header.last_offset().0 + 1;
+            if aborted
+                .iter()
+                .any(|it| (it.producer_id, it.first_offset) == (producer, header.base_offset))
+            {
+                aborting.insert(producer);
+            }
+            if header.attributes.is_control() {
+                aborting.remove(&producer);
+            } else if !aborting.contains(&producer) {
+                let batch = Batch::decode(&Bytes::copy_from_slice(bytes), 1 << 20).unwrap();
+                let value = |record: protocol::records::Record| record.value.unwrap().to_vec();
+                let decoded = batch.owned_records().map(|record| value(record.unwrap()));
+                values.extend(decoded.map(|value| String::from_utf8(value).unwrap()));
+            }
+        }
+        if records.is_empty() || position >= data.last_stable_offset.0 {
+            return Some((values, data.last_stable_offset == data.high_watermark));
         }
     }
-    Some((values, data.last_stable_offset == data.high_watermark))
 }
 
 /// The committed values, once no transaction is open on the partition.

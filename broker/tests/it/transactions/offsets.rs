@@ -22,13 +22,22 @@ pub(super) async fn fetch_offset(
     topic: &Topic,
     require_stable: bool,
 ) -> Result<i64, ErrorCode> {
+    fetch_offset_of(node, GROUP, topic, require_stable).await
+}
+
+pub(super) async fn fetch_offset_of(
+    node: &TestNode,
+    group: &str,
+    topic: &Topic,
+    require_stable: bool,
+) -> Result<i64, ErrorCode> {
     let (name, partition_indexes) = (topic.name.clone(), vec![PartitionIndex(0)]);
     let topics =
         Some(vec![OffsetFetchRequestTopic { name, partition_indexes, ..Default::default() }]);
     let request =
-        OffsetFetchRequest { group_id: GROUP.into(), topics, require_stable, ..Default::default() };
+        OffsetFetchRequest { group_id: group.into(), topics, require_stable, ..Default::default() };
     let response = wait_for("the group's coordinator has loaded", async || {
-        let (_, mut client) = coordinator(node, KEY_GROUP, GROUP).await;
+        let (_, mut client) = coordinator(node, KEY_GROUP, group).await;
         Some(client.call(7, &request).await).filter(|it| it.error_code.is_none())
     })
     .await;
