@@ -172,6 +172,7 @@ scenarios! {
     }
     GROUPS_ON_COMBINED_NODES on (group_fixture::three_nodes_with_groups) {
         coordinators::committed_offset_survives_coordinator_crash,
+        coordinators::first_group_is_served_by_the_coordinator_that_was_named,
         coordinators::recreated_topic_has_no_committed_offsets,
         coordinators::deposed_coordinator_stops_serving_offsets,
         group_members::expired_member_cannot_commit,

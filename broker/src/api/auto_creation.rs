@@ -12,7 +12,7 @@ use protocol::{
         CreateTopicsResponse,
     },
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use crate::{
@@ -57,6 +57,14 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
 pub(super) async fn create_internal(broker: &Broker, name: &str) {
     if broker.image().topics().get(name).is_none() {
         create(broker, None, vec![topic_to_create(&name.into(), &broker.config)]).await;
+    }
+}
+
+/// Catches up with the controller if a coordinator's topic is missing. Another broker may have just
+/// created it, and named this one as a coordinator.
+pub(super) async fn await_internal(broker: &Broker, name: &str) {
+    if broker.image().topics().get(name).is_none() {
+        let _best_effort = broker.read_barrier.wait(Instant::now()).await;
     }
 }
 

@@ -22,6 +22,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
+    group_access::await_offsets_topic(&broker).await;
     let error_response =
         |error_code| ConsumerGroupHeartbeatResponse { error_code, ..Default::default() };
     if !broker.serves_consumer_protocol() {

@@ -7,9 +7,9 @@ use coordinator::{ClientContext, Effects, Groups, Now, RequestId, Response, Topi
 use protocol::{ErrorCode, GroupId, TopicName};
 
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, auto_creation},
     coordinators::{
-        group::{AppendedOffsets, GroupShard},
+        group::{AppendedOffsets, GroupShard, OFFSETS_TOPIC},
         runtime::Shard,
     },
     security::{Operation, Resource},
@@ -39,6 +39,11 @@ pub(super) fn coordinator_of(
 ) -> Result<Arc<Shard<GroupShard>>, ErrorCode> {
     authorize(broker, context, operation, group.as_str())?;
     broker.groups.shard_for(&broker.image(), group)
+}
+
+/// The first step of each request that may be a client's first after FindCoordinator.
+pub(super) async fn await_offsets_topic(broker: &Broker) {
+    auto_creation::await_internal(broker, OFFSETS_TOPIC).await;
 }
 
 /// The client details that the coordinator records for a joining member.

@@ -13,7 +13,8 @@ use protocol::{
 
 use super::transaction_access;
 use crate::{
-    api::{Broker, RequestContext},
+    api::{Broker, RequestContext, auto_creation},
+    coordinators::internal_topics::TRANSACTIONS_TOPIC,
     security::{Operation, Resource, ResourceType},
 };
 
@@ -60,5 +61,6 @@ async fn init(
         (ProducerId(-1), _) | (_, ProducerEpoch(-1)) => return Err(ErrorCode::InvalidRequest),
         both => Some(both),
     };
+    auto_creation::await_internal(broker, TRANSACTIONS_TOPIC).await;
     broker.transactions.init_producer_id(id, request.transaction_timeout_ms, expected).await
 }

@@ -20,6 +20,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
+    group_access::await_offsets_topic(&broker).await;
     let client = group_access::client_context(&broker, &context);
     let (group, member_id) = (request.group_id.clone(), request.member_id.clone());
     let result = group_access::submit(

@@ -27,6 +27,7 @@ pub(super) async fn handle(
     context: RequestContext,
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
+    group_access::await_offsets_topic(&broker).await;
     let authorized =
         group_access::authorize(&broker, &context, Operation::Read, request.group_id.as_str());
     let mut topics = Vec::with_capacity(request.topics.len());

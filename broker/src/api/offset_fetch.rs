@@ -21,7 +21,7 @@ use protocol::{
 use tokio::time::Instant;
 use tracing::error;
 
-use super::group_access::coordinator_of;
+use super::group_access::{await_offsets_topic, coordinator_of};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::group::OffsetsView,
@@ -42,6 +42,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: OffsetFetchRequest,
 ) -> OffsetFetchResponse {
+    await_offsets_topic(&broker).await;
     let reader = OffsetReader {
         broker: &broker,
         context: &context,

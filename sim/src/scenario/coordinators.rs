@@ -7,8 +7,15 @@ use anyhow::{Context, Result, ensure};
 use client::{
     Admin, Error, NewTopic,
     admin::{ReassignmentOptions, ReassignmentTargets},
+    cluster::Pool,
 };
-use protocol::{BrokerId, ErrorCode, Offset};
+use protocol::{
+    BrokerId, ErrorCode, Offset,
+    api::{
+        find_coordinator::FindCoordinatorRequest,
+        offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup},
+    },
+};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::group_fixture::{BROKER_SESSION_TIMEOUT, GroupFixture, require};
@@ -23,6 +30,35 @@ use crate::{
 
 /// The time limit for a request that is expected to succeed.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The first FindCoordinator creates the offsets topic, and names a broker that may not have heard
+/// of it yet. That broker must not respond with NOT_COORDINATOR, after which librdkafka waits 3 s.
+pub(super) async fn first_group_is_served_by_the_coordinator_that_was_named(
+    world: World,
+) -> Result<()> {
+    world.start().await?;
+    let (asked, pool) = (world.any_broker(), Pool::new(world.client().await?));
+    for broker in [1, 2, 3].map(BrokerId) {
+        pool.connection(broker).await?;
+    }
+    let find =
+        FindCoordinatorRequest { coordinator_keys: vec!["readers".into()], ..Default::default() };
+    let named = timeout(TIMEOUT, async {
+        loop {
+            let response = pool.connection(asked.id()).await?.call(&find).await?;
+            if let Some(found) = response.coordinators.iter().find(|it| it.error_code.is_none()) {
+                return anyhow::Ok(found.node_id);
+            }
+        }
+    });
+    let named = named.await.context("no coordinator was named")??;
+    let group = OffsetFetchRequestGroup { group_id: "readers".into(), ..Default::default() };
+    let fetch = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    let response = pool.connection(named).await?.call(&fetch).await?;
+    let errors = Vec::from_iter(response.groups.iter().map(|group| group.error_code));
+    ensure!(errors == [ErrorCode::None], "broker {named} responded with {errors:?}");
+    Ok(())
+}
 
 /// The coordinator crashes or loses power right after it acknowledges a commit.
 pub(super) async fn committed_offset_survives_coordinator_crash(world: World) -> Result<()> {

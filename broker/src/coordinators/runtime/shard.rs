@@ -4,8 +4,9 @@
 //! the leadership changes. Requests run on their own tasks, under the lock of the shard's state.
 
 use std::{
+    pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -46,6 +47,9 @@ const COLLECTED_BYTES_MAX: i64 = 1 << 20;
 /// that is not active.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
+/// How long requests wait for a new leader's shard to start, counted from the first of them.
+const START_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// The settings and dependencies that all shards of a coordinator share.
 #[derive(Clone, Debug)]
 pub(in crate::coordinators) struct ShardContext {
@@ -66,6 +70,10 @@ pub(crate) struct Shard<M: StateMachine> {
     /// The origin of [`Now::elapsed`].
     started_at: Instant,
     state: Mutex<CoordinatorState<M>>,
+    /// Wakes the requests that wait for the state to change.
+    state_changed: Notify,
+    /// The end of those waits. It is cleared when the shard becomes active.
+    start_deadline: Mutex<Option<Instant>>,
     /// Whether a request was refused because the leadership was in doubt.
     has_refused: AtomicBool,
     /// Wakes the task when a deadline moves before the time that it sleeps until, or a reader waits.
@@ -77,8 +85,8 @@ pub(crate) struct Shard<M: StateMachine> {
 enum CoordinatorState<M: StateMachine> {
     /// This broker does not lead the partition, or its view has failed.
     Inactive,
-    /// This broker leads, but the view lacks records of earlier leaders.
-    Loading,
+    /// This broker leads. Until the view is complete, it lacks records of earlier leaders.
+    Loading { is_view_complete: bool },
     /// This broker is the coordinator. The shard's task sleeps until `wake_at`.
     Active { coordinator: Box<ActiveCoordinator<M>>, wake_at: Duration },
 }
@@ -108,6 +116,8 @@ impl<M: StateMachine> Shard<M> {
             context,
             started_at: Instant::now(),
             state: Mutex::new(CoordinatorState::Inactive),
+            state_changed: Notify::new(),
+            start_deadline: Mutex::default(),
             has_refused: AtomicBool::new(false),
             deadline_moved: Notify::new(),
             stop: Shutdown::default(),
@@ -197,7 +207,7 @@ impl<M: StateMachine> Shard<M> {
         let now = self.now();
         match &mut *self.state() {
             CoordinatorState::Inactive => Err(ErrorCode::NotCoordinator),
-            CoordinatorState::Loading => Err(ErrorCode::CoordinatorLoadInProgress),
+            CoordinatorState::Loading { .. } => Err(ErrorCode::CoordinatorLoadInProgress),
             CoordinatorState::Active { coordinator, wake_at } => {
                 coordinator.machine.refresh();
                 let result = work(coordinator, now);
@@ -214,7 +224,31 @@ impl<M: StateMachine> Shard<M> {
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
     pub(crate) async fn confirm_leadership(&self) -> Result<(), ErrorCode> {
+        self.wait_until_started().await;
         self.confirm_with(self.lease.confirm()).await
+    }
+
+    /// Waits while this broker leads, and the shard needs only a moment to become active. A refusal
+    /// would cost the client far more: librdkafka waits 3 s after NOT_COORDINATOR.
+    async fn wait_until_started(&self) {
+        use CoordinatorState::{Inactive, Loading};
+        let is_starting = || {
+            let is_due = matches!(*self.state(), Inactive | Loading { is_view_complete: true });
+            is_due && self.partition.is_leader()
+        };
+        while is_starting() {
+            let mut changed = pin!(self.state_changed.notified());
+            changed.as_mut().enable();
+            let first_deadline = || Instant::now() + START_WAIT_MAX;
+            let deadline = *self.start_deadline().get_or_insert_with(first_deadline);
+            if is_starting()
+                && timeout(deadline.saturating_duration_since(Instant::now()), changed)
+                    .await
+                    .is_err()
+            {
+                return;
+            }
+        }
     }
 
     /// Also requires that no other coordinator was elected before `arrived_at`.
@@ -235,11 +269,11 @@ impl<M: StateMachine> Shard<M> {
     ) -> Result<(), ErrorCode> {
         let leader_epoch = match &*self.state() {
             CoordinatorState::Active { coordinator, .. } => coordinator.leader_epoch,
-            CoordinatorState::Loading if self.lease.is_confirmed_within_session() => {
+            CoordinatorState::Loading { .. } if self.lease.is_confirmed_within_session() => {
                 sometimes!("a request arrives while its coordinator loads");
                 return Err(ErrorCode::CoordinatorLoadInProgress);
             }
-            CoordinatorState::Loading | CoordinatorState::Inactive => {
+            CoordinatorState::Loading { .. } | CoordinatorState::Inactive => {
                 return Err(ErrorCode::NotCoordinator);
             }
         };
@@ -388,10 +422,11 @@ impl<M: StateMachine> Shard<M> {
         if active_epoch == Some(leader_epoch) {
             return Ok(());
         }
-        self.transition(CoordinatorState::Loading);
         // Any record in the log may have been acknowledged: by an earlier leader, or by an earlier
         // coordinator on this broker in the same epoch.
-        if applied < log_end_offset && !bug!(CoordinatorServesBeforeLoad) {
+        let is_view_complete = applied >= log_end_offset || bug!(CoordinatorServesBeforeLoad);
+        self.transition(CoordinatorState::Loading { is_view_complete });
+        if !is_view_complete {
             return Ok(());
         }
         sometimes!("a coordinator starts to load");
@@ -405,6 +440,7 @@ impl<M: StateMachine> Shard<M> {
             ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);
         let coordinator = Box::new(coordinator);
         self.transition(CoordinatorState::Active { coordinator, wake_at: Duration::ZERO });
+        *self.start_deadline() = None;
         info!(partition = %self.partition.name(), %leader_epoch, "coordinator loaded");
         Ok(())
     }
@@ -423,7 +459,7 @@ impl<M: StateMachine> Shard<M> {
             schedule.deadline()
         };
         let mut state = self.state();
-        let is_loading = matches!(*state, CoordinatorState::Loading);
+        let is_loading = matches!(*state, CoordinatorState::Loading { .. });
         let CoordinatorState::Active { coordinator, wake_at } = &mut *state else {
             // A change of the replica's role wakes the task sooner.
             return Ok(self.started_at + reschedule(is_loading).min(now.elapsed + RETRY_BACKOFF));
@@ -441,6 +477,7 @@ impl<M: StateMachine> Shard<M> {
     /// Changes the state. An active coordinator resigns.
     fn transition(&self, next: CoordinatorState<M>) {
         let previous = std::mem::replace(&mut *self.state(), next);
+        self.state_changed.notify_waiters();
         if let CoordinatorState::Active { coordinator, .. } = previous {
             info!(partition = %self.partition.name(), "coordinator resigned");
             coordinator.resign();
@@ -449,6 +486,10 @@ impl<M: StateMachine> Shard<M> {
 
     fn now(&self) -> Now {
         Now { elapsed: self.started_at.elapsed(), timestamp: self.context.clock.now() }
+    }
+
+    fn start_deadline(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.start_deadline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn state(&self) -> MutexGuard<'_, CoordinatorState<M>> {

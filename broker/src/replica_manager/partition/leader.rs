@@ -26,6 +26,10 @@ pub(crate) struct FetchOrigin {
 }
 
 impl Partition {
+    pub(crate) fn is_leader(&self) -> bool {
+        self.state().replica.leader().is_ok()
+    }
+
     /// Whether this broker leads the partition in that leader epoch.
     pub(crate) fn is_leader_in(&self, epoch: LeaderEpoch) -> bool {
         let state = self.state();
