@@ -9,15 +9,15 @@ use crate::op::Process;
 use crate::register;
 use crate::report::{AnomalyKind, Findings, Report, printable};
 
-mod atomicity;
 mod consumption;
-mod cycles;
 mod logs;
 mod success;
+mod transactions;
 mod workload;
 
 pub use consumption::Guarantee;
 pub(crate) use consumption::declared;
+pub(crate) use transactions::COMMIT_REQUEST;
 pub use workload::Workload;
 pub(crate) use workload::{Access, Workloads};
 
@@ -65,9 +65,8 @@ pub fn check(history: &History, options: &CheckOptions) -> Report {
     {
         let facts = Facts::of(history);
         logs::check(&facts, &workloads, &mut findings);
-        atomicity::check(&facts, &mut findings);
         consumption::check(&facts, &workloads, &mut findings);
-        cycles::check(&facts, &workloads, &mut findings);
+        transactions::check(&facts, &mut findings);
     }
     register::check(history, options.search_steps_max, &mut findings);
     findings.into_report(counts)

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::{Guarantee, INCONCLUSIVE};
+use crate::check::{COMMIT_REQUEST, Guarantee, INCONCLUSIVE};
 use crate::edn::{Edn, Name};
 use crate::history::{History, HistoryError, growth};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process};
@@ -197,6 +197,14 @@ impl Recorder {
     pub fn guarantee(&mut self, time: i64, guarantee: Guarantee, keys: &[Key]) {
         let keys = keys.iter().map(|key| Edn::Int(key.0)).collect();
         self.nemesis(time, guarantee.name(), Edn::Vector(keys));
+    }
+
+    /// Records that an open transaction is about to request its commit. [`check`](crate::check)
+    /// then finds reads before that request, and writes that the transactional id did not fence.
+    pub fn request_commit(&mut self, pending: &Pending, time: i64, transactional_id: &str) {
+        let process = Edn::Int(pending.process.cast_signed());
+        let value = Edn::Vector(vec![process, Edn::String(transactional_id.to_owned())]);
+        self.nemesis(time, COMMIT_REQUEST, value);
     }
 
     /// Returns the history. Operations that are still open become indeterminate.

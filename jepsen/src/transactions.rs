@@ -7,7 +7,7 @@
 mod atomicity;
 mod cycles;
 mod facts;
-pub(crate) mod graph;
+mod graph;
 mod history;
 mod offsets;
 mod pipeline;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::printable;
-use crate::check::{INCONCLUSIVE, declared};
+use crate::check::{COMMIT_REQUEST, INCONCLUSIVE, declared};
 use crate::edn::Edn;
 use crate::history::History;
 use crate::op::{Op, Process};
@@ -87,7 +87,9 @@ impl Faults {
 /// The nemesis's entries, without the declarations for the checkers.
 fn entries(history: &History) -> impl Iterator<Item = &Op> {
     let nemesis = history.ops().iter().filter(|op| op.process == Process::Nemesis);
-    nemesis.filter(|op| op.action.name() != INCONCLUSIVE && declared(op).is_none())
+    nemesis.filter(|op| {
+        ![INCONCLUSIVE, COMMIT_REQUEST].contains(&op.action.name()) && declared(op).is_none()
+    })
 }
 
 fn step(f: &str, has_kills: bool) -> Step<'_> {

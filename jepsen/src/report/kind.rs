@@ -42,7 +42,7 @@ kinds! {
     Duplicate, "duplicate", "A record that was sent once is at two offsets.";
     PhantomRead, "phantom-read", "A read returned a value that had not been written.";
     AbortedRead, "G1a", "A read returned a value whose write failed or was aborted.";
-    PrecommittedRead, "precommitted-read", "A transaction polled its own record before it committed.";
+    PrecommittedRead, "precommitted-read", "A record was polled before its transaction committed.";
     TornTransaction, "torn-transaction", "Only some of a transaction's records became visible.";
     CircularRead, "G1c-write-read", "Transactions polled each other's records in a cycle.";
     SkippedInput, "skipped-input", "A consumer group moved past a record without consuming it.";
@@ -67,6 +67,8 @@ kinds! {
     MixedCycle, "G1c",
         "A transaction polled a record of another, but wrote before it in some partition.";
     StaleConfigRead, "stale-config-read", "A broker described a config that had been replaced.";
+    UnfencedWrite, "G0-transactional-id",
+        "The records of two transactions with one transactional id are interleaved.";
 }
 
 impl AnomalyKind {

@@ -12,7 +12,7 @@ use crate::op::Key;
 const SEARCHES_MAX: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dependency {
+pub(super) enum Dependency {
     /// A value of the second transaction follows one of the first in a key.
     WriteWrite,
     /// The second transaction read a value of the first.
@@ -21,7 +21,7 @@ pub(crate) enum Dependency {
 
 /// A dependency between two different transactions.
 #[derive(Clone, Copy)]
-pub(crate) struct Edge {
+pub(super) struct Edge {
     pub from: usize,
     pub to: usize,
     pub dependency: Dependency,
@@ -30,14 +30,14 @@ pub(crate) struct Edge {
     pub events: [EventIndex; 2],
 }
 
-pub(crate) struct Graph<'e> {
+pub(super) struct Graph<'e> {
     outgoing: Vec<Vec<&'e Edge>>,
     /// For each node, a node that stands for its strongly connected component.
     component: Vec<usize>,
 }
 
 impl<'e> Graph<'e> {
-    pub(crate) fn new(nodes: usize, edges: impl IntoIterator<Item = &'e Edge>) -> Self {
+    pub(super) fn new(nodes: usize, edges: impl IntoIterator<Item = &'e Edge>) -> Self {
         let mut outgoing = vec![Vec::new(); nodes];
         for edge in edges {
             outgoing[edge.from].push(edge);
@@ -47,13 +47,13 @@ impl<'e> Graph<'e> {
     }
 
     /// Whether an edge of this graph is on a cycle.
-    pub(crate) fn on_cycle(&self, edge: &Edge) -> bool {
+    pub(super) fn on_cycle(&self, edge: &Edge) -> bool {
         self.component[edge.from] == self.component[edge.to]
     }
 
     /// One short cycle for each component that has an edge that is `wanted`, starting with such an
     /// edge.
-    pub(crate) fn cycles(&self, wanted: impl Fn(&Edge) -> bool) -> Vec<Vec<&'e Edge>> {
+    pub(super) fn cycles(&self, wanted: impl Fn(&Edge) -> bool) -> Vec<Vec<&'e Edge>> {
         let mut starts = BTreeMap::<usize, Vec<&Edge>>::new();
         for &edge in self.outgoing.iter().flatten() {
             if self.on_cycle(edge) && wanted(edge) {

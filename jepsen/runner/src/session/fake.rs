@@ -29,6 +29,8 @@ pub(crate) enum Defect {
     LostRecord,
     /// An abort commits.
     IgnoredAbort,
+    /// Consumers read the records of open transactions, some of which are slow.
+    DirtyRead,
     /// A commit succeeds without its offsets.
     LostTransactionOffsets,
     /// The group's position jumps ahead.
@@ -125,7 +127,15 @@ impl Session for FakeSession {
             let result = self.perform(&mut lock(&shared), request);
             let is_lost = is_write && lock(&shared).strikes(Defect::LostResponse);
             let hangs = is_write && lock(&shared).strikes(Defect::Hang);
-            sleep(Duration::from_millis(if hangs { 60_000 } else { 1 })).await;
+            let is_slow = is_write && lock(&shared).strikes(Defect::DirtyRead);
+            sleep(Duration::from_millis(if hangs {
+                60_000
+            } else if is_slow {
+                100
+            } else {
+                1
+            }))
+            .await;
             if is_lost { Err(Failure::indeterminate("lost")) } else { result }
         })
     }
@@ -237,9 +247,9 @@ impl FakeSession {
             let is_stuck = state.defect == Defect::StuckPartition && partition == PARTITIONS - 1;
             let log = state.logs.get(&(self.settings.topic.clone(), partition));
             while let Some(entry) = log.filter(|_| !is_stuck).and_then(|log| log.get(*position))
-                && !matches!(entry.status, Status::Open(_))
+                && (state.defect == Defect::DirtyRead || !matches!(entry.status, Status::Open(_)))
             {
-                if entry.status == Status::Visible {
+                if entry.status != Status::Hidden {
                     let (offset, value) = ((*position).try_into().unwrap(), entry.value.clone());
                     records.push(Consumed { partition, offset, value });
                 }

@@ -69,6 +69,7 @@ async fn each_defect_shows_as_its_anomaly() {
         (Workload::Subscribe, Defect::LostRecord, AnomalyKind::LostWrite),
         (Workload::Subscribe, Defect::SkippingGroup, AnomalyKind::SkippedInput),
         (Workload::Transactions, Defect::IgnoredAbort, AnomalyKind::AbortedRead),
+        (Workload::Transactions, Defect::DirtyRead, AnomalyKind::PrecommittedRead),
         (Workload::Transactions, Defect::LostTransactionOffsets, AnomalyKind::ReprocessedInput),
         (Workload::Offsets, Defect::LostOffset, AnomalyKind::NonlinearizableRegister),
         (Workload::Configs, Defect::LostConfig, AnomalyKind::NonlinearizableRegister),

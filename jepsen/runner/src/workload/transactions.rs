@@ -78,7 +78,11 @@ pub(super) async fn transact(
     let mops = polls.then_some(Mop::Poll(None)).into_iter().chain(sends).collect();
     let mut pending = worker.invoke(Action::Txn(mops));
     let result = match (perform(topic, worker, polls, writes, &mut pending).await, end) {
-        (Ok(offsets), End::Commit) => worker.call(Request::Commit).await.map(|_| offsets),
+        (Ok(offsets), End::Commit) => {
+            let id = worker.context.names.transactional_id(worker.thread);
+            worker.context.record(|recorder, time| recorder.request_commit(&pending, time, &id));
+            worker.call(Request::Commit).await.map(|_| offsets)
+        }
         (Ok(_), End::Abort) => {
             if worker.call(Request::Abort).await.is_err() {
                 worker.discard_session();

@@ -129,7 +129,7 @@ fn only_a_cycle_of_reads_is_an_error() {
     assert_eq!(errors(&circular), ["G1c-write-read"]);
     assert_eq!(
         circular.errors[&AnomalyKind::CircularRead].examples[0].description,
-        "#3 polled a value of #2 from key 1; #2 polled a value of #3 from key 2"
+        "T2 -wr(key 1)-> T3 -wr(key 2)-> T2"
     );
     let interleaved = report(
         "0 invoke txn [[:send 1 10] [:send 2 20] [:poll]]
@@ -141,4 +141,39 @@ fn only_a_cycle_of_reads_is_an_error() {
     );
     assert_valid(&interleaved);
     assert_eq!(allowed(&interleaved), ["G0", "G1c"]);
+}
+
+#[test]
+fn poll_before_the_commit_request_is_precommitted() {
+    let (request, poll) = (
+        r#":nemesis info request-commit [0 "a"]"#,
+        "1 invoke poll [[:poll]]\n1 ok poll [[:poll {1 [[0 10]]}]]",
+    );
+    let during = |first: &str, second: &str| {
+        report(&format!(
+            "0 invoke txn [[:send 1 10]]\n{first}\n{second}\n0 ok txn [[:send 1 [0 10]]]"
+        ))
+    };
+    assert_valid(&during(request, poll));
+    assert_eq!(errors(&during(poll, request)), ["precommitted-read"]);
+    let of_no_transaction = during(&request.replace("[0", "[7"), poll);
+    assert!(of_no_transaction.reasons[0].contains("a process with an open transaction"));
+}
+
+#[test]
+fn transactions_of_one_transactional_id_must_not_interleave() {
+    let with = |id: &str| {
+        report(&format!(
+            r#"0 invoke txn [[:send 1 10] [:send 1 12]]
+               1 invoke txn [[:send 1 11]]
+               :nemesis info request-commit [0 "a"]
+               :nemesis info request-commit [1 "{id}"]
+               1 ok txn [[:send 1 [1 11]]]
+               0 ok txn [[:send 1 [0 10]] [:send 1 [2 12]]]
+               2 invoke poll [[:poll]]
+               2 ok poll [[:poll {{1 [[0 10] [1 11] [2 12]]}}]]"#
+        ))
+    };
+    assert_valid(&with("b"));
+    assert_eq!(errors(&with("a")), ["G0-transactional-id"]);
 }
