@@ -78,15 +78,15 @@ pub(crate) async fn start_three(settings: &[&str]) -> Vec<TestNode> {
     start(formatted_hosts(settings)).await
 }
 
-/// Waits until the node's Metadata response lists exactly `brokers`. Returns the time waited.
-pub(crate) async fn wait_for_brokers(node: &TestNode, brokers: &[i32]) -> Duration {
+/// Waits until the node's Metadata response lists exactly `brokers`.
+pub(crate) async fn wait_for_brokers(node: &TestNode, brokers: &[i32]) {
     let started_at = Instant::now();
     let mut client = node.connect().await;
     loop {
         let response = client.call(12, &MetadataRequest::default()).await;
         let live: Vec<_> = response.brokers.iter().map(|broker| broker.node_id).collect();
         if live == brokers.iter().copied().map(BrokerId).collect::<Vec<_>>() {
-            return started_at.elapsed();
+            return;
         }
         assert!(started_at.elapsed() < WAIT_MAX, "expected brokers {brokers:?}, found {live:?}");
         sleep(Duration::from_millis(5)).await;

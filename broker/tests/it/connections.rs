@@ -73,18 +73,17 @@ async fn idle_connection_is_closed_unless_a_request_is_pending() {
 }
 
 #[tokio::test]
-async fn shutdown_completes_pending_fetches_promptly() {
+async fn shutdown_completes_pending_fetches() {
     let node = TestNode::start(&[]).await;
     let (mut idle, mut waiting) = (node.connect().await, node.connect().await);
     let topic = waiting.create_topic("t", 1, &[]).await;
     idle.assert_served().await;
     let request =
-        FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(&topic, &[(0, 0)]) };
+        FetchRequest { max_wait_ms: i32::MAX, min_bytes: 1, ..fetch_request(&topic, &[(0, 0)]) };
     let id = waiting.send(18, &request).await;
     assert!(waiting.is_silent_for(Duration::from_millis(60)).await);
-    let started_at = Instant::now();
     node.stop().await;
-    assert!(started_at.elapsed() < Duration::from_secs(4), "{:?}", started_at.elapsed());
+    // A fetch that outlasted the listener's grace period would have no response.
     only_partition(waiting.receive::<FetchRequest>(18, id).await);
     assert!(waiting.is_closed().await);
     assert!(idle.is_closed().await);

@@ -1,18 +1,16 @@
-//! How quickly a broker is fenced after a crash or a controlled shutdown.
+//! A broker is fenced after a crash or a controlled shutdown, without waiting for its session.
 
-use std::time::Duration;
+use crate::{
+    cluster::{start_three, wait_for_brokers},
+    node::ENDLESS_SHUTDOWN,
+};
 
-use tokio::time::Instant;
-
-use crate::cluster::{start_three, wait_for_brokers};
-
-/// Shorter than the broker session timeout, so fencing within this time cannot come from session
-/// expiry.
-const FENCING_TIME_MAX: Duration = Duration::from_secs(5);
+/// Far longer than the wait for the brokers, so that no fencing can come from a session's expiry.
+const ENDLESS_SESSIONS: &[&str] = &["broker.session.timeout.ms=3600000", ENDLESS_SHUTDOWN];
 
 #[tokio::test]
 async fn killed_broker_is_fenced_before_its_session_expires() {
-    let mut nodes = start_three(&[]).await;
+    let mut nodes = start_three(ENDLESS_SESSIONS).await;
     for node in &nodes {
         wait_for_brokers(node, &[1, 2, 3]).await;
     }
@@ -22,8 +20,7 @@ async fn killed_broker_is_fenced_before_its_session_expires() {
         let id = i32::try_from(victim).unwrap() + 1;
         let rest: Vec<_> = (1..=3).filter(|other| *other != id).collect();
         for node in &nodes {
-            let took = wait_for_brokers(node, &rest).await;
-            assert!(took < FENCING_TIME_MAX, "fenced after {took:?}");
+            wait_for_brokers(node, &rest).await;
         }
         nodes.insert(victim, host.start().await);
         for node in &nodes {
@@ -33,15 +30,10 @@ async fn killed_broker_is_fenced_before_its_session_expires() {
 }
 
 #[tokio::test]
-async fn controlled_shutdown_fences_the_broker_promptly() {
-    let mut nodes = start_three(&[]).await;
+async fn controlled_shutdown_fences_the_broker_before_its_session_expires() {
+    let mut nodes = start_three(ENDLESS_SESSIONS).await;
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
-    let started_at = Instant::now();
     let host = nodes.pop().unwrap().stop().await;
-    assert!(
-        started_at.elapsed() < FENCING_TIME_MAX,
-        "controlled shutdown was slow with no partitions to move"
-    );
     wait_for_brokers(&nodes[0], &[1, 2]).await;
     nodes.push(host.start().await);
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;

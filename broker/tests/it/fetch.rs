@@ -24,8 +24,9 @@ async fn append_to(client: &mut Client, topic: &Topic, partition: i32, bytes: us
 }
 
 /// Builds a fetch of partition 0 that waits up to 15 seconds for data.
+/// Waits far longer than the client does, so any response proves that the broker ended the wait.
 fn long_poll(topic: &Topic, offset: i64) -> FetchRequest {
-    FetchRequest { max_wait_ms: 15_000, min_bytes: 1, ..fetch_request(topic, &[(0, offset)]) }
+    FetchRequest { max_wait_ms: 600_000, min_bytes: 1, ..fetch_request(topic, &[(0, offset)]) }
 }
 
 async fn receive(client: &mut Client, version: i16, id: CorrelationId) -> FetchResponse {
@@ -88,15 +89,9 @@ async fn fetch_error_is_returned_without_waiting() {
     let node = TestNode::start(&[]).await;
     let mut client = node.connect().await;
     let topic = client.create_topic("t", 1, &[]).await;
-    let started_at = Instant::now();
     for request in [long_poll(&topic, 7), long_poll(&Topic::unknown(), 0)] {
         assert_ne!(only_partition(client.call(18, &request).await).error_code, ErrorCode::None);
     }
-    assert!(
-        started_at.elapsed() < Duration::from_secs(10),
-        "the errors took {:?}",
-        started_at.elapsed()
-    );
 }
 
 #[tokio::test]
@@ -161,9 +156,7 @@ async fn fetch_max_bytes_caps_the_response() {
     assert_eq!(batch_counts(&response), [(0, 2)]);
     // A `min_bytes` above the broker's limit does not delay the response.
     let request = FetchRequest { min_bytes: 1 << 20, ..long_poll(&topic, 0) };
-    let started_at = Instant::now();
     assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 2)]);
-    assert!(started_at.elapsed() < Duration::from_secs(10));
 }
 
 /// A read that stops at a size limit or a segment's end has more data behind it, so `min_bytes`
@@ -176,7 +169,6 @@ async fn fetch_does_not_wait_when_more_data_is_available() {
     for _ in 0..3 {
         append_to(&mut client, &topic, 0, 600_000).await;
     }
-    let started_at = Instant::now();
     let mut request = FetchRequest { min_bytes: 1 << 20, ..long_poll(&topic, 0) };
     let response = client.call(18, &request).await;
     assert_eq!(
@@ -186,7 +178,6 @@ async fn fetch_does_not_wait_when_more_data_is_available() {
     );
     request.topics[0].partitions[0].partition_max_bytes = 1000;
     assert_eq!(batch_counts(&client.call(18, &request).await), [(0, 1)]);
-    assert!(started_at.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test]

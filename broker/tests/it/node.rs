@@ -32,6 +32,12 @@ const START_TIME_MAX: Duration = Duration::from_secs(30);
 /// The limit for a killed node's tasks to finish.
 const KILL_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// The limit of a controlled shutdown, which ends one that hangs.
+const STOP_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// With this setting, a stop proves that the shutdown did not end by its own timeout.
+pub(crate) const ENDLESS_SHUTDOWN: &str = "ottla.controlled.shutdown.max.ms=3600000";
+
 /// Replaces part of the node's production I/O with a test's own.
 type EnvOverride = Box<dyn Fn(&mut Env) + Send + Sync>;
 
@@ -281,7 +287,8 @@ impl TestNode {
     pub(crate) async fn stop(mut self) -> Host {
         let node = self.node.take().unwrap();
         let runtimes = self.runtimes.as_ref().unwrap();
-        runtimes.main.spawn(Box::pin(node.shutdown())).await.unwrap();
+        let shutdown = runtimes.main.spawn(Box::pin(node.shutdown()));
+        timeout(STOP_TIME_MAX, shutdown).await.expect("the node stops").unwrap();
         self.end().await
     }
 

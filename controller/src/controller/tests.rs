@@ -254,7 +254,7 @@ async fn producer_id_blocks_are_disjoint_across_restarts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn broker_is_fenced_when_its_session_expires() {
     let controller =
         in_memory(|config| config.broker_session_timeout = Duration::from_millis(200)).await;
@@ -269,7 +269,7 @@ async fn broker_is_fenced_when_its_session_expires() {
     controller.shut_down().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn duplicate_broker_id_is_accepted_after_the_session_expires() {
     let controller =
         in_memory(|config| config.broker_session_timeout = Duration::from_millis(200)).await;
@@ -283,7 +283,7 @@ async fn duplicate_broker_id_is_accepted_after_the_session_expires() {
     controller.shut_down().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn poll_waits_for_the_next_entry() {
     let controller = Arc::new(in_memory(|_| {}).await);
     join(&controller).await;
