@@ -17,8 +17,8 @@ COPY . .
 ARG OTTLA_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
-    OTTLA_COMMIT="$OTTLA_COMMIT" cargo build --locked --release --package broker --bin ottla \
-    && install -D --strip target/release/ottla /rootfs/usr/local/bin/ottla \
+    OTTLA_COMMIT="$OTTLA_COMMIT" cargo build --locked --profile production --package broker --bin ottla \
+    && install -D --strip target/production/ottla /rootfs/usr/local/bin/ottla \
     && install -d /rootfs/usr/share/doc/ottla \
     && cargo xtask notices >/rootfs/usr/share/doc/ottla/third-party-notices.txt
 

@@ -1,4 +1,4 @@
-//! The protocol between `ottla dev` and the node processes that it starts.
+//! The protocol between `testkit` and the node processes that it starts.
 //!
 //! The node prints one line once it is serving. It stops when its standard input closes, so it
 //! never outlives its parent, even if the parent is killed.
@@ -7,9 +7,6 @@
 use std::io;
 
 use tokio::sync::oneshot;
-
-/// The line that the node prints once it is serving.
-pub(super) const SERVING: &str = "serving";
 
 /// Returns when standard input is closed. Any input is discarded.
 pub(super) async fn wait_for_stdin_close() {

@@ -1,33 +1,31 @@
-//! `ottla dev`: a multi-node cluster on this machine, in one terminal.
+//! `ottla dev`: a multi-node cluster on this machine, in one terminal or for one test.
 //!
-//! Each node is a separate `ottla start` process, so that it can be killed individually.
+//! Each node is a separate `ottla start` process, so that it can be killed individually. `testkit`
+//! supervises them. This module has the flags, the settings and the output.
 
 mod client_settings;
 mod credentials;
 mod layout;
-mod node;
+mod printer;
 
-use std::{fmt, path::PathBuf, process::ExitStatus, time::Duration};
+use std::{path::PathBuf, sync::Arc};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::env::{Entropy as _, SystemEntropy};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
+use serde_json::Value;
+use testkit::{
+    Cluster, Node,
+    supervisor::{Event, FaultOptions, NODES_MAX, Options, Supervisor, TempDir},
 };
+use tokio::sync::mpsc;
 
-use self::{
-    layout::Layout,
-    node::{Event, NodeProcess},
-};
+use self::{credentials::Credentials, printer::Printer};
 use super::{
     Error, Process,
-    logging::{LogFormat, json_of_node},
-    start::example_commands,
+    logging::LogFormat,
+    start::{console_url, example_commands},
 };
-use crate::{
-    Env, FormatMode, InitialControllers, config::BrokerConfig, format_node, node::identity,
-};
+use crate::{Env, node::identity, runtime::blocking};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,30 +33,26 @@ Examples:
   ottla dev --secure
   ottla dev -n 5 --dir /tmp/cluster --base-port 19092
   ottla dev --set log.flush.interval.messages=1
+  ottla dev --ephemeral -n 1 -o json
+  ottla dev --chaos 42
 
 Every node is a broker, and the first three are also controllers. The data directory is kept, so the
 next start resumes the same cluster.";
 
-/// How often the node processes are checked for having exited.
-const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The delay before an exited node is restarted.
-const RESTART_DELAY: Duration = Duration::from_secs(1);
-
-/// The maximum number of node log lines queued for printing.
-const EVENTS_MAX: usize = 1024;
+/// The nodes' log filter in a test, whose own output should stay readable.
+const EPHEMERAL_LOG: &str = "error";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Dev {
-    /// Number of nodes.
-    #[arg(long, short, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=99))]
-    nodes: u16,
+    /// Number of nodes. [default: as many as the directory has, or 3]
+    #[arg(long, short, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
+    nodes: Option<u16>,
     /// Data directory of the nodes. It is formatted on the first start.
     #[arg(long, short, value_name = "DIR", default_value = "ottla-dev")]
     dir: PathBuf,
     /// Port of the first node; the other nodes use the following ports. Controllers listen 1000
-    /// higher, and the console and metrics are served 2000 higher.
+    /// higher, and the console and metrics are served 2000 higher. With 0, all ports are free ones.
     #[arg(long, value_name = "PORT", default_value_t = 9092)]
     base_port: u16,
     /// Restart a node that exits or is killed.
@@ -71,209 +65,213 @@ pub(super) struct Dev {
     /// Set a key on all nodes. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
+    /// A cluster for one test: free ports, a temporary directory, loaded coordinators, and
+    /// --faults. It is removed at a signal, or when the parent process ends.
+    #[arg(long, conflicts_with_all = ["dir", "base_port"])]
+    ephemeral: bool,
+    /// Put a proxy before each node, and serve a control URL that injects faults on request.
+    #[arg(long)]
+    faults: bool,
+    /// Inject the faults of this seed one after the other, and print each. Implies --faults.
+    #[arg(long, value_name = "SEED")]
+    chaos: Option<u64>,
+    /// Format of the message that the cluster is ready.
+    #[arg(long, short, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// Human-readable text.
+    #[value(alias = "table")]
+    Text,
+    /// One line of JSON, for fixtures and scripts.
+    Json,
 }
 
 impl Dev {
-    pub(super) async fn run(self, process: Process, log: Option<String>) -> Result<(), Error> {
-        let mut layout = Layout::new(self.nodes, self.dir, self.base_port, self.sets)?;
-        layout.check_node_count()?;
-        layout.set_secure(self.secure)?;
-        format_missing(&layout, &process)?;
-        let (events, event_receiver) = mpsc::channel(EVENTS_MAX);
-        let mut nodes = Vec::new();
-        for id in layout.ids() {
-            nodes.push(NodeProcess::new(id, &layout, log.clone(), events.clone()));
+    pub(super) async fn run(self, mut process: Process, log: Option<String>) -> Result<(), Error> {
+        let temp_dir = self.ephemeral.then(|| TempDir::create(&random_name())).transpose();
+        let temp_dir = temp_dir.map_err(failed)?;
+        let dir = temp_dir.as_ref().map_or(&*self.dir, TempDir::path);
+        let (mut layout, credentials) = layout::of(&self, dir)?;
+        // An application's own KAFKA_ variables must not configure the brokers of its tests.
+        let environment = if self.ephemeral { Vec::new() } else { process.environment.clone() };
+        layout.cluster_id = cluster_id(&layout, &process)?;
+        let cluster = Cluster::new(layout).map_err(failed)?;
+        let config = layout::config(cluster.node(1))?;
+        let admin = config.admin_listener.as_ref().filter(|_| config.console.is_enabled);
+        let console = admin.map(|admin| console_url(&config, admin));
+        if let Some(credentials) = &credentials {
+            client_settings::write(credentials, &cluster.bootstrap())?;
         }
-        let mut cluster = Cluster {
-            nodes,
-            event_receiver,
-            layout,
-            process,
-            restart: self.restart,
-            has_started: false,
-            is_stopping: false,
-            failure: None,
+
+        let printer =
+            Printer::start(std::mem::replace(&mut process.warnings, Box::new(std::io::sink())));
+        let (ready, mut is_ready) = mpsc::channel(1);
+        let notes = printer.notes();
+        let log = log.or_else(|| self.ephemeral.then(|| EPHEMERAL_LOG.to_owned()));
+        let faults = self.has_faults().then(|| self.fault_options(&cluster, credentials.as_ref()));
+        let options = Options {
+            restarts_nodes: self.restart,
+            is_ephemeral: self.ephemeral,
+            faults: faults.transpose()?,
+            prepare_node: node_preparer(log, environment, printer.log_sink()),
+            report: Box::new(move |event| match event {
+                Event::Ready(status) => drop(ready.try_send(status)),
+                Event::Note(node, text) => notes(node, text),
+            }),
         };
-        for index in 0..cluster.nodes.len() {
-            cluster.nodes[index].start()?;
-        }
-        cluster.run().await
-    }
-}
-
-/// Formats the directories that are not formatted yet, with the existing cluster id if there is
-/// one.
-fn format_missing(layout: &Layout, process: &Process) -> Result<(), Error> {
-    let env = Env::production(process.quorum_runtime.clone());
-    let configs: Vec<BrokerConfig> =
-        layout.ids().map(|id| layout.config(id)).collect::<Result<_, _>>()?;
-    let mut cluster_id = None;
-    for config in &configs {
-        let existing_id = identity::stored_cluster_id(config, &env)?;
-        cluster_id = cluster_id.or(existing_id);
-    }
-    let cluster_id = cluster_id.unwrap_or_else(|| SystemEntropy.uuid().to_string());
-    for config in &configs {
-        let initial = InitialControllers::Configured;
-        format_node(config, &env, &cluster_id, &initial, FormatMode::MissingOnly)?;
-    }
-    Ok(())
-}
-
-/// The running nodes, and the terminal that they share.
-struct Cluster {
-    nodes: Vec<NodeProcess>,
-    event_receiver: mpsc::Receiver<Event>,
-    layout: Layout,
-    process: Process,
-    restart: bool,
-    /// All nodes have started serving, and the welcome message has been printed.
-    has_started: bool,
-    is_stopping: bool,
-    /// The error that is stopping the cluster.
-    failure: Option<Error>,
-}
-
-impl Cluster {
-    /// Runs until a stop signal, or until all nodes have exited.
-    async fn run(mut self) -> Result<(), Error> {
-        loop {
+        let supervisor = Supervisor::new(cluster, options);
+        let mut running = blocking::spawn({
+            let supervisor = Arc::clone(&supervisor);
+            move || supervisor.run()
+        });
+        let (mut is_stopping, mut outcome) = (false, Ok(()));
+        let result = loop {
             tokio::select! {
                 biased;
-                () = &mut self.process.stop, if !self.is_stopping => self.stop(),
-                () = &mut self.process.stop_at_once, if self.is_stopping => {
-                    self.nodes.iter_mut().for_each(NodeProcess::kill);
-                    return Err(Error::Interrupted);
+                result = &mut running => break result.expect("the supervisor does not panic"),
+                () = &mut process.stop, if !is_stopping => {
+                    is_stopping = true;
+                    supervisor.stop();
                 }
-                Some(event) = self.event_receiver.recv() => self.handle_event(event)?,
-                () = sleep(EXIT_POLL_INTERVAL) => self.poll_nodes()?,
-            }
-            if self.nodes.iter().all(|node| !node.is_running() && node.restarts_at.is_none()) {
-                self.print_pending_lines();
-                let all_exited = !self.is_stopping && self.failure.is_none();
-                let message = "all nodes have exited; see their last log lines above";
-                return match self.failure.take() {
-                    Some(error) => Err(error),
-                    None if all_exited => Err(Error::Ended(message.to_owned())),
-                    None => Ok(()),
-                };
-            }
-        }
-    }
-
-    fn stop(&mut self) {
-        self.is_stopping = true;
-        for node in &mut self.nodes {
-            node.restarts_at = None;
-            node.stop();
-        }
-    }
-
-    fn handle_event(&mut self, event: Event) -> Result<(), Error> {
-        match event {
-            Event::Line { id, text } => self.print(id, &text),
-            Event::Serving { id } => {
-                if let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) {
-                    node.is_serving = true;
+                () = &mut process.stop_at_once, if is_stopping && outcome.is_ok() => {
+                    outcome = Err(Error::Interrupted);
+                    supervisor.kill();
                 }
-                if !self.has_started && self.nodes.iter().all(|node| node.is_serving) {
-                    self.has_started = true;
-                    self.print_welcome()?;
+                Some(status) = is_ready.recv() => {
+                    let announced = match self.output {
+                        Format::Json => print_json(&mut process, status, credentials.as_ref()),
+                        Format::Text => {
+                            let console = console.as_deref();
+                            print_welcome(&mut process, &status, dir, console, credentials.as_ref())
+                        }
+                    };
+                    let announced = announced.inspect_err(|_| supervisor.stop());
+                    outcome = outcome.and(announced);
                 }
             }
-        }
-        Ok(())
-    }
-
-    /// Handles nodes that have exited, and starts those whose restart is due.
-    fn poll_nodes(&mut self) -> Result<(), Error> {
-        for index in 0..self.nodes.len() {
-            if let Some(status) = self.nodes[index].poll_exit()? {
-                self.handle_exit(index, status);
-            }
-            let is_due = |at: Instant| Instant::now() >= at;
-            if self.nodes[index].restarts_at.is_some_and(is_due) {
-                self.nodes[index].start()?;
-            }
-        }
-        Ok(())
-    }
-
-    fn handle_exit(&mut self, index: usize, status: ExitStatus) {
-        let id = self.nodes[index].id;
-        if self.is_stopping {
-            if !status.success() {
-                self.print(id, &format!("did not shut down cleanly: {status}"));
-            }
-            return;
-        }
-        if !self.has_started {
-            self.print_pending_lines();
-            self.failure = Some(Error::Ended(format!(
-                "node {id} failed to start ({status}); see its last log lines above"
-            )));
-            return self.stop();
-        }
-        if self.restart {
-            self.nodes[index].restarts_at = Some(Instant::now() + RESTART_DELAY);
-            self.print(id, &format!("exited: {status}; restarting it"));
-        } else {
-            self.print(id, &format!("exited: {status}; the other nodes keep running"));
-        }
-    }
-
-    fn print_pending_lines(&mut self) {
-        while let Ok(event) = self.event_receiver.try_recv() {
-            if let Event::Line { id, text } = event {
-                self.print(id, &text);
-            }
-        }
-    }
-
-    /// Prints a node's log line with the node's id. Write errors are ignored.
-    fn print(&mut self, id: u16, text: &str) {
-        let _ = match LogFormat::current() {
-            LogFormat::Text => writeln!(self.process.warnings, "{} {text}", Prefix(id)),
-            LogFormat::Json => writeln!(self.process.warnings, "{}", json_of_node(id, text)),
         };
+        drop(temp_dir);
+        printer.finish().await;
+        outcome?;
+        result.map_err(failed)
     }
 
-    fn print_welcome(&mut self) -> Result<(), Error> {
-        let bootstrap = self.layout.bootstrap();
-        let pids: Vec<_> = self.nodes.iter().filter_map(NodeProcess::pid).collect();
-        let pids: Vec<_> = pids.iter().map(u32::to_string).collect();
-        let console = self.layout.console()?.map(|url| format!("The console is on {url}\n"));
-        let Process { program, output_is_terminal, output, .. } = &mut self.process;
-        let examples = match self.layout.credentials() {
-            Some(credentials) => {
-                client_settings::write(credentials, &bootstrap)?;
-                client_settings::welcome(credentials, &bootstrap, program, *output_is_terminal)
-            }
-            None => example_commands(&bootstrap, program),
+    fn has_faults(&self) -> bool {
+        self.faults || self.ephemeral || self.chaos.is_some()
+    }
+
+    fn fault_options(
+        &self,
+        cluster: &Cluster,
+        credentials: Option<&Credentials>,
+    ) -> Result<FaultOptions, Error> {
+        let mut options = FaultOptions {
+            token: random_name(),
+            chaos_seed: self.chaos,
+            tls: None,
+            security: client::Security::plaintext(),
         };
-        writeln!(
-            output,
-            "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
-             Their process ids are {}: kill -9 one to see a failover.\n\
-             Their metrics are on {}.\n{}{examples}",
-            self.nodes.len(),
-            self.layout.dir().display(),
-            pids.join(", "),
-            self.layout.metrics().join(", "),
-            console.unwrap_or_default(),
-        )?;
-        Ok(output.flush()?)
+        if let Some(credentials) = credentials {
+            let properties = &cluster.node(1).properties;
+            let settings = tls::Settings::from_lookup(|key| properties.get(key).map(str::to_owned));
+            options.tls = Some(settings.map_err(failed)?);
+            let file = credentials.path(client_settings::JAVA_FILE);
+            options.security = client::Security::from_file(file).map_err(failed)?;
+        }
+        Ok(options)
     }
 }
 
-/// The prefix of a node's log lines.
-struct Prefix(u16);
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::Ended(format!("{error:#}"))
+}
 
-impl fmt::Display for Prefix {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        use anstyle::AnsiColor::{BrightBlue, Cyan, Green, Magenta, Yellow};
-        let colours = [Cyan, Magenta, Yellow, Green, BrightBlue];
-        let colour = colours[usize::from(self.0 - 1) % colours.len()].on_default();
-        write!(f, "{colour}node {} |{colour:#}", self.0)
+fn random_name() -> String {
+    let mut random = [0; 16];
+    SystemEntropy.fill(&mut random);
+    format!("{:032x}", u128::from_le_bytes(random))
+}
+
+/// The id in the existing directories, or a new one. This also validates each node's settings.
+fn cluster_id(layout: &testkit::Layout, process: &Process) -> Result<String, Error> {
+    let env = Env::production(process.quorum_runtime.clone());
+    let mut cluster_id = None;
+    for node in Cluster::new(layout.clone()).map_err(failed)?.nodes() {
+        cluster_id = cluster_id.or(identity::stored_cluster_id(&layout::config(node)?, &env)?);
     }
+    Ok(cluster_id.unwrap_or_else(|| SystemEntropy.uuid().to_string()))
+}
+
+fn node_preparer(
+    log: Option<String>,
+    environment: Vec<(String, String)>,
+    log_sink: testkit::LogSink,
+) -> Box<dyn Fn(&mut Node) + Send + Sync> {
+    Box::new(move |node| {
+        node.arguments = vec![format!("--log-format={}", LogFormat::current().name())];
+        node.arguments.extend(log.iter().map(|filter| format!("--log={filter}")));
+        // A variable overrides the file, so the settings are repeated where they override both.
+        // Other users of the machine can read a process's arguments, but not its file.
+        let lines = node.properties.lines().filter(|line| !layout::is_secret(line));
+        node.arguments.extend(lines.flat_map(|line| ["--set".to_owned(), line]));
+        node.environment.clone_from(&environment);
+        node.log_sink = Some(Arc::clone(&log_sink));
+    })
+}
+
+fn print_json(
+    process: &mut Process,
+    mut status: Value,
+    credentials: Option<&Credentials>,
+) -> Result<(), Error> {
+    for (field, file) in [
+        ("java_config", client_settings::JAVA_FILE),
+        ("librdkafka_config", client_settings::LIBRDKAFKA_FILE),
+    ] {
+        status[field] = credentials.map(|it| it.path(file).to_string_lossy().into_owned()).into();
+    }
+    writeln!(process.output, "{status}")?;
+    Ok(process.output.flush()?)
+}
+
+fn print_welcome(
+    process: &mut Process,
+    status: &Value,
+    dir: &std::path::Path,
+    console: Option<&str>,
+    credentials: Option<&Credentials>,
+) -> Result<(), Error> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
+    let list = |field: &str, suffix: &str| {
+        Vec::from_iter(nodes.iter().map(|node| text(&node[field]) + suffix)).join(", ")
+    };
+    let bootstrap = text(&status["bootstrap"]);
+    let console = console.map(|url| format!("The console is on {url}\n"));
+    let control = status["control"]
+        .as_str()
+        .map(|url| format!("Faults are injected on request: curl -X POST {url}/nodes/1/isolate\n"));
+    let Process { program, output_is_terminal, output, .. } = process;
+    let examples = match credentials {
+        Some(credentials) => {
+            client_settings::welcome(credentials, &bootstrap, program, *output_is_terminal)
+        }
+        None => example_commands(&bootstrap, program),
+    };
+    writeln!(
+        output,
+        "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
+         Their process ids are {}: kill -9 one to see a failover.\n\
+         Their metrics are on {}.\n{}{}{examples}",
+        nodes.len(),
+        dir.display(),
+        list("pid", ""),
+        list("admin", "/metrics"),
+        console.unwrap_or_default(),
+        control.unwrap_or_default(),
+    )?;
+    Ok(output.flush()?)
 }

@@ -142,13 +142,16 @@ fn log_panic(stderr: &Stderr, panic: &PanicHookInfo<'_>) {
     }
 }
 
-/// A line by or about a node of `ottla dev`, as a JSON object with the member `node`.
-pub(super) fn json_of_node(id: u16, text: &str) -> String {
+/// A line of `ottla dev` as a JSON object, with the member `node` if it is by or about one.
+pub(super) fn json_of_node(id: Option<u16>, text: &str) -> String {
     let object = match text.starts_with("{\"") {
         true => text.to_owned(),
         false => LogLine::new(Level::WARN, PROCESS, text).json(&stderr::now()),
     };
-    format!("{{\"node\":{id},{}", &object[1..])
+    match id {
+        Some(id) => format!("{{\"node\":{id},{}", &object[1..]),
+        None => object,
+    }
 }
 
 #[cfg(test)]
@@ -160,7 +163,7 @@ mod tests {
     #[test]
     fn every_line_of_a_development_node_is_an_object_with_its_id() {
         for text in [r#"{"message":"exited: 9"}"#, "exited: 9"] {
-            let object: Value = serde_json::from_str(&json_of_node(2, text)).unwrap();
+            let object: Value = serde_json::from_str(&json_of_node(Some(2), text)).unwrap();
             assert_eq!((&object["node"], &object["message"]), (&2.into(), &"exited: 9".into()));
         }
     }

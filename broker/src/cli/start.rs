@@ -84,7 +84,7 @@ impl Start {
             let _ = writeln!(process.output, "{welcome}");
         }
         if self.attached {
-            let _ = writeln!(process.output, "{}", attached::SERVING);
+            let _ = writeln!(process.output, "{}", testkit::SERVING_LINE);
         }
         let _ = process.output.flush();
         // The check of `advertised.listeners` runs in the background, and delays nothing.

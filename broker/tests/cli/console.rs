@@ -4,8 +4,7 @@ use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
     process::Stdio,
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use serde_json::{Value, json};
@@ -66,17 +65,14 @@ impl Console {
     /// The first complete response of an API route that satisfies a condition.
     #[track_caller]
     fn wait_for(&self, route: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        let deadline = Instant::now() + WAIT_MAX;
-        loop {
+        let attempt = || {
             let response = self.get(&format!("/api/{route}"));
             let body: Value = serde_json::from_str(&response.body).unwrap();
             let is_complete = body["warnings"] == json!([]) && body["stopped"] != "time";
-            if response.status == 200 && is_complete && condition(&body) {
-                return body;
-            }
-            assert!(Instant::now() < deadline, "{route}: {body:#}");
-            thread::sleep(Duration::from_millis(20));
-        }
+            anyhow::ensure!(response.status == 200 && is_complete && condition(&body), "{body:#}");
+            Ok(body)
+        };
+        testkit::wait::retry(format_args!("{route} is as expected"), WAIT_MAX, attempt).unwrap()
     }
 
     #[track_caller]

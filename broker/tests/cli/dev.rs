@@ -1,102 +1,70 @@
 //! `ottla dev`: a cluster of three processes, and its behaviour when one is killed.
 
 mod balancing;
+mod ephemeral;
+mod faults;
 mod secure;
 
 use std::{
-    io::{BufRead as _, BufReader, Read as _},
-    net::TcpListener,
+    fs::{self, File},
     path::Path,
-    process::{Child, ChildStdout, Command, Output, Stdio},
-    sync::{Arc, Mutex},
-    thread,
-    time::{Duration, Instant},
+    process::{Output, Stdio},
+    time::Duration,
 };
 
-use crate::node::ottla;
+use anyhow::{Context as _, ensure};
+use ottla_fixture::Cluster;
+use serde_json::Value;
+use tempfile::NamedTempFile;
+use testkit::{Cli, Process, Signal, send_signal, wait};
+
+use crate::node::{binary, ottla};
 
 /// The timeout of every wait.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-const STARTS_MAX: usize = 5;
-
-/// A running cluster, killed on drop.
+/// A running cluster, which is stopped on drop.
 struct Dev {
-    child: Child,
-    output: BufReader<ChildStdout>,
-    log: Arc<Mutex<String>>,
-    bootstrap: String,
-    pids: Vec<String>,
+    cluster: Cluster,
+    cli: Cli,
+    log: NamedTempFile,
 }
 
 impl Dev {
+    /// Starts or resumes the cluster in a directory, on free ports.
     fn start(directory: &Path, options: &[&str]) -> Self {
-        // Another process may take a port between the probe and the start.
-        for _ in 0..STARTS_MAX {
-            let base = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-            if let Some(dev) = Self::try_start(directory, base / 2, options) {
-                return dev;
-            }
-        }
-        panic!("the cluster did not start");
+        let own = ["--base-port=0", "--set=ottla.log.dir.free.bytes.min=0", "--dir"];
+        Self::with(&[&own, &[directory.to_str().unwrap()][..], options].concat())
     }
 
-    fn try_start(directory: &Path, base: u16, options: &[&str]) -> Option<Self> {
-        let mut child = ottla()
-            .args(["dev", "-n", "3", "--base-port", &base.to_string(), "--dir"])
-            .arg(directory)
-            .args(["--set", "ottla.log.dir.free.bytes.min=0"])
-            .args(options)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let log = Arc::new(Mutex::new(String::new()));
-        let mut stderr = child.stderr.take().unwrap();
-        thread::spawn({
-            let log = Arc::clone(&log);
-            move || {
-                let mut buffer = [0; 4096];
-                while let Ok(count @ 1..) = stderr.read(&mut buffer) {
-                    log.lock().unwrap().push_str(&String::from_utf8_lossy(&buffer[..count]));
-                }
-            }
-        });
-        let output = BufReader::new(child.stdout.take().unwrap());
-        let (bootstrap, pids) = (String::new(), Vec::new());
-        let mut dev = Self { child, output, log, bootstrap, pids };
-        let ready = dev.line("nodes are ready on ")?;
-        dev.bootstrap = ready.split(", with their data").next().unwrap().to_owned();
-        let pids = dev.line("Their process ids are ")?;
-        dev.pids = pids.split(':').next().unwrap().split(", ").map(str::to_owned).collect();
-        Some(dev)
+    fn with(options: &[&str]) -> Self {
+        let (mut command, log) = (ottla(), NamedTempFile::new().unwrap());
+        command.arg("dev").args(options).stderr(log.reopen().unwrap());
+        let cluster = Cluster::from_command(command);
+        let cluster = cluster.with_context(|| fs::read_to_string(&log).unwrap()).unwrap();
+        Self { cli: Cli::new(binary(), cluster.bootstrap()), cluster, log }
     }
 
-    /// Finds the next output line that contains `words`, and returns the text after them.
-    fn line(&mut self, words: &str) -> Option<String> {
-        loop {
-            let mut line = String::new();
-            if self.output.read_line(&mut line).unwrap() == 0 {
-                return None;
-            }
-            if let Some((_, rest)) = line.trim_end().split_once(words) {
-                return Some(rest.to_owned());
-            }
-        }
+    /// A field of a node when the cluster became ready.
+    fn of_node(&self, id: usize, field: &str) -> &Value {
+        &self.cluster.ready()["nodes"][id - 1][field]
     }
 
+    fn signal(&self, id: usize, signal: Signal) {
+        send_signal(self.of_node(id, "pid").as_u64().unwrap().try_into().unwrap(), signal).unwrap();
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap()
+    }
+
+    #[track_caller]
     fn wait_for_log(&self, words: &str) {
-        let deadline = Instant::now() + WAIT_MAX;
-        while !self.log.lock().unwrap().contains(words) {
-            assert!(Instant::now() < deadline, "no {words} in\n{}", self.log.lock().unwrap());
-            thread::sleep(Duration::from_millis(20));
-        }
+        wait_for_words(words, || self.log());
     }
 
     fn output(&self, line: &str) -> Output {
-        let mut command = ottla();
-        command.args(line.split(' ')).env("OTTLA_BOOTSTRAP", &self.bootstrap);
-        command.stdin(Stdio::null()).output().unwrap()
+        self.cli.output(line, "").unwrap()
     }
 
     /// The output and the errors of a command that must exit with code 1.
@@ -108,64 +76,77 @@ impl Dev {
     }
 
     /// The output of a command that must succeed.
+    #[track_caller]
     fn run(&self, line: &str) -> String {
-        let output = self.output(line);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "ottla {line}: {errors}");
-        String::from_utf8(output.stdout).unwrap()
+        self.cli.run(line).with_context(|| self.log()).unwrap()
     }
 
     /// Repeats a command until its output contains `words`.
+    #[track_caller]
     fn wait_for_output(&self, line: &str, words: &str) {
-        let deadline = Instant::now() + WAIT_MAX;
-        loop {
-            let printed = self.run(line);
-            if printed.contains(words) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "no {words} in\n{printed}");
-            thread::sleep(Duration::from_millis(50));
-        }
+        wait_for_words(words, || self.run(line));
     }
 
-    fn signal(signal: &str, pid: &str) {
-        assert!(Command::new("kill").args([signal, pid]).status().unwrap().success());
-    }
-
-    /// Sends SIGINT, and expects a clean exit.
-    fn stop(mut self) {
-        Self::signal("-INT", &self.child.id().to_string());
-        let deadline = Instant::now() + WAIT_MAX;
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                assert!(status.success(), "{status}\n{}", self.log.lock().unwrap());
-                return;
-            }
-            assert!(
-                Instant::now() < deadline,
-                "the cluster did not stop\n{}",
-                self.log.lock().unwrap()
-            );
-            thread::sleep(Duration::from_millis(20));
-        }
+    /// Expects a clean exit.
+    fn stop(self) {
+        self.cluster.close().with_context(|| fs::read_to_string(&self.log).unwrap()).unwrap();
     }
 }
 
-impl Drop for Dev {
-    fn drop(&mut self) {
-        // The nodes exit when their standard input closes.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Returns the first text that contains `words`.
+#[track_caller]
+fn wait_for_words(words: &str, text: impl Fn() -> String) -> String {
+    let attempt = || {
+        let text = text();
+        ensure!(text.contains(words), text);
+        Ok(text)
+    };
+    wait::retry(format_args!("there is {words:?}"), WAIT_MAX, attempt).unwrap()
+}
+
+/// The text that a person sees, of a cluster that Ctrl-C then stops.
+fn welcome(directory: &Path, options: &[&str]) -> String {
+    let (mut command, file) = (ottla(), directory.join("welcome"));
+    command.args(["dev", "--base-port=0", "--dir"]).arg(directory).args(options);
+    command.stdout(File::create(&file).unwrap()).stderr(Stdio::null());
+    let mut dev = Process::spawn(&mut command).unwrap();
+    wait_for_words("nodes are ready on ", || fs::read_to_string(&file).unwrap());
+    dev.signal(Signal::INT).unwrap();
+    dev.finish(WAIT_MAX).unwrap();
+    fs::read_to_string(&file).unwrap()
+}
+
+#[test]
+fn directory_is_resumed_with_its_nodes_and_has_their_properties() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = welcome(directory.path(), &["-n", "4", "--set=num.partitions=7"]);
+    assert!(
+        text.contains("4 nodes are ready") && text.contains("Their process ids are "),
+        "{text}"
+    );
+    let properties = fs::read_to_string(directory.path().join("node-4.properties")).unwrap();
+    assert!(properties.contains("node.id=4\n") && properties.contains("num.partitions=7\n"));
+
+    let dev = Dev::start(directory.path(), &[]);
+    assert_eq!(dev.cluster.ready()["control"], Value::Null);
+    dev.run("topic create orders --replication-factor 4");
+    // A runbook can take a node over with that file alone.
+    dev.signal(4, Signal::TERM);
+    dev.wait_for_log("node 4 | exited");
+    let mut start = ottla();
+    start.args(["start", "--strict", "--config", dev.of_node(4, "config").as_str().unwrap()]);
+    let _node = Process::spawn(start.stdout(Stdio::null()).stderr(Stdio::null())).unwrap();
+    dev.wait_for_output("cluster status", "1 partition: 0 under-replicated");
+    dev.stop();
 }
 
 #[test]
 fn sighup_ends_neither_the_cluster_nor_a_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &["--log", "warn,ottla=info"]);
-    Dev::signal("-HUP", &dev.pids[0]);
+    dev.signal(1, Signal::HUP);
     dev.wait_for_log("SIGHUP ignored");
-    Dev::signal("-HUP", &dev.child.id().to_string());
+    send_signal(dev.cluster.pid(), Signal::HUP).unwrap();
     dev.run("topic create orders --replication-factor 3");
     dev.stop();
 }
@@ -182,7 +163,7 @@ fn cluster_survives_a_killed_node() {
     assert!(dev.run("cluster quorum").contains("is the leader in epoch"));
     let status = dev.run("cluster status");
     assert!(status.contains("6 partitions: 0 under-replicated"), "{status}");
-    Dev::signal("-9", &dev.pids[0]);
+    dev.signal(1, Signal::KILL);
     dev.wait_for_log("node 1 | exited: signal: 9");
     dev.wait_for_output("cluster status", "6 partitions: 6 under-replicated");
     dev.wait_for_output("cluster events", "broker 1 is fenced");
@@ -203,14 +184,11 @@ fn cluster_survives_a_killed_node() {
 fn restart_flag_restarts_a_killed_node() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &["--restart"]);
-    Dev::signal("-9", &dev.pids[1]);
+    dev.signal(2, Signal::KILL);
     dev.wait_for_log("node 2 | exited: signal: 9");
-    let deadline = Instant::now() + WAIT_MAX;
     // One line for each node's start, and one for the restart.
-    while dev.log.lock().unwrap().matches("broker is running").count() < 4 {
-        assert!(Instant::now() < deadline, "{}", dev.log.lock().unwrap());
-        thread::sleep(Duration::from_millis(20));
-    }
+    let has_restarted = || Ok(dev.log().matches("broker is running").count() >= 4);
+    wait::until("node 2 runs again", WAIT_MAX, has_restarted).unwrap();
     dev.stop();
 }
 
@@ -218,29 +196,23 @@ fn restart_flag_restarts_a_killed_node() {
 fn status_shows_a_dead_voter_and_fails_without_a_controller() {
     let directory = tempfile::tempdir().unwrap();
     let dev = Dev::start(directory.path(), &[]);
-    Dev::signal("-9", &dev.pids[2]);
-    let deadline = Instant::now() + WAIT_MAX;
-    loop {
+    dev.signal(3, Signal::KILL);
+    wait::until("the quorum misses node 3", WAIT_MAX, || {
         let quorum = dev.run("cluster quorum");
         let row = quorum.lines().find(|row| row.starts_with("3 ")).unwrap();
         // The latter if node 3 was the leader.
-        if row.contains("unreachable") || row.contains("never-seen") {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{quorum}");
-        thread::sleep(Duration::from_millis(100));
-    }
+        Ok(row.contains("unreachable") || row.contains("never-seen"))
+    })
+    .unwrap();
     let checked = dev.fail("cluster status --check");
     assert!(checked.contains("problem: controller 3 "), "{checked}");
     assert!(checked.contains("broker 3 is unreachable: cannot connect"), "{checked}");
     assert!(checked.contains("error: the cluster is degraded"), "{checked}");
 
-    Dev::signal("-9", &dev.pids[1]);
+    dev.signal(2, Signal::KILL);
     // A leader stays active until its lease ends.
-    let deadline = Instant::now() + WAIT_MAX;
-    while dev.output("cluster quorum --timeout 2").status.success() {
-        assert!(Instant::now() < deadline, "a controller is active without a majority");
-    }
+    let is_inactive = || Ok(!dev.output("cluster quorum --timeout 2").status.success());
+    wait::until("no controller is active", WAIT_MAX, is_inactive).unwrap();
     let status = dev.fail("cluster status --timeout 4");
     for expected in ["STALE", "broker 2 is unreachable", "error: no active controller"] {
         assert!(status.contains(expected), "{status}");

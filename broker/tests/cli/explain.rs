@@ -2,19 +2,18 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::Write as _,
-    path::Path,
-    process::{Child, Command, Output, Stdio},
-    thread,
-    time::{Duration, Instant},
+    fs,
+    process::{Command, Output},
+    time::Duration,
 };
 
+use anyhow::ensure;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::{Process, wait};
 
 use crate::{
-    node::{Node, ottla},
+    node::{Node, binary},
     session::Session,
 };
 
@@ -24,9 +23,9 @@ const WAIT_MAX: Duration = Duration::from_secs(90);
 /// Node 1 is the controller, and a broker that stays up. Brokers 2 to 4 come and go.
 pub(crate) struct Cluster {
     pub(crate) first: Node,
+    brokers: BTreeMap<i32, testkit::Node>,
     pub(crate) directory: TempDir,
     cluster_id: String,
-    brokers: BTreeMap<i32, Child>,
 }
 
 impl Cluster {
@@ -44,41 +43,29 @@ impl Cluster {
 
     pub(crate) fn start_broker(&mut self, id: i32) {
         let settings = format!(
-            "node.id={id}\nprocess.roles=broker\nlisteners=PLAINTEXT://127.0.0.1:0\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\n\
-             log.dirs=data-{id}\nottla.log.dir.free.bytes.min=0\n",
+            "node.id={id} process.roles=broker listeners=PLAINTEXT://127.0.0.1:0 \
+             controller.listener.names=CONTROLLER controller.quorum.voters=1@{}",
             self.first.controller_address()
         );
-        let (dir, file) = (self.directory.path(), format!("{id}.properties"));
-        if !dir.join(&file).exists() {
-            fs::write(dir.join(&file), settings).unwrap();
-            let format = ["format", "-t", &self.cluster_id, "-c", &file];
-            let formatted = ottla().args(format).current_dir(dir).output().unwrap();
-            assert!(formatted.status.success(), "{formatted:?}");
-        }
-        let mut command = ottla();
-        command.args(["start", "-c", &file]).current_dir(dir).stdin(Stdio::null());
-        command.stdout(Stdio::null()).stderr(File::create(dir.join(format!("{id}.log"))).unwrap());
-        self.brokers.insert(id, command.spawn().unwrap());
+        let data = self.directory.path().join(format!("data-{id}"));
+        let mut node = testkit::Node::single(binary(), &data, settings.split(' ')).unwrap();
+        node.format(&self.cluster_id, &[]).unwrap();
+        node.spawn().unwrap();
+        self.brokers.insert(id, node);
     }
 
     /// Kills a broker, and waits until the controller has fenced it.
     pub(crate) fn kill(&mut self, id: i32) {
-        let mut child = self.brokers.remove(&id).unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
+        self.brokers.remove(&id).unwrap().kill().unwrap();
         self.wait(&format!("cluster metadata /brokers/{id}/fenced"), |fenced| fenced == true);
     }
 
     /// Runs a command line in a shell, as an operator would paste it.
     pub(crate) fn shell(&self, line: &str, input: &str) -> Output {
-        let bin = Path::new(env!("CARGO_BIN_EXE_ottla")).parent().unwrap();
+        let bin = binary().parent().unwrap();
         let mut command = Command::new("/bin/sh");
         command.args(["-c", line]).env_clear().env("PATH", bin).current_dir(self.directory.path());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        child.wait_with_output().unwrap()
+        Process::output(&mut command, input.as_bytes(), WAIT_MAX).unwrap()
     }
 
     pub(crate) fn run(&self, line: &str, input: &str) -> String {
@@ -93,28 +80,16 @@ impl Cluster {
     }
 
     pub(crate) fn wait(&self, line: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        let deadline = Instant::now() + WAIT_MAX;
-        loop {
+        let attempt = || {
             let value = self.json(line);
-            if condition(&value) {
-                return value;
-            }
-            assert!(Instant::now() < deadline, "{line}: {value:#}");
-            thread::sleep(Duration::from_millis(20));
-        }
+            ensure!(condition(&value), "{value:#}");
+            Ok(value)
+        };
+        wait::retry(format_args!("`{line}` is as expected"), WAIT_MAX, attempt).unwrap()
     }
 
     pub(crate) fn produce(&self, count: usize, flags: &str) {
         self.run(&format!("produce orders {flags}"), &"record\n".repeat(count));
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for child in self.brokers.values_mut() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 

@@ -3,8 +3,7 @@
 use std::{
     io::{BufRead as _, BufReader},
     process::Stdio,
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use crate::{
@@ -161,11 +160,9 @@ fn active_member_is_listed_and_blocks_delete_and_reset() {
 
     // On SIGINT, the member commits the printed records and leaves the group.
     assert_eq!(interrupt(member), Some(0));
-    let deadline = Instant::now() + WAIT_MAX;
-    while !run(&node, &["group", "describe", "billing"]).1.starts_with("billing: Empty") {
-        assert!(Instant::now() < deadline, "the member did not leave the group");
-        thread::sleep(Duration::from_millis(50));
-    }
+    let is_empty =
+        || Ok(run(&node, &["group", "describe", "billing"]).1.starts_with("billing: Empty"));
+    testkit::wait::until("the member has left the group", WAIT_MAX, is_empty).unwrap();
     let described = run(&node, &["group", "describe", "billing"]).1;
     assert!(described.starts_with("billing: Empty, 0 members, lag 0\n"), "{described}");
 }

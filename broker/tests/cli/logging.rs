@@ -1,11 +1,6 @@
 //! The log's formats, and its levels at run time.
 
-use std::{
-    fs::{self, File},
-    io::{BufRead as _, BufReader},
-    net::TcpListener,
-    process::Stdio,
-};
+use std::net::TcpListener;
 
 use client::{Connection, ConnectionOptions, Endpoint, net::Tcp};
 use protocol::{
@@ -21,7 +16,7 @@ use protocol::{
 use serde_json::Value;
 
 use crate::{
-    node::{Node, ottla},
+    node::{Node, binary, ottla},
     session::{Session, assert_golden},
 };
 
@@ -159,27 +154,11 @@ async fn levels_change_beside_forwarded_resources_and_a_client_id_forges_no_line
 #[test]
 fn json_node_writes_only_objects() {
     let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log");
-    // Another process may take the controller's port between the probe and the start.
-    let has_served = (0..3).any(|attempt| {
-        let controller = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let mut child = ottla()
-            .args(["start", "--attached", "--set", "colour=red", "--set"])
-            .arg(format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller}"))
-            .args(["--set", &format!("log.dirs={attempt}")])
-            .env("OTTLA_LOG_FORMAT", "json")
-            .current_dir(directory.path())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(File::create(&log).unwrap())
-            .spawn()
-            .unwrap();
-        let serving = BufReader::new(child.stdout.take().unwrap()).lines().next();
-        // This closes standard input, which stops the node.
-        child.wait().unwrap().success() && serving.is_some()
-    });
-    let lines = objects(&fs::read(&log).unwrap());
-    assert!(has_served, "{lines:#?}");
+    let data = directory.path().join("data");
+    let mut node = testkit::Node::single(binary(), &data, ["colour=red"]).unwrap();
+    node.environment.push(("OTTLA_LOG_FORMAT".into(), "json".into()));
+    node.start().and_then(|()| node.stop()).unwrap();
+    let lines = objects(node.log().as_bytes());
     let with = |words: &str| lines.iter().find(|line| line.to_string().contains(words));
     let stopped = with("node stopped").unwrap();
     assert_eq!((&stopped["level"], &stopped["logger"]), (&"INFO".into(), &"broker.node".into()));

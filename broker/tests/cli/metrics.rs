@@ -5,8 +5,7 @@ use std::{
     io::{Read as _, Write as _},
     net::{TcpListener, TcpStream},
     process::Stdio,
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use protocol::{
@@ -56,8 +55,7 @@ impl Scraped {
     /// Scrapes until a series exists and its value is as expected. Returns that scrape.
     #[track_caller]
     fn wait_for(&self, series: &str, is_expected: impl Fn(f64) -> bool) -> Samples {
-        let deadline = Instant::now() + WAIT_MAX;
-        loop {
+        let attempt = || {
             let page = self.page();
             let lines = page.lines().filter(|line| !line.starts_with('#'));
             let samples: Samples = lines
@@ -65,12 +63,10 @@ impl Scraped {
                 .map(|(name, value)| (name.to_owned(), value.parse().unwrap()))
                 .collect();
             let value = samples.get(series).copied();
-            if value.is_some_and(&is_expected) {
-                return samples;
-            }
-            assert!(Instant::now() < deadline, "{series} is {value:?}");
-            thread::sleep(Duration::from_millis(20));
-        }
+            anyhow::ensure!(value.is_some_and(&is_expected), "it is {value:?}");
+            Ok(samples)
+        };
+        testkit::wait::retry(format_args!("{series} is as expected"), WAIT_MAX, attempt).unwrap()
     }
 
     fn connect(&self) -> TcpStream {

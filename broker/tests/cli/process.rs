@@ -3,25 +3,25 @@
 use std::{
     net::TcpListener,
     os::unix::{net::UnixDatagram, process::ExitStatusExt as _},
-    process::{Child, Command, Stdio},
+    process::Stdio,
     time::Duration,
 };
 
 use tempfile::TempDir;
+use testkit::{Port, Process, Signal};
 
 use crate::node::ottla;
 
 /// How long a test waits for a notification.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-const STARTS_MAX: usize = 3;
-
 /// A node whose notifications the test receives, as systemd would. It is killed on drop.
 pub(crate) struct Service {
     /// The free address that was offered to the node's settings.
     pub(crate) address: String,
-    child: Child,
+    process: Process,
     socket: UnixDatagram,
+    _port: Port,
     _directory: TempDir,
 }
 
@@ -32,33 +32,29 @@ impl Service {
         let path = directory.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();
         socket.set_read_timeout(Some(WAIT_MAX)).unwrap();
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let port = Port::reserve().unwrap();
+        let address = port.address().to_string();
         let mut command = ottla();
         command.args(["start", "--log", "error"]).current_dir(directory.path());
         command.env("NOTIFY_SOCKET", path).env("CLUSTER_ID", "test");
         for setting in settings(&address).split(' ').chain(["ottla.log.dir.free.bytes.min=0"]) {
             command.args(["--set", setting]);
         }
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut process =
+            Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped())).unwrap();
         // Like a closed terminal, a closed pipe fails the write of the welcome message.
-        drop(child.stdout.take());
-        Self { address, child, socket, _directory: directory }
+        drop(process.stdout());
+        Self { address, process, socket, _port: port, _directory: directory }
     }
 
     /// Starts a node, and waits until it reports that it is ready.
     pub(crate) fn serving(settings: impl Fn(&str) -> String) -> Self {
-        let mut last = String::new();
-        // Another process may take the port between the probe and the start.
-        for _ in 0..STARTS_MAX {
-            let service = Self::spawn(&settings);
-            last = service.notification();
-            assert!(last.starts_with("STATUS=starting"), "{last}");
-            last = service.notification();
-            if last.starts_with("READY=1\nSTATUS=serving as node ") {
-                return service;
-            }
+        let service = Self::spawn(settings);
+        for expected in ["STATUS=starting", "READY=1\nSTATUS=serving as node "] {
+            let notification = service.notification();
+            assert!(notification.starts_with(expected), "{notification}");
         }
-        panic!("the node did not start: {last}");
+        service
     }
 
     fn notification(&self) -> String {
@@ -69,32 +65,18 @@ impl Service {
 
     /// Sends SIGTERM, and expects the next notification to announce a clean exit.
     fn stop(mut self) {
-        send("-TERM", &self.child);
+        self.process.signal(Signal::TERM).unwrap();
         assert_eq!(self.notification(), "STOPPING=1\nSTATUS=shutting down\n");
-        assert_eq!(self.child.wait().unwrap().code(), Some(0));
+        self.process.finish(WAIT_MAX).unwrap();
     }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn send(signal: &str, child: &Child) {
-    assert!(
-        Command::new("kill").args([signal, &child.id().to_string()]).status().unwrap().success()
-    );
 }
 
 #[test]
 fn node_survives_sighup_and_a_closed_output() {
-    let service = Service::serving(|address| {
+    let mut service = Service::serving(|address| {
         format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{address}")
     });
-    send("-HUP", &service.child);
+    service.process.signal(Signal::HUP).unwrap();
     service.stop();
 }
 
@@ -102,13 +84,13 @@ fn node_survives_sighup_and_a_closed_output() {
 fn node_without_a_quorum_is_not_ready_and_stops_cleanly() {
     let silent_controller = TcpListener::bind("127.0.0.1:0").unwrap();
     let voters = format!("controller.quorum.voters=9@{}", silent_controller.local_addr().unwrap());
-    let service = Service::spawn(|_| {
+    let mut service = Service::spawn(|_| {
         format!("process.roles=broker listeners=PLAINTEXT://127.0.0.1:0 {voters}")
     });
     assert!(service.notification().starts_with("STATUS=starting"));
     // The broker tries to register.
     let _connection = silent_controller.accept().unwrap();
-    send("-HUP", &service.child);
+    service.process.signal(Signal::HUP).unwrap();
     service.stop();
 }
 
@@ -118,7 +100,7 @@ fn invalid_configuration_is_the_status_and_exits_with_2() {
     let status = service.notification();
     assert!(status.starts_with("STATUS=failed: ") && status.contains("num.partitions"), "{status}");
     assert_eq!(status.lines().count(), 1, "{status}");
-    assert_eq!(service.child.wait().unwrap().code(), Some(2));
+    assert_eq!(service.process.wait(WAIT_MAX).unwrap().code(), Some(2));
 }
 
 #[test]
@@ -129,10 +111,10 @@ fn sighup_ends_a_client_command() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _entered = runtime.enter();
     let _caught = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
-    let mut child = ottla().args(["topic", "list", "-b", &address]).spawn().unwrap();
+    let mut child = Process::spawn(ottla().args(["topic", "list", "-b", &address])).unwrap();
     let _connection = silent_broker.accept().unwrap();
-    send("-HUP", &child);
-    assert_eq!(child.wait().unwrap().signal(), Some(1));
+    child.signal(Signal::HUP).unwrap();
+    assert_eq!(child.wait(WAIT_MAX).unwrap().signal(), Some(1));
 }
 
 #[test]

@@ -2,16 +2,18 @@
 
 use std::path::Path;
 
+use testkit::Properties;
+
 use super::{
     super::Error,
     credentials::{AUTHORITY_FILE, Credentials, PASSWORD_FILE, USER},
 };
 
 /// For Ottla's commands, Java clients and Kafka's tools.
-const JAVA_FILE: &str = "client.properties";
+pub(super) const JAVA_FILE: &str = "client.properties";
 
 /// For kcat, confluent-kafka and other clients that are built on librdkafka.
-const LIBRDKAFKA_FILE: &str = "librdkafka.properties";
+pub(super) const LIBRDKAFKA_FILE: &str = "librdkafka.properties";
 
 /// Writes both files. They are replaced at every start, because the ports or the directory may
 /// have changed.
@@ -61,16 +63,16 @@ pub(super) fn welcome(
 }
 
 fn java(bootstrap: &str, authority: &Path, password: &str) -> String {
-    let authority = property_value(authority);
-    format!(
-        "bootstrap.servers={bootstrap}\n\
-         security.protocol=SASL_SSL\n\
-         ssl.truststore.type=PEM\n\
-         ssl.truststore.location={authority}\n\
-         sasl.mechanism=SCRAM-SHA-512\n\
-         sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-         username=\"{USER}\" password=\"{password}\";\n"
-    )
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    let properties = Properties::of([
+        &format!("bootstrap.servers={bootstrap}"),
+        "security.protocol=SASL_SSL",
+        "ssl.truststore.type=PEM",
+        &format!("ssl.truststore.location={}", authority.display()),
+        "sasl.mechanism=SCRAM-SHA-512",
+        &format!("sasl.jaas.config={module} required username=\"{USER}\" password=\"{password}\";"),
+    ]);
+    properties.to_string()
 }
 
 /// Uses PLAIN, because the SCRAM of librdkafka before 2.6.1, as in many builds of kcat, is refused.
@@ -84,15 +86,6 @@ fn librdkafka(bootstrap: &str, authority: &Path, password: &str) -> String {
          sasl.username={USER}\n\
          sasl.password={password}\n"
     )
-}
-
-/// Java reads a properties file as Latin-1, with backslash escapes.
-fn property_value(path: &Path) -> String {
-    let escaped = |unit: u16| match u8::try_from(unit) {
-        Ok(byte @ b' '..=b'~') if byte != b'\\' => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    path.to_string_lossy().encode_utf16().map(escaped).collect()
 }
 
 fn shell_word(path: &Path) -> String {
@@ -110,7 +103,7 @@ mod tests {
     #[test]
     fn paths_are_escaped_for_java_and_for_the_shell() {
         let path = Path::new("/é's a\\b");
-        assert_eq!(property_value(path), r"/\u00e9's a\u005cb");
+        assert!(java("", path, "").contains("\nssl.truststore.location=/\\u00e9's a\\u005cb\n"));
         assert_eq!(shell_word(path), r"'/é'\''s a\b'");
         assert_eq!(shell_word(Path::new("/tmp/ottla-dev/ca.crt")), "/tmp/ottla-dev/ca.crt");
     }

@@ -12,11 +12,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use client::env::{Entropy as _, SystemEntropy};
 use protocol::Secret;
 use tls::generate::Authority;
 
-use super::super::Error;
+use super::{super::Error, random_name};
 
 /// The cluster's first user, who is a super user.
 pub(super) const USER: &str = "admin";
@@ -30,8 +29,6 @@ pub(super) const PASSWORD_FILE: &str = "password";
 
 /// The directory of the files, inside the cluster's. Its presence marks a cluster as secure.
 const DIRECTORY: &str = "secure";
-
-const PASSWORD_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Credentials {
@@ -92,9 +89,7 @@ fn create(dir: &Path) -> io::Result<()> {
     let authority = Authority::new("Ottla development cluster").map_err(io::Error::other)?;
     let hosts = ["localhost", "127.0.0.1"];
     let node = authority.issue(NODE_SUBJECT, &hosts).map_err(io::Error::other)?;
-    let mut random = [0; PASSWORD_BYTES];
-    SystemEntropy.fill(&mut random);
-    let password = format!("{:032x}\n", u128::from_le_bytes(random));
+    let password = random_name() + "\n";
     write_private(&incomplete.join(AUTHORITY_FILE), &authority.certificate_pem())?;
     write_private(&incomplete.join(KEY_STORE_FILE), &node.keystore_pem())?;
     write_private(&incomplete.join(PASSWORD_FILE), &password)?;

@@ -1,233 +1,137 @@
-//! The configuration of a development cluster's nodes: ids, ports, directories and defaults.
+//! The layout of a development cluster: its nodes, ports and settings.
+#![allow(clippy::disallowed_methods)] // This code is not simulated.
 
-use std::{
-    ops::RangeInclusive,
-    path::{Path, PathBuf},
-};
+use std::path::Path;
 
-use protocol::Secret;
+use testkit::{Layout, Listener, Node, Properties, Role, supervisor::NODES_MAX};
 
 use super::{
-    super::{Error, start::console_url},
+    super::Error,
+    Dev,
     credentials::{AUTHORITY_FILE, Credentials, KEY_STORE_FILE, NODE_SUBJECT, USER},
+    failed,
 };
-use crate::config::{BrokerConfig, Sources};
+use crate::config::{BrokerConfig, ConfigError, Sources};
 
-/// The offset of a node's controller port from its broker port.
-const CONTROLLER_PORT_OFFSET: u16 = 1000;
+const NODES_DEFAULT: u16 = 3;
 
-/// The offset of a node's admin port from its broker port.
-const ADMIN_PORT_OFFSET: u16 = 2000;
+/// The keys whose values hold the user's password.
+const PLAIN_USERS_KEY: &str = "listener.name.clients.plain.sasl.jaas.config";
+const SCRAM_USERS_KEY: &str = "ottla.scram.initial.users";
 
-/// The offset of a secure cluster's inter-broker port from its broker port.
-const INTERNAL_PORT_OFFSET: u16 = 3000;
+/// A test should not wait for further members, or for a hundred partitions to be created.
+const EPHEMERAL_SETTINGS: [&str; 4] = [
+    "group.initial.rebalance.delay.ms=0",
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "ottla.log.dir.free.bytes.min=0",
+];
 
-/// The variable of the key that lists the users of PLAIN.
-const PLAIN_USERS_VARIABLE: &str = "OTTLA_LISTENER_NAME_CLIENTS_PLAIN_SASL_JAAS_CONFIG";
-
-/// A larger quorum tolerates more failures, which is of no use on one machine.
-const CONTROLLERS_MAX: u16 = 3;
-
-/// The maximum replication factor.
-const REPLICAS_MAX: u16 = 3;
-
-/// The nodes' configurations.
-#[derive(Debug)]
-pub(super) struct Layout {
-    nodes: u16,
-    dir: PathBuf,
-    base_port: u16,
-    /// The `--set` settings, which override the defaults.
-    sets: Vec<String>,
-    /// Present with `--secure`.
-    credentials: Option<Credentials>,
+/// The layout for these flags and for the cluster that `dir` may hold, and a secure one's credentials.
+pub(super) fn of(flags: &Dev, dir: &Path) -> Result<(Layout, Option<Credentials>), Error> {
+    if let Some(set) = flags.sets.iter().find(|set| !set.contains('=')) {
+        return Err(ConfigError::NoValue(set.clone()).into());
+    }
+    let program = std::env::current_exe().map_err(Error::Process)?;
+    // The properties files must work from any directory.
+    let absolute = std::path::absolute(dir).map_err(failed)?;
+    let existing = Existing::find(dir);
+    let nodes = flags.nodes.max(existing.map(|it| it.nodes)).unwrap_or(NODES_DEFAULT);
+    let mut layout = Layout::new(program, &absolute, nodes);
+    if let Some(existing) = existing {
+        existing.check_node_count(flags.nodes, dir)?;
+        for (id, role) in &mut layout.roles {
+            *role = if *id <= existing.controllers { Role::Combined } else { Role::Broker };
+        }
+    }
+    layout.first_port = Some(flags.base_port).filter(|port| *port != 0 && !flags.ephemeral);
+    layout.has_admin_ports = true;
+    layout.has_internal_listener = flags.secure;
+    layout.is_proxied = flags.has_faults();
+    check_ports(&layout, nodes)?;
+    let credentials = credentials(flags.secure, dir, existing.is_some())?;
+    layout.settings = Properties::of(["ottla.balancer.enable=true"]);
+    layout.settings.extend(EPHEMERAL_SETTINGS.iter().filter(|_| flags.ephemeral));
+    layout.settings.extend(credentials.iter().flat_map(security_settings));
+    Ok((layout.with(&flags.sets), credentials))
 }
 
-impl Layout {
-    pub(super) fn new(
-        nodes: u16,
-        dir: PathBuf,
-        base_port: u16,
-        sets: Vec<String>,
-    ) -> Result<Self, Error> {
-        let layout = Self { nodes, dir, base_port, sets, credentials: None };
-        layout.check_ports(ADMIN_PORT_OFFSET)?;
-        Ok(layout)
+/// The configuration that a node's process will load.
+pub(super) fn config(node: &Node) -> Result<BrokerConfig, Error> {
+    let sources = Sources { sets: node.properties.lines().collect(), ..Sources::default() };
+    Ok(BrokerConfig::load(&sources)?.config)
+}
+
+/// Whether a `key=value` line holds the user's password.
+pub(super) fn is_secret(line: &str) -> bool {
+    line.split_once('=').is_some_and(|(key, _)| [PLAIN_USERS_KEY, SCRAM_USERS_KEY].contains(&key))
+}
+
+/// The cluster in a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Existing {
+    nodes: u16,
+    controllers: u16,
+}
+
+impl Existing {
+    fn find(dir: &Path) -> Option<Self> {
+        // The highest id counts: a node with a lower id may have lost its directory.
+        let nodes = (1..=NODES_MAX).rev().find(|id| dir.join(format!("node-{id}")).exists())?;
+        // Without the file, which 0.1.0 did not write, no node was added to a running cluster.
+        let file = std::fs::read_to_string(dir.join("node-1.properties")).unwrap_or_default();
+        let voters = Properties::of(file.lines()).remove("controller.quorum.voters");
+        let listed = voters.and_then(|voters| u16::try_from(voters.split(',').count()).ok());
+        let controllers = listed.unwrap_or_else(|| controllers_of(nodes));
+        Some(Self { nodes: nodes.max(controllers), controllers })
     }
 
-    fn check_ports(&self, highest_offset: u16) -> Result<(), Error> {
-        let Self { nodes, base_port, .. } = *self;
-        let last = base_port.checked_add(highest_offset + nodes - 1);
-        if base_port == 0 || last.is_none() || nodes > CONTROLLER_PORT_OFFSET {
-            let message = format!(
-                "--base-port {base_port}: the cluster's ports must lie between 1 and 65535"
-            );
-            return Err(Error::Usage(message));
-        }
-        Ok(())
-    }
-
-    /// Loads or creates the credentials of a secure cluster. An existing cluster keeps its mode:
-    /// a secure one must not lose its protection to a forgotten flag, and any other has no user.
-    pub(super) fn set_secure(&mut self, is_secure: bool) -> Result<(), Error> {
-        let refuse = |state: &str, remedy: &str| {
-            let message = format!("the cluster in {} was created {state}", self.dir.display());
-            let tip = format!("start it {remedy}, or start a new cluster with --dir");
-            Err(Error::Usage(message).with_tip(tip))
-        };
-        match (is_secure, Credentials::exist(&self.dir)) {
-            (false, false) => Ok(()),
-            (false, true) => refuse("with TLS and ACLs", "with --secure"),
-            (true, false) if self.existing_count().is_some() => {
-                refuse("without --secure", "without that flag")
-            }
-            (true, _) => {
-                self.check_ports(INTERNAL_PORT_OFFSET)?;
-                self.credentials = Some(Credentials::open(&self.dir)?);
-                Ok(())
-            }
-        }
-    }
-
-    pub(super) fn credentials(&self) -> Option<&Credentials> {
-        self.credentials.as_ref()
-    }
-
-    /// The highest id counts: a node with a lower id may have lost its directory.
-    fn existing_count(&self) -> Option<u16> {
-        (1..=CONTROLLER_PORT_OFFSET).rev().find(|id| self.dir.join(format!("node-{id}")).exists())
-    }
-
-    /// Checks that an existing cluster in the directory has the same controllers, because
-    /// `ottla dev` does not change the quorum's voters.
-    pub(super) fn check_node_count(&self) -> Result<(), Error> {
-        let existing_count = self.existing_count().unwrap_or(self.nodes);
-        if controller_ids(existing_count) == self.controllers() {
+    /// `ottla dev` does not change the quorum's voters, so it refuses a count that has others.
+    fn check_node_count(self, wanted: Option<u16>, dir: &Path) -> Result<(), Error> {
+        let Self { nodes, controllers } = self;
+        let Some(wanted) = wanted.filter(|it| *it != nodes && controllers_of(*it) != controllers)
+        else {
             return Ok(());
-        }
-        let dir = self.dir.display();
-        let message =
-            format!("{dir} holds a cluster of {existing_count} nodes, not {}", self.nodes);
-        let tip = format!("start it with -n {existing_count}, or start a new cluster with --dir");
+        };
+        let message = format!("{} holds a cluster of {nodes} nodes, not {wanted}", dir.display());
+        let tip = format!("start it with -n {nodes}, or start a new cluster with --dir");
         Err(Error::Usage(message).with_tip(tip))
     }
+}
 
-    pub(super) fn ids(&self) -> RangeInclusive<u16> {
-        1..=self.nodes
-    }
+fn controllers_of(nodes: u16) -> u16 {
+    Layout::new("", Path::new(""), nodes).voters().pop().expect("a cluster has a controller")
+}
 
-    pub(super) fn dir(&self) -> &Path {
-        &self.dir
-    }
-
-    /// The bootstrap addresses for clients.
-    pub(super) fn bootstrap(&self) -> String {
-        let addresses: Vec<_> =
-            self.ids().map(|id| format!("127.0.0.1:{}", self.port(id))).collect();
-        addresses.join(",")
-    }
-
-    /// The nodes' metrics URLs.
-    pub(super) fn metrics(&self) -> Vec<String> {
-        let scheme = if self.credentials.is_some() { "https" } else { "http" };
-        self.ids().map(|id| format!("{scheme}://{}/metrics", self.admin_address(id))).collect()
-    }
-
-    /// The URL of the first node's console, unless a `--set` turns it off.
-    pub(super) fn console(&self) -> Result<Option<String>, Error> {
-        let config = self.config(1)?;
-        let admin = config.admin_listener.as_ref().filter(|_| config.console.is_enabled);
-        Ok(admin.map(|admin| console_url(&config, admin)))
-    }
-
-    fn admin_address(&self, id: u16) -> String {
-        format!("127.0.0.1:{}", self.port(id) + ADMIN_PORT_OFFSET)
-    }
-
-    fn port(&self, id: u16) -> u16 {
-        self.base_port + id - 1
-    }
-
-    fn controllers(&self) -> RangeInclusive<u16> {
-        controller_ids(self.nodes)
-    }
-
-    /// A node's settings, as `--set` arguments.
-    pub(super) fn settings(&self, id: u16) -> Vec<String> {
-        let replicas = self.nodes.min(REPLICAS_MAX);
-        // With three replicas, one may be down, and an acknowledged record is still on two disks.
-        let min_isr = if replicas < REPLICAS_MAX { 1 } else { replicas - 1 };
-        let port = self.port(id);
-        let controller_port = |id| self.port(id) + CONTROLLER_PORT_OFFSET;
-        let voters: Vec<_> = self
-            .controllers()
-            .map(|id| format!("{id}@127.0.0.1:{}", controller_port(id)))
-            .collect();
-        let listeners = match self.credentials {
-            Some(_) => {
-                let internal_port = port + INTERNAL_PORT_OFFSET;
-                format!("CLIENTS://127.0.0.1:{port},INTERNAL://127.0.0.1:{internal_port}")
-            }
-            None => format!("PLAINTEXT://127.0.0.1:{port}"),
-        };
-        let (roles, listeners) = if self.controllers().contains(&id) {
-            let quorum_port = controller_port(id);
-            ("broker,controller", format!("{listeners},CONTROLLER://127.0.0.1:{quorum_port}"))
-        } else {
-            ("broker", listeners)
-        };
-        let mut settings = vec![
-            format!("node.id={id}"),
-            format!("process.roles={roles}"),
-            format!("listeners={listeners}"),
-            format!("ottla.admin.listener={}", self.admin_address(id)),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("controller.quorum.voters={}", voters.join(",")),
-            format!("log.dirs={}", self.dir.join(format!("node-{id}")).display()),
-            format!("default.replication.factor={replicas}"),
-            format!("min.insync.replicas={min_isr}"),
-            format!("offsets.topic.replication.factor={replicas}"),
-            format!("transaction.state.log.replication.factor={replicas}"),
-            format!("transaction.state.log.min.isr={min_isr}"),
-            "ottla.balancer.enable=true".to_owned(),
-        ];
-        settings.extend(self.credentials.iter().flat_map(security_settings));
-        settings.extend(self.sets.iter().cloned());
-        settings
-    }
-
-    /// The settings that hold a secret, as environment variables. Other users of the machine can
-    /// read a process's arguments, but not its environment.
-    pub(super) fn environment(&self) -> Vec<(&'static str, Secret<String>)> {
-        let plain_users = |credentials: &Credentials| {
-            let entry = format!(
-                "org.apache.kafka.common.security.plain.PlainLoginModule required \
-                 user_{USER}=\"{}\";",
-                credentials.password.expose()
-            );
-            (PLAIN_USERS_VARIABLE, Secret::new(entry))
-        };
-        self.credentials.iter().map(plain_users).collect()
-    }
-
-    /// The configuration that a node's process will load, and the user with which a secure cluster
-    /// is formatted.
-    pub(super) fn config(&self, id: u16) -> Result<BrokerConfig, Error> {
-        let user = self.credentials.as_ref().map(|credentials| {
-            let password = credentials.password.expose();
-            format!("ottla.scram.initial.users=SCRAM-SHA-512=[name={USER},password={password}]")
-        });
-        let sets = user.into_iter().chain(self.settings(id)).collect();
-        let environment = self.environment().into_iter();
-        let environment =
-            environment.map(|(name, value)| (name.to_owned(), value.expose().clone())).collect();
-        let sources = Sources { environment, sets, ..Sources::default() };
-        Ok(BrokerConfig::load(&sources)?.config)
+fn check_ports(layout: &Layout, nodes: u16) -> Result<(), Error> {
+    let highest = if layout.has_internal_listener { Listener::Internal } else { Listener::Admin };
+    match layout.first_port {
+        Some(port) if port.checked_add(highest.port_offset() + nodes - 1).is_none() => {
+            Err(Error::Usage(format!(
+                "--base-port {port}: the cluster's ports must lie between 1 and 65535"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
-/// Clients log in with SCRAM or PLAIN, and nodes use mutual TLS. These settings become command-line
-/// arguments, so they hold no secret.
+/// Loads or creates the credentials of a secure cluster. An existing cluster keeps its mode: a
+/// secure one must not lose its protection to a forgotten flag, and any other has no user.
+fn credentials(is_secure: bool, dir: &Path, has_nodes: bool) -> Result<Option<Credentials>, Error> {
+    let refuse = |state: &str, remedy: &str| {
+        let message = format!("the cluster in {} was created {state}", dir.display());
+        let tip = format!("start it {remedy}, or start a new cluster with --dir");
+        Err(Error::Usage(message).with_tip(tip))
+    };
+    match (is_secure, Credentials::exist(dir)) {
+        (false, false) => Ok(None),
+        (false, true) => refuse("with TLS and ACLs", "with --secure"),
+        (true, false) if has_nodes => refuse("without --secure", "without that flag"),
+        (true, _) => Credentials::open(dir).map(Some),
+    }
+}
+
+/// Clients log in with SCRAM or PLAIN, and nodes use mutual TLS.
 fn security_settings(credentials: &Credentials) -> Vec<String> {
     let fixed = [
         "listener.security.protocol.map=CLIENTS:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL",
@@ -240,57 +144,73 @@ fn security_settings(credentials: &Credentials) -> Vec<String> {
         "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     ];
+    let password = credentials.password.expose();
+    let plain_module = "org.apache.kafka.common.security.plain.PlainLoginModule";
     let own = [
         format!("ssl.keystore.location={}", credentials.path(KEY_STORE_FILE).display()),
         format!("ssl.truststore.location={}", credentials.path(AUTHORITY_FILE).display()),
         format!("super.users=User:{NODE_SUBJECT};User:{USER}"),
+        format!("{PLAIN_USERS_KEY}={plain_module} required user_{USER}=\"{password}\";"),
+        format!("{SCRAM_USERS_KEY}=SCRAM-SHA-512=[name={USER},password={password}]"),
     ];
     fixed.map(str::to_owned).into_iter().chain(own).collect()
 }
 
-/// The controller ids: the first node, or the first three, so that the quorum's size is odd.
-fn controller_ids(nodes: u16) -> RangeInclusive<u16> {
-    if nodes < CONTROLLERS_MAX { 1..=1 } else { 1..=CONTROLLERS_MAX }
-}
-
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use testkit::Cluster;
+
     use super::*;
 
-    fn layout(nodes: u16) -> Layout {
-        Layout::new(nodes, PathBuf::from("dir"), 9092, Vec::new()).unwrap()
+    fn layout(dir: &Path, line: &str) -> Result<Layout, Error> {
+        #[derive(Parser)]
+        struct Flags {
+            #[command(flatten)]
+            dev: Dev,
+        }
+        let words = ["dev"].into_iter().chain(line.split_whitespace());
+        Ok(of(&Flags::parse_from(words).dev, dir)?.0)
     }
 
     #[test]
     fn three_nodes_default_to_replication_factor_three() {
-        let three = layout(3);
+        let three = Cluster::new(layout(Path::new("/dir"), "").unwrap()).unwrap();
         assert_eq!(three.bootstrap(), "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094");
-        assert_eq!(three.console().unwrap().unwrap(), "http://127.0.0.1:11092/");
-        for id in three.ids() {
-            let config = three.config(id).unwrap();
+        for node in three.nodes() {
+            let config = config(node).unwrap();
             assert!(config.roles.broker && config.roles.controller);
             assert_eq!(config.quorum.voters.len(), 3);
             assert_eq!(config.default_replication_factor, 3);
-            let admin_port = config.admin_listener.unwrap().port;
-            assert_eq!(admin_port, 11_091 + id);
-            assert_eq!(config.log_dirs, [PathBuf::from(format!("dir/node-{id}"))]);
-        }
-    }
-
-    #[test]
-    fn quorum_size_is_always_odd() {
-        for (nodes, controllers) in [(1, 1), (2, 1), (3, 3), (4, 3), (9, 3)] {
-            let layout = layout(nodes);
-            let configs: Vec<_> = layout.ids().map(|id| layout.config(id).unwrap()).collect();
-            let is_controller = |config: &&BrokerConfig| config.roles.controller;
-            assert_eq!(configs.iter().filter(is_controller).count(), controllers);
+            assert_eq!(config.admin_listener.unwrap().port, 11_091 + node.id);
+            assert_eq!(config.log_dirs, [Path::new(&format!("/dir/node-{}", node.id))]);
         }
     }
 
     #[test]
     fn out_of_range_ports_are_rejected() {
-        let refused = |port| Layout::new(3, PathBuf::from("dir"), port, Vec::new()).is_err();
-        assert!(refused(0) && refused(65_000) && refused(63_534));
-        assert!(!refused(63_533));
+        let refused = |port| layout(Path::new("/dir"), &format!("--base-port {port}")).is_err();
+        assert!(refused(65_000) && refused(63_534));
+        assert!(!refused(63_533) && !refused(0));
+    }
+
+    #[test]
+    fn directory_is_resumed_with_all_its_nodes_and_its_controllers() {
+        let dir = tempfile::tempdir().unwrap();
+        let size =
+            |line| layout(dir.path(), line).map(|it| (it.roles.len(), it.voters().len())).ok();
+        std::fs::create_dir(dir.path().join("node-5")).unwrap();
+        assert_eq!(
+            ["", "-n 3", "-n 6", "-n 1"].map(size),
+            [Some((5, 3)), Some((5, 3)), Some((6, 3)), None]
+        );
+
+        // A single node, to which four were added on request.
+        let voters = "controller.quorum.voters=1@127.0.0.1:10092";
+        std::fs::write(dir.path().join("node-1.properties"), voters).unwrap();
+        assert_eq!(
+            ["", "-n 1", "-n 5", "-n 6"].map(size),
+            [Some((5, 1)), Some((5, 1)), Some((5, 1)), None]
+        );
     }
 }

@@ -1,16 +1,13 @@
 //! `ottla cluster rebalance` and `decommission` on a cluster of three.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
+use testkit::Signal;
 
 use super::Dev;
 
 impl Dev {
     fn json_of(&self, line: &str) -> Value {
-        let output = self.output(&format!("{line} -o json"));
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice(&output.stdout).unwrap()
+        self.cli.json(line).unwrap()
     }
 
     /// One field of each broker in `cluster status`.
@@ -53,7 +50,7 @@ fn broker_is_filled_emptied_and_unregistered() {
     assert_eq!(dev.json_of("cluster decommission 3 --undo")["outcome"], "undone");
     assert_eq!(dev.json_of("cluster status")["balancer"]["cordoned_brokers"], json!([]));
 
-    assert!(Command::new("kill").args(["-TERM", &dev.pids[1]]).status().unwrap().success());
+    dev.signal(2, Signal::TERM);
     dev.wait_for_log("node 2 | exited");
     assert_eq!(dev.json_of("cluster decommission 2 --yes")["outcome"], "unregistered");
     assert_eq!(dev.of_brokers("id"), json!([1, 3]));

@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use super::{Dev, WAIT_MAX};
+use super::{Dev, WAIT_MAX, welcome};
 use crate::node::ottla;
 
 /// An ApiVersions request, which every plaintext listener answers, with correlation id 7.
@@ -34,16 +34,20 @@ fn secure_cluster_serves_only_its_user_and_keeps_it_across_restarts() {
     let directory = tempfile::tempdir().unwrap();
     let files = directory.path().join("secure");
     let as_admin = format!("--command-config {}", files.join("client.properties").display());
-    let mut dev = Dev::start(directory.path(), &["--secure"]);
-    assert!(dev.line("The console is on ").unwrap().starts_with("https://127.0.0.1:"));
-    assert_eq!(dev.line("security.protocol=").unwrap(), "SASL_SSL");
+    let text = welcome(directory.path(), &["--secure"]);
+    assert!(text.contains("The console is on https://127.0.0.1:"), "{text}");
+    assert!(text.contains("security.protocol=SASL_SSL\n"), "{text}");
+    let dev = Dev::start(directory.path(), &["--secure"]);
     dev.run(&format!("topic create orders {as_admin}"));
     // Without an authorizer, this fails with SECURITY_DISABLED.
     let librdkafka = files.join("librdkafka.properties");
     dev.run(&format!("acl list --command-config {}", librdkafka.display()));
 
-    let port: u16 = dev.bootstrap.rsplit(':').next().unwrap().parse().unwrap();
-    for port in [port, port + 1000, port + 3000] {
+    let properties = fs::read_to_string(dev.of_node(3, "config").as_str().unwrap()).unwrap();
+    let listeners = properties.lines().find(|line| line.starts_with("listeners=")).unwrap();
+    assert_eq!(listeners.split(',').count(), 3);
+    for listener in listeners.split(',') {
+        let port: u16 = listener.rsplit(':').next().unwrap().parse().unwrap();
         assert!(refuses_plaintext(port, API_VERSIONS), "port {port}");
     }
     let password = fs::read_to_string(files.join("password")).unwrap();
@@ -56,9 +60,9 @@ fn secure_cluster_serves_only_its_user_and_keeps_it_across_restarts() {
     for entry in fs::read_dir(&files).unwrap().map(Result::unwrap) {
         assert_eq!(entry.metadata().unwrap().permissions().mode() & 0o777, 0o600, "{entry:?}");
     }
-    let arguments = fs::read_to_string(format!("/proc/{}/cmdline", dev.pids[0])).unwrap();
+    let arguments = fs::read_to_string(format!("/proc/{}/cmdline", dev.of_node(1, "pid"))).unwrap();
     assert!(!arguments.contains(password.trim()));
-    assert!(!dev.log.lock().unwrap().contains(password.trim()));
+    assert!(!dev.log().contains(password.trim()));
     dev.stop();
 
     assert!(refusal(directory.path(), &[]).contains("start it with --secure"));
