@@ -195,12 +195,12 @@ class Checks:
 
     def any_node_may_crash(self, nodes: Nodes) -> None:
         """One of them coordinates the group."""
-        for node in nodes.processes():
+        for node in nodes.ids():
             self.produce(20)
-            killed = nodes.kill(node)
+            nodes.kill(node)
             self.produce(20)
             self.everything_is_read()
-            nodes.until_back(killed)
+            nodes.until_back()
         self.passed("whichever node crashes, nothing is skipped")
 
     def all_nodes_may_crash(self, nodes: Nodes) -> None:
@@ -211,7 +211,8 @@ class Checks:
         eventually(self.is_committed, "the members have committed everything")
         self.all_leave()
         self.everything_is_committed()
-        nodes.until_back(nodes.kill(*nodes.processes()))
+        nodes.kill(*nodes.ids())
+        nodes.until_back()
         self.the_next_read_what_is_new(3)
         self.passed("what was committed is there after all nodes have crashed")
 

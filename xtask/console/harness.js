@@ -1,6 +1,7 @@
-// Starts `ottla dev` and headless Chromium for a test of the web console.
+// Starts headless Chromium for a test of the web console.
 //
-// Usage: node SCRIPT OTTLA DIRECTORY BASE_PORT. `chromium` must be on the PATH.
+// Usage: node SCRIPT OTTLA DIRECTORY CLUSTER, where CLUSTER is the JSON line of `ottla dev --faults`.
+// `chromium` must be on the PATH.
 
 const assert = require('node:assert/strict')
 const { spawn } = require('node:child_process')
@@ -9,26 +10,21 @@ const fs = require('node:fs')
 const path = require('node:path')
 const { chromium } = require('playwright-core')
 
-const [binary, directory, basePort] = process.argv.slice(2)
-const bootstrap = `127.0.0.1:${basePort}`
-const data = path.join(directory, 'data')
+const [binary, directory, ready] = process.argv.slice(2)
+const { control, nodes } = JSON.parse(ready)
+const bootstrap = nodes[0].address
 
 /** The timeout of every wait, which must suffice on a loaded machine. */
 const WAIT_MS_MAX = 120_000
 
 const children = new Set()
 
-/** Starts a process that is killed when the test ends. */
-function start(args, stdio) {
-  const child = spawn(binary, args, { stdio })
+/** Starts a client command, which is killed when the test ends. Its standard input stays open. */
+function client(...args) {
+  const child = spawn(binary, [...args, '--bootstrap', bootstrap], { stdio: ['pipe', 'ignore', 'inherit'] })
   children.add(child)
   child.on('exit', () => children.delete(child))
   return child
-}
-
-/** Starts a client command. Its standard input stays open. */
-function client(...args) {
-  return start([...args, '--bootstrap', bootstrap], ['pipe', 'ignore', 'inherit'])
 }
 
 /** Runs a client command that must succeed. */
@@ -38,20 +34,9 @@ async function run(args, input = '') {
   assert.deepEqual(await once(child, 'exit'), [0, null], `ottla ${args.slice(0, 6).join(' ')}`)
 }
 
-/** Resolves to the console's address and the nodes' process ids, as the welcome message has them. */
-function startCluster(nodes, settings) {
-  const sets = [...settings, 'ottla.log.dir.free.bytes.min=0'].flatMap((it) => ['--set', it])
-  const args = ['dev', '--nodes', String(nodes), '--base-port', basePort, '--dir', data, ...sets]
-  const dev = start(args, ['ignore', 'pipe', fs.openSync(path.join(directory, 'nodes.log'), 'w')])
-  return new Promise((resolve, reject) => {
-    let welcome = ''
-    dev.on('exit', () => reject(new Error(`the cluster did not start: see ${directory}/nodes.log`)))
-    dev.stdout.on('data', (text) => {
-      welcome += text
-      const [, pids, url] = /process ids are ([\d, ]+):.*console is on (\S+)\n/s.exec(welcome) ?? []
-      if (url) resolve({ url, pids: pids.split(', ').map(Number) })
-    })
-  })
+async function kill(node) {
+  const response = await fetch(`${control}/nodes/${node}/kill`, { method: 'POST' })
+  assert.ok(response.ok, await response.text())
 }
 
 function launchBrowser() {
@@ -117,30 +102,23 @@ class Tab {
   }
 }
 
-/** Runs `body` with a tab on the first node's console, and with the nodes' process ids. */
-async function test(nodes, settings, body) {
-  fs.rmSync(directory, { recursive: true, force: true })
-  fs.mkdirSync(directory, { recursive: true })
+/** Runs `body` with a tab on the first node's console. */
+async function test(body) {
   const launching = launchBrowser()
   let tab
   try {
-    const [browser, { url, pids }] = await Promise.all([launching, startCluster(nodes, settings)])
-    tab = await Tab.open(browser, url)
-    await body(tab, pids)
+    tab = await Tab.open(await launching, `${nodes[0].admin}/`)
+    await body(tab)
   } catch (error) {
     process.exitCode = 1
     console.error(error, tab?.faults, (await tab?.page.locator('body').innerText())?.slice(0, 2000))
     await tab?.page.screenshot({ path: path.join(directory, 'failure.png') })
   } finally {
-    // A second signal makes `ottla dev` kill its nodes, which could not stop cleanly without a quorum.
-    const signalling = setInterval(() => children.forEach((child) => child.kill('SIGINT')), 50)
-    await Promise.all([...children].map((child) => once(child, 'exit')))
-    clearInterval(signalling)
+    children.forEach((child) => child.kill('SIGKILL'))
     await (await launching).close()
-    fs.rmSync(data, { recursive: true, force: true, maxRetries: 10 })
   }
   // A client library may still be trying to reconnect.
   process.exit()
 }
 
-module.exports = { bootstrap, client, run, test }
+module.exports = { bootstrap, client, kill, run, test }

@@ -43,7 +43,7 @@ async function manyTopics(tab) {
   await tab.check('overview')
 }
 
-test(1, ['offsets.topic.num.partitions=1'], async (tab) => {
+test(async (tab) => {
   let largest = 0
   tab.page.on('response', (it) => largest = Math.max(largest, Number(it.headers()['content-length'] ?? 0)))
   // A node that is opening thousands of logs may be slow, and the page then retries.

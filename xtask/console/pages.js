@@ -2,18 +2,12 @@
 
 const assert = require('node:assert/strict')
 const { Kafka, logLevel } = require('kafkajs')
-const { bootstrap, client, run, test } = require('./harness')
+const { bootstrap, client, kill, run, test } = require('./harness')
 
 const markup = (name) => `<img src=//example.com/${name} onerror=alert(1)><script>alert(2)</script>`
 const [GROUP, CLIENT, TRANSACTION] = [`../${markup('group')}&id=#?`, markup('client'), markup('txn')]
 const [KEY, VALUE, HEADER] = ['key', 'value', 'header'].map(markup)
 const HEADER_NAME = '<script>alert(3)</script>'
-
-const SETTINGS = [
-  'offsets.topic.num.partitions=3',
-  'transaction.state.log.num.partitions=3',
-  'group.initial.rebalance.delay.ms=0',
-]
 
 /** The client is kafkajs, because `ottla consume` has a fixed client id. */
 async function joinGroup() {
@@ -132,14 +126,14 @@ async function groupsAndTransactions(tab) {
   await tab.check('transactions')
 }
 
-async function failures(tab, pids) {
+async function failures(tab) {
   tab.expectedFailures = /status of 404/
   await tab.visit('topic', { name: VALUE })
   await tab.shows(`Topic ${VALUE} does not exist.`)
   await tab.check('missing-topic')
 
   await tab.page.emulateMedia({ colorScheme: 'dark' })
-  process.kill(pids[2], 'SIGKILL')
+  await kill(3)
   await tab.visit('')
   await tab.shows('Broker 3 is fenced', '1 partition is under min ISR', '10 partitions are under-replicated')
   await tab.page.getByRole('table', { name: 'Degraded partitions' }).scrollIntoViewIfNeeded()
@@ -150,18 +144,18 @@ async function failures(tab, pids) {
   await tab.page.setViewportSize({ width: 1280, height: 800 })
 
   // Without a quorum, the controller of this node still has the events.
-  process.kill(pids[1], 'SIGKILL')
+  await kill(2)
   await tab.click('Events')
   await tab.shows('Broker 3 was fenced', 'No active controller is reachable')
   await tab.check('events')
   tab.expectedFailures = /net::ERR_/
-  process.kill(pids[0], 'SIGKILL')
+  await kill(1)
   await tab.shows('This node does not respond', 'Broker 3 was fenced')
   await tab.check('node-down')
 }
 
-test(3, SETTINGS, async (tab, pids) => {
+test(async (tab) => {
   await Promise.all([fillCluster(), tab.visit('')])
   for (const step of [overview, topics, records, groupsAndTransactions]) await step(tab)
-  await failures(tab, pids)
+  await failures(tab)
 })

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds `ottla` and the `bench` program in release mode, and runs the
+//! `cargo xtask bench`: builds the `bench` program, and `ottla` as it is packaged, and runs the
 //! benchmarks.
 
 use crate::kafka::Kafka;
@@ -6,8 +6,8 @@ use crate::project::{Missing, Project};
 use crate::step::{Level, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{clients, go, sim};
-use anyhow::{Context, Result, bail, ensure};
+use crate::{clients, dist, go, sim};
+use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -16,74 +16,67 @@ const COMPARE: &str = "compare";
 /// The first words that select a group of benchmarks instead of those of a single node.
 const GROUPS: [&str; 5] = [COMPARE, "growth", "cluster", "network", "security"];
 
-/// The options that `bench run` gets with their values.
-const OPTIONS_WITH_VALUE: [&str; 3] = ["--baseline", "--seconds", "--warm-up"];
-
-#[derive(Debug, Default, PartialEq)]
-struct Options {
-    /// A prebuilt binary.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// `list` lists the benchmarks. A first word of compare, growth (many partitions, segments,
+    /// groups and connections), cluster, network or security selects that group. Other words select
+    /// the benchmarks whose names contain one of them.
+    words: Vec<String>,
+    /// Smaller loads, and no repetitions.
+    #[arg(long)]
+    quick: bool,
+    /// Run the comparison on Apache Kafka too, in turns, and write a table and a chart.
+    #[arg(long, value_parser = ["kafka"])]
+    against: Option<String>,
+    /// Run the comparison, or the group growth or security, on this build of Ottla too.
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<String>,
+    /// Measure this binary instead of building one.
+    #[arg(long, value_name = "FILE")]
     ottla: Option<PathBuf>,
-    is_against_kafka: bool,
-    group: Option<&'static str>,
-    /// The arguments of `bench run` that follow the group.
-    rest: Vec<String>,
+    /// The time of each benchmark of compare and growth.
+    #[arg(long, value_name = "N")]
+    seconds: Option<String>,
+    /// The time that Kafka may take to warm up for each.
+    #[arg(long, value_name = "SECONDS")]
+    warm_up: Option<String>,
 }
 
 impl Options {
-    fn parse(arguments: &[String]) -> Result<Self> {
-        let (mut options, mut has_word) = (Self::default(), false);
-        let mut arguments = arguments.iter().map(String::as_str);
-        while let Some(argument) = arguments.next() {
-            let mut value =
-                || arguments.next().with_context(|| format!("{argument} needs a value"));
-            match argument {
-                "--ottla" => options.ottla = Some(value()?.into()),
-                "--against" => {
-                    let broker = value()?;
-                    ensure!(broker == "kafka", "--against takes only `kafka`, but got {broker:?}");
-                    options.is_against_kafka = true;
-                }
-                name if OPTIONS_WITH_VALUE.contains(&name) => {
-                    options.rest.extend([name, value()?].map(str::to_owned));
-                }
-                flag if flag.starts_with("--") => options.rest.push(flag.to_owned()),
-                word => {
-                    match GROUPS.into_iter().find(|group| !has_word && *group == word) {
-                        Some(group) => options.group = Some(group),
-                        None => options.rest.push(word.to_owned()),
-                    }
-                    has_word = true;
-                }
+    /// The group of benchmarks, and the words that select among them.
+    fn selection(&self) -> Result<(Option<&str>, &[String])> {
+        let is_comparison = self.against.is_some() || self.baseline.is_some();
+        let (group, words) = match self.words.split_first() {
+            Some((group, words)) if GROUPS.contains(&group.as_str()) => {
+                (Some(group.as_str()), words)
             }
+            _ => (is_comparison.then_some(COMPARE), &self.words[..]),
+        };
+        if let Some(other) = group.filter(|group| *group != COMPARE && self.against.is_some()) {
+            bail!("the benchmarks of `{other}` do not run on Kafka");
         }
-        if options.is_against_kafka || options.rest.iter().any(|word| word == "--baseline") {
-            let group = *options.group.get_or_insert(COMPARE);
-            ensure!(
-                group == COMPARE || !options.is_against_kafka,
-                "the benchmarks of `{group}` do not run on Kafka"
-            );
-        }
-        Ok(options)
+        Ok((group, words))
     }
 }
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let options = Options::parse(arguments)?;
+pub(crate) fn run(options: &Options) -> Result<ExitCode> {
+    let (group, words) = options.selection()?;
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
-    build(toolchain.cargo(BuildMode::Real, "build").args(["--release", "--package", "bench"]))?;
-    let program = project.target.join("release/bench");
-    if let [word] = arguments
-        && word == "list"
-    {
+    build(toolchain.cargo(BuildMode::Real, "build").args([
+        "--profile=production",
+        "--package",
+        "bench",
+    ]))?;
+    let program = project.target.join("production/bench");
+    if options.words == ["list"] {
         return run_for_exit_code(Command::new(program).arg("list"));
     }
-    let ottla = match options.ottla {
-        Some(file) => file,
+    let ottla = match &options.ottla {
+        Some(file) => file.clone(),
         None => {
-            let mut cargo = toolchain.cargo(BuildMode::Real, "build");
-            build(cargo.args(["--release", "--package", "broker", "--bin", "ottla"]))?;
-            project.target.join("release/ottla")
+            build(&mut dist::build_command(&project, &toolchain))?;
+            dist::binary(&project)
         }
     };
 
@@ -92,10 +85,14 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
         .with_context(|| format!("creating {}", directory.display()))?;
     let results = directory.join("results.json");
     let mut run = Command::new(program);
-    run.arg("run").args(options.group).args(&options.rest);
+    run.arg("run").args(group).args(words).args(options.quick.then_some("--quick"));
+    let Options { baseline, seconds, warm_up, .. } = options;
+    for (flag, value) in [("baseline", baseline), ("seconds", seconds), ("warm-up", warm_up)] {
+        run.args(value.as_ref().map(|value| format!("--{flag}={value}")));
+    }
     run.arg("--ottla").arg(ottla);
     run.arg("--dir").arg(&directory).arg("--results").arg(&results);
-    match options.group {
+    match group {
         Some("cluster") => {
             build(&mut sim::build(&toolchain))?;
             run.arg("--sim").arg(sim::program(&project));
@@ -105,7 +102,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
             let see_log = format!("see {}", log.path().display());
             let mut context =
                 StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full };
-            add_kafka_and_client(&mut context, options.is_against_kafka, &mut run)
+            add_kafka_and_client(&mut context, options.against.is_some(), &mut run)
                 .context(see_log)?;
         }
         Some(_) => {}
@@ -174,26 +171,30 @@ fn relative_to_current_dir(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::Options;
-
-    fn parse(line: &str) -> anyhow::Result<Options> {
-        Options::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
+    fn selection(line: &str) -> Option<(Option<String>, String)> {
+        let crate::Command::Bench(options) = crate::parse(&format!("bench {line}"))? else {
+            return None;
+        };
+        let (group, words) = options.selection().ok()?;
+        Some((group.map(str::to_owned), words.join(" ")))
     }
 
     #[test]
     fn kafka_or_a_baseline_selects_the_comparison() {
-        let options = parse("--quick --against kafka produce").unwrap();
-        assert_eq!((options.group, options.is_against_kafka), (Some("compare"), true));
-        assert_eq!(options.rest, ["--quick", "produce"]);
-        assert_eq!(parse("--baseline cluster commits").unwrap().group, Some("compare"));
-        assert_eq!(parse("--baseline old growth").unwrap().group, Some("growth"));
-        assert_eq!(parse("--ottla new start cluster").unwrap().group, None);
+        for (line, group, words) in [
+            ("--quick --against kafka produce", Some("compare"), "produce"),
+            ("--baseline cluster commits", Some("compare"), "commits"),
+            ("--baseline old growth", Some("growth"), ""),
+            ("--ottla new start cluster", None, "start cluster"),
+        ] {
+            assert_eq!(selection(line), Some((group.map(str::to_owned), words.to_owned())));
+        }
     }
 
     #[test]
     fn bad_options_are_refused_before_the_build() {
         for line in ["--against", "--against other", "cluster --against kafka", "--ottla"] {
-            assert!(parse(line).is_err(), "{line}");
+            assert_eq!(selection(line), None, "{line}");
         }
     }
 }

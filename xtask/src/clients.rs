@@ -30,8 +30,7 @@ pub(crate) use shipped_config::shipped_config;
 pub(crate) use tour::tour;
 
 use self::at_defaults::AtDefaults;
-use crate::cluster::{self, Cluster};
-use crate::node::{FAST_GROUP_SETTINGS, Node};
+use crate::cluster::{self, FAST_GROUP_SETTINGS, NODES};
 use crate::project::{Project, installed, require};
 use crate::step::{Level, Outcome, StepContext};
 use crate::toolchain::BuildMode;
@@ -39,7 +38,9 @@ use crate::{npm, python};
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 use std::time::Duration;
+use testkit::{Cluster, Layout, Node};
 
 /// The timeout for the checks of one client, which normally take a few minutes.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -52,7 +53,7 @@ const RDKAFKA_PROGRAM: &str = "rdkafka-clients";
 const CLUSTER_CLIENT: &str = "confluent_kafka";
 
 /// The Node.js client, pinned to the version that the tests were written against.
-const KAFKAJS: &str = "kafkajs@2.2.4";
+pub(crate) const KAFKAJS: &str = "kafkajs@2.2.4";
 
 pub(crate) fn confluent_kafka(context: &mut StepContext<'_>) -> Result<Outcome> {
     python_client(context, "with_confluent_kafka.py")
@@ -167,26 +168,29 @@ fn check_node_and_cluster(
     if is_full || name != CLUSTER_CLIENT {
         with_node(context, name, |context, node| {
             let mut program = program();
-            program.args(["--bootstrap", &node.bootstrap(), "--data-dir"]).arg(&node.data);
+            program.arg(format!("--bootstrap={}", node.bootstrap()));
+            program.arg("--data-dir").arg(node.data_dir());
             context.log.run(program.args(adapter), CLIENT_TIMEOUT)
         })?;
     }
     if is_full || name == CLUSTER_CLIENT {
-        with_cluster(context, name, &[], |context, cluster| {
-            let mut program = program();
-            pass_cluster(cluster, &mut program);
-            program.arg("--data-dir").arg(cluster.node_data());
-            context.log.run(program.args(adapter), CLIENT_TIMEOUT)
-        })?;
+        let directory = clusters_directory(context).join(name);
+        let cluster =
+            cluster::dev_cluster(&ottla(context)?, &directory, NODES, &FAST_GROUP_SETTINGS)?;
+        let mut program = program();
+        pass_cluster(&cluster, &mut program);
+        program.arg("--data-dir").arg(directory.join("node-1"));
+        let checked = context.log.run(program.args(adapter), CLIENT_TIMEOUT);
+        let stopped = checked.and_then(|()| Ok(cluster.close()?));
+        stopped.with_context(|| format!("the cluster's log is in {}", directory.display()))?;
     }
     Ok(())
 }
 
-/// Passes the cluster's addresses, size and process id to a client's checks.
-fn pass_cluster(cluster: &Cluster, program: &mut Command) {
-    program.env("REPLICATION_FACTOR", cluster::NODES.to_string());
-    program.env("CLUSTER_PID", cluster.pid().to_string());
-    program.args(["--bootstrap", &cluster.bootstraps()]);
+/// Passes the cluster's addresses, size and control URL to a client's checks.
+fn pass_cluster(cluster: &ottla_fixture::Cluster, program: &mut Command) {
+    program.env("REPLICATION_FACTOR", NODES.to_string()).env("CLUSTER_CONTROL", cluster.control());
+    program.args(["--bootstrap", cluster.bootstrap()]);
 }
 
 /// Reports the number of passed checks, counted in the step's log.
@@ -202,14 +206,13 @@ fn with_cluster(
     settings: &[&str],
     work: impl FnOnce(&mut StepContext<'_>, &Cluster) -> Result<()>,
 ) -> Result<()> {
-    let binary = ottla(context)?;
-    let data = clusters_directory(context).join(name);
-    let settings = [&FAST_GROUP_SETTINGS, settings].concat();
-    let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &settings)?;
-    let log = cluster.log();
+    let directory = clusters_directory(context).join(name);
+    let layout =
+        Layout { has_admin_ports: true, ..Layout::new(ottla(context)?, &directory, NODES) };
+    let mut cluster = Cluster::launch(layout.with(FAST_GROUP_SETTINGS).with(settings))?;
     work(context, &cluster)
         .and_then(|()| cluster.stop())
-        .with_context(|| format!("the cluster's log is {}", log.display()))
+        .with_context(|| format!("the nodes' logs are in {}", directory.display()))
 }
 
 /// Starts a node, runs `work`, and stops the node. Its files remain for the DumpLogSegments step.
@@ -219,8 +222,10 @@ fn with_node(
     work: impl FnOnce(&mut StepContext<'_>, &mut Node) -> Result<()>,
 ) -> Result<()> {
     let binary = ottla(context)?;
-    let mut node = Node::start(&binary, nodes_directory(context).join(name), &FAST_GROUP_SETTINGS)?;
-    let log = node.log();
+    let data = nodes_directory(context).join(name);
+    let mut node = cluster::single_node(&binary, &data, &FAST_GROUP_SETTINGS)?;
+    let log = node.log_file();
+    node.start()?;
     work(context, &mut node)
         .and_then(|()| node.stop())
         .with_context(|| format!("the node's log is {}", log.display()))
@@ -232,7 +237,7 @@ fn nodes_directory(context: &StepContext<'_>) -> PathBuf {
 }
 
 /// The parent of the data directories of clusters.
-fn clusters_directory(context: &StepContext<'_>) -> PathBuf {
+pub(crate) fn clusters_directory(context: &StepContext<'_>) -> PathBuf {
     context.project.target.join("clusters")
 }
 
@@ -241,13 +246,18 @@ pub(crate) fn ottla(context: &mut StepContext<'_>) -> Result<PathBuf> {
     debug_binary(context, "ottla")
 }
 
-/// Builds a binary of the workspace from the crates that the step `tests` compiled.
-pub(crate) fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
-    let mut build = context.cargo(BuildMode::Real, "build");
-    // Cargo resolves the features of `cargo test` only for the same packages and with a test among
-    // the targets. Any other selection compiles most crates a second time.
-    build.args(["--quiet", "--workspace", "--exclude", "sim", "--test", "cli"]);
-    context.build(build.args(["--bin", name]))?;
+/// A binary of the workspace. All are built once in a run, from the crates of the step `tests`, so
+/// a later step never waits for cargo's lock.
+fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
+    static IS_BUILT: OnceLock<()> = OnceLock::new();
+    if IS_BUILT.get().is_none() {
+        let mut build = context.cargo(BuildMode::Real, "build");
+        // Cargo resolves the features of `cargo test` only for the same packages and with a test
+        // among the targets. Any other selection compiles most crates a second time.
+        build.args(["--quiet", "--workspace", "--exclude", "sim", "--test", "cli"]);
+        context.build(build.args(["--bin", "ottla", "--bin", OTTLA_ADAPTER]))?;
+        IS_BUILT.get_or_init(|| ());
+    }
     Ok(context.project.target.join("debug").join(name))
 }
 

@@ -1,6 +1,7 @@
-//! The steps that use the web console in headless Chromium. The scripts in `xtask/console` start
-//! their own nodes, and leave a screenshot of each page in `console` under the target directory.
+//! The steps that use the web console in headless Chromium. The scripts in `xtask/console` get a
+//! cluster, and leave a screenshot of each page in `console` under the target directory.
 
+use crate::cluster::NODES;
 use crate::step::{Outcome, StepContext};
 use crate::{clients, cluster, npm, programs};
 use anyhow::Result;
@@ -9,26 +10,41 @@ use std::time::Duration;
 
 const PACKAGES: [&str; 2] = ["playwright-core@1.66.1", "kafkajs@2.2.4"];
 
+const PAGES_SETTINGS: [&str; 3] = [
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "group.initial.rebalance.delay.ms=0",
+];
+
 const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Visits every page of a three-node cluster whose names and records hold markup, and kills nodes.
 pub(crate) fn pages(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "pages").or_else(Outcome::skip_if_missing)
+    run(context, "pages", NODES, &PAGES_SETTINGS).or_else(Outcome::skip_if_missing)
 }
 
 /// Pages through 10,000 partitions, first in one topic and then in many.
 pub(crate) fn many_partitions(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "many_partitions").or_else(Outcome::skip_if_missing)
+    run(context, "many_partitions", 1, &["offsets.topic.num.partitions=1"])
+        .or_else(Outcome::skip_if_missing)
 }
 
-fn run(context: &mut StepContext<'_>, script: &str) -> Result<Outcome> {
+fn run(
+    context: &mut StepContext<'_>,
+    script: &str,
+    nodes: u16,
+    settings: &[&str],
+) -> Result<Outcome> {
     let modules = npm::modules(context, "playwright", &PACKAGES)?;
     programs::install_debian(context, "chromium", "chromium")?;
     let binary = clients::ottla(context)?;
     let mut command = Command::new("node");
     command.arg(context.project.root.join(format!("xtask/console/{script}.js")));
-    command.arg(binary).arg(context.project.target.join("console").join(script));
-    command.arg(cluster::free_ports()?.to_string()).env("NODE_PATH", modules);
+    let directory = context.project.target.join("console").join(script);
+    let cluster = cluster::dev_cluster(&binary, &directory, nodes, settings)?;
+    command.arg(binary).arg(&directory).arg(cluster.ready().to_string()).env("NODE_PATH", modules);
     context.log.run(&mut command, TIMEOUT)?;
+    // A controlled shutdown of thousands of partitions is slow.
+    (1..=nodes).try_for_each(|node| cluster.kill(node))?;
     Ok(Outcome::Passed(String::new()))
 }

@@ -1,7 +1,7 @@
 //! The steps that check the Dockerfile, the compose file and the Helm chart without a container
 //! engine. The checks are in `clients/containers`.
 
-use crate::clients::debug_binary;
+use crate::clients::ottla;
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
 use crate::{programs, python};
@@ -58,7 +58,7 @@ fn with_tools(context: &mut StepContext<'_>, file: &str) -> Result<Command> {
 }
 
 fn run_with_binary(context: &mut StepContext<'_>, mut program: Command) -> Result<Outcome> {
-    program.env("OTTLA", debug_binary(context, "ottla")?);
+    program.env("OTTLA", ottla(context)?);
     run(context, program)
 }
 

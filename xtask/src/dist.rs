@@ -1,13 +1,15 @@
-//! `cargo xtask dist`: builds the tarball and the Debian package, and their checksums.
+//! `cargo xtask dist`: builds the tarball, the Debian package, the test fixtures, and their
+//! checksums.
 
 pub(crate) mod check;
 mod debian;
-mod files;
+pub(crate) mod files;
+pub(crate) mod fixtures;
 mod notices;
 
-use crate::project::{Project, installed};
+use crate::project::{Missing, Project, installed};
 use crate::toolchain::{BuildMode, Toolchain};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::UNIX_EPOCH;
@@ -31,43 +33,52 @@ struct Packages {
     tarball: PathBuf,
     /// `None` on a machine without Debian's packaging tools.
     debian: Option<PathBuf>,
+    /// Those whose language is installed.
+    fixtures: Vec<PathBuf>,
     checksums: PathBuf,
 }
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
+impl Packages {
+    fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.tarball].into_iter().chain(&self.debian).chain(&self.fixtures)
+    }
+}
+
+pub(crate) fn run(ottla: Option<PathBuf>) -> Result<ExitCode> {
     let project = Project::locate()?;
-    let binary = match arguments {
-        [] => {
-            let mut build = release_build(&project, &Toolchain::prepare(&project)?);
+    let binary = match ottla {
+        Some(file) => file.canonicalize().with_context(|| format!("--ottla {}", file.display()))?,
+        None => {
+            let mut build = build_command(&project, &Toolchain::prepare(&project)?);
             ensure!(build.status().context("running cargo build")?.success(), "the build failed");
-            project.target.join("release/ottla")
+            binary(&project)
         }
-        [flag, file] if flag == "--ottla" => {
-            std::fs::canonicalize(file).with_context(|| format!("--ottla {file}"))?
-        }
-        _ => bail!("dist takes only --ottla FILE, not {}", arguments.join(" ")),
     };
     let packages = build(&project, binary, &project.target.join("dist"))?;
     if packages.debian.is_none() {
         eprintln!("no Debian package: it needs dpkg-shlibdeps (apt-get install dpkg-dev)");
     }
-    for path in [Some(packages.tarball), packages.debian, Some(packages.checksums)].iter().flatten()
-    {
+    for path in packages.files().chain([&packages.checksums]) {
         println!("{}", path.display());
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// `cargo xtask notices`, for the container image.
-pub(crate) fn print_notices(arguments: &[String]) -> Result<ExitCode> {
-    ensure!(arguments.is_empty(), "notices takes no arguments");
+pub(crate) fn print_notices() -> Result<ExitCode> {
     print!("{}", notices::collect(&Project::locate()?)?);
     Ok(ExitCode::SUCCESS)
 }
 
-fn release_build(project: &Project, toolchain: &Toolchain) -> Command {
+/// The result of [`build_command`].
+pub(crate) fn binary(project: &Project) -> PathBuf {
+    project.target.join("production/ottla")
+}
+
+/// The command that builds the fully optimised binary.
+pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Command {
     let mut build = toolchain.cargo(BuildMode::Real, "build");
-    build.args(["--release", "--locked", "--package", "broker", "--bin", "ottla"]);
+    build.args(["--profile=production", "--locked", "--package", "broker", "--bin", "ottla"]);
     // The build's own call of git fails in a checkout that another user owns.
     let describe = ["describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=-modified"];
     if std::env::var_os(COMMIT_VARIABLE).is_none()
@@ -85,7 +96,7 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
     let release = Release::of(project, binary)?;
     // The binary may be in the directory that is about to be emptied.
     ensure!(!release.binary.starts_with(directory), "move the binary out of {directory:?}");
-    recreate(directory)?;
+    testkit::recreate_dir(directory)?;
     let staging = directory.join("staging");
     let notices = notices::collect(project)?;
 
@@ -102,11 +113,19 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
         .transpose()?;
     std::fs::remove_dir_all(&staging).context("removing the staging directory")?;
 
-    let names = [&tarball].into_iter().chain(&debian).filter_map(|path| path.file_name());
+    let mut fixtures = Vec::new();
+    for build in [fixtures::rust_crate, fixtures::wheel, fixtures::jar] {
+        match build(project, &release.binary, directory) {
+            Ok(files) => fixtures.extend(files),
+            Err(error) => eprintln!("a test fixture is left out: {}", error.downcast::<Missing>()?),
+        }
+    }
+
+    let packages = Packages { tarball, debian, fixtures, checksums: directory.join("SHA256SUMS") };
+    let names = packages.files().filter_map(|path| path.file_name());
     let sums = output(Command::new("sha256sum").current_dir(directory).args(names))?;
-    let checksums = directory.join("SHA256SUMS");
-    files::write(&checksums, sums + "\n")?;
-    Ok(Packages { tarball, debian, checksums })
+    files::write(&packages.checksums, sums + "\n")?;
+    Ok(packages)
 }
 
 impl Release {
@@ -138,16 +157,9 @@ fn git(project: &Project) -> Command {
 fn output(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("running {command:?}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed: {}", errors.trim_end());
-    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
-}
-
-fn recreate(directory: &Path) -> Result<()> {
-    if directory.exists() {
-        std::fs::remove_dir_all(directory)
-            .with_context(|| format!("emptying {}", directory.display()))?;
-    }
-    std::fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))
+    let printed = String::from_utf8_lossy(&output.stdout);
+    ensure!(output.status.success(), "{command:?} failed: {printed}{}", errors.trim_end());
+    Ok(printed.trim_end().to_owned())
 }
 
 #[cfg(test)]

@@ -5,10 +5,7 @@ use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    if let Some(argument) = arguments.first() {
-        bail!("fix takes no arguments, got {argument:?}");
-    }
+pub(crate) fn run() -> Result<ExitCode> {
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
     let fix = |mode| {

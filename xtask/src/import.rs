@@ -1,23 +1,28 @@
 //! `ottla import` against Apache Kafka: three brokers are filled, stopped and imported into three
 //! nodes, which must then show a Java client the same data.
 
-use crate::cluster::{CONTROLLER_PORT_OFFSET, NODES, free_ports};
-use crate::kafka::{Kafka, KafkaCluster};
-use crate::node::wait_for_brokers;
+use crate::cluster::NODES;
+use crate::kafka::Kafka;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::SystemTime;
+use testkit::{Cli, Cluster, Layout};
 
-const KAFKA_SETTINGS: [&str; 5] = [
-    "log.dirs={dir},{dir}-b",
+const KAFKA_SETTINGS: [&str; 4] = [
     // The default of the new cluster would delete the records from 2020.
     "log.retention.ms=-1",
     "log.cleaner.backoff.ms=500",
     "offsets.topic.num.partitions=5",
     "transaction.state.log.num.partitions=3",
+];
+
+const OTTLA_SETTINGS: [&str; 2] = [
+    "group.initial.rebalance.delay.ms=0",
+    // Retention gets its chance to delete too much.
+    "log.retention.check.interval.ms=100",
 ];
 
 /// The output of `Migration resume`. Each partition of `orders` has 100 records, of ten producers.
@@ -36,16 +41,22 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     };
     let ottla = crate::clients::ottla(context)?;
     let directory = context.project.target.join("import");
-    let mut source =
-        KafkaCluster::start(&kafka, &mut context.log, &directory, NODES, &KAFKA_SETTINGS)?;
-    let log_dirs = (1..=NODES).map(|node| source.log_dir(node));
-    let sources = log_dirs.flat_map(|dir| [PathBuf::from(format!("{}-b", dir.display())), dir]);
-    let test = Test { kafka, ottla, directory, sources: sources.collect(), port: free_ports()? };
+    let mut source = Cluster::create(kafka.layout(&directory, NODES).with(KAFKA_SETTINGS))?;
+    let mut sources = Vec::new();
+    for node in source.nodes_mut() {
+        let dirs = [node.data_dir().to_owned(), node.data_dir().with_extension("b")];
+        node.properties.set("log.dirs", format!("{},{}", dirs[0].display(), dirs[1].display()));
+        sources.extend(dirs);
+    }
+    source.format()?;
+    source.start()?;
+    let target = Layout::new(ottla, &directory.join("ottla"), NODES).with(OTTLA_SETTINGS);
+    let mut test = Test { kafka, directory, sources, target: Cluster::new(target)? };
     let bootstrap = source.bootstrap();
 
     test.java(context, "create", &bootstrap)?;
     // Its partitions get new leaders, and its replicas stay shorter than the others.
-    source.stop_node(3)?;
+    source.node_mut(3).stop()?;
     test.java(context, "extend", &bootstrap)?;
     let expected = test.java(context, "dump", &bootstrap)?;
     test.describe(context, &bootstrap)?;
@@ -62,9 +73,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     source.start_nodes(&[1, 3])?;
     test.java(context, "spoil", &bootstrap)?;
     source.stop()?;
-    for node in 1..=NODES {
-        std::fs::remove_dir_all(test.data(node)).context("removing an imported node")?;
-    }
+    test.target.nodes_mut().try_for_each(testkit::Node::wipe)?;
     let problems =
         ["split-0: the replicas", "payments-0 has an open transaction", "id \"unfinished\""];
     test.expect_refusal(context, "all.txt", &problems)?;
@@ -73,24 +82,10 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 struct Test {
     kafka: Kafka,
-    ottla: PathBuf,
     directory: PathBuf,
     sources: Vec<PathBuf>,
-    /// The client port of the first new node.
-    port: u16,
-}
-
-/// The new nodes, which are killed when this is dropped.
-struct Nodes(Vec<Child>);
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        for child in &mut self.0 {
-            // It may have exited already.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
+    /// The new nodes.
+    target: Cluster,
 }
 
 impl Test {
@@ -119,44 +114,12 @@ impl Test {
         Ok(())
     }
 
-    fn data(&self, node: u16) -> PathBuf {
-        self.directory.join(format!("ottla-{node}"))
-    }
-
-    /// Writes a new node's configuration, and returns its path.
-    fn config(&self, node: u16) -> Result<PathBuf> {
-        let controller =
-            |node| format!("127.0.0.1:{}", self.port + node - 1 + CONTROLLER_PORT_OFFSET);
-        let voters: Vec<_> =
-            (1..=NODES).map(|node| format!("{node}@{}", controller(node))).collect();
-        let lines = [
-            format!("node.id={node}"),
-            "process.roles=broker,controller".to_owned(),
-            format!(
-                "listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://{}",
-                self.port + node - 1,
-                controller(node)
-            ),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("controller.quorum.voters={}", voters.join(",")),
-            format!("log.dirs={}", self.data(node).display()),
-            "min.insync.replicas=2".to_owned(),
-            "group.initial.rebalance.delay.ms=0".to_owned(),
-            // Retention gets its chance to delete too much.
-            "log.retention.check.interval.ms=100".to_owned(),
-            "ottla.log.dir.free.bytes.min=0".to_owned(),
-        ];
-        let path = self.data(node).with_extension("properties");
-        std::fs::write(&path, lines.join("\n")).context("writing a configuration")?;
-        Ok(path)
-    }
-
     fn import(&self, configs: &str) -> Result<Command> {
-        let mut command = Command::new(&self.ottla);
+        let mut command = Cli::binary(&self.target.cli().ottla);
         command.current_dir(&self.directory).arg("import").args(&self.sources);
         command.args(["--topic-configs", configs, "--topics", "topics.txt"]);
-        for node in 1..=NODES {
-            command.arg("--config").arg(self.config(node)?);
+        for node in self.target.nodes() {
+            command.arg("--config").arg(node.write_properties()?);
         }
         Ok(command)
     }
@@ -174,23 +137,17 @@ impl Test {
         for problem in problems {
             ensure!(text.contains(problem), "the refusal does not say {problem:?}");
         }
-        ensure!((1..=NODES).all(|node| !self.data(node).exists()), "a refused import wrote");
+        ensure!(
+            self.target.nodes().all(|node| !node.data_dir().exists()),
+            "a refused import wrote"
+        );
         Ok(())
     }
 
     /// Starts the new nodes, and compares them with the source. Returns the number of records.
-    fn compare(&self, context: &mut StepContext<'_>, expected: &str) -> Result<usize> {
-        let mut nodes = Nodes(Vec::new());
-        for node in 1..=NODES {
-            let mut start = Command::new(&self.ottla);
-            nodes.0.push(
-                context.log.start(start.args(["start", "--config"]).arg(self.config(node)?))?,
-            );
-        }
-        for (child, port) in nodes.0.iter_mut().zip(self.port..) {
-            wait_for_brokers(child, port, NODES.into())?;
-        }
-        let bootstrap = format!("127.0.0.1:{}", self.port);
+    fn compare(&mut self, context: &mut StepContext<'_>, expected: &str) -> Result<usize> {
+        self.target.start()?;
+        let bootstrap = self.target.bootstrap();
         let found = self.java(context, "dump", &bootstrap)?;
         let difference = expected.lines().zip(found.lines()).find(|(kafka, ottla)| kafka != ottla);
         ensure!(found == expected, "Kafka and Ottla differ, first in {difference:?}");
@@ -202,6 +159,7 @@ impl Test {
         ensure!(count("group", "OffsetAndMetadata") == 4, "not all four groups have offsets");
         let resumed = self.java(context, "resume", &bootstrap)?;
         ensure!(resumed == RESUMED, "the clients resumed with\n{resumed}");
+        self.target.stop()?;
         Ok(count("read_uncommitted", ""))
     }
 

@@ -8,19 +8,16 @@ mod cluster;
 mod damage;
 mod fault;
 mod launch;
-mod metadata;
 mod nemesis;
 mod network;
-mod options;
+pub(crate) mod options;
 mod plan;
 mod power_loss;
-mod preload;
-mod random;
+pub(crate) mod preload;
 pub(crate) mod run;
 mod schedule;
 pub(crate) mod steps;
 mod summary;
-pub(crate) mod verify;
 mod volume;
 
 use crate::project::Project;
@@ -28,29 +25,15 @@ use crate::step::{Level, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::Toolchain;
 use anyhow::{Context, Result};
-use options::{HELP, Options};
-use std::process::{ExitCode, Stdio};
+use options::Options;
+use std::process::Stdio;
 
 /// The internal command of the process that [`run`] runs in.
 pub(crate) const RUN_COMMAND: &str = "jepsen-run";
 
-const USAGE_ERROR: u8 = 2;
-
-pub(crate) fn command(arguments: &[String]) -> Result<ExitCode> {
-    if arguments.iter().any(|word| word == "--help" || word == "-h") {
-        print!("{HELP}");
-        return Ok(ExitCode::SUCCESS);
-    }
-    if let Err(error) = Options::parse(arguments) {
-        eprintln!("xtask: {error:#}");
-        return Ok(USAGE_ERROR.into());
-    }
-    execute(arguments, None).map(ExitCode::from)
-}
-
 /// Runs a command line, and returns the exit code. `name` replaces the seed in the default directory.
 pub(crate) fn execute(arguments: &[String], name: Option<&str>) -> Result<u8> {
-    let (options, project) = (Options::parse(arguments)?, Project::locate()?);
+    let (options, project) = (Options::from_words(arguments)?, Project::locate()?);
     let toolchain = match options.ottla {
         Some(_) => Toolchain::unprepared(&project),
         None => Toolchain::prepare(&project)?,

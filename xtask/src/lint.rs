@@ -1,17 +1,18 @@
 //! The `lint` step: the usual linters of Python, JavaScript and Go. `ruff.toml` and
 //! `eslint.config.js` hold the rules, and list the files that predate them. TypeScript checks the
-//! JSDoc types of each folder that has a `jsconfig.json`.
+//! JSDoc types of each folder that has a `jsconfig.json`, and mypy the Python package.
 
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
 use crate::tidy::tracked_files;
-use crate::{go, npm, python};
+use crate::{fixtures, go, npm, python};
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Command;
 
 const RUFF: &str = "ruff==0.17.8";
+const MYPY: &str = "mypy==2.5.0";
 const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.15.1"];
 const TYPESCRIPT: &str = "typescript@7.1.2";
 
@@ -19,13 +20,13 @@ const TYPESCRIPT: &str = "typescript@7.1.2";
 pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let files = tracked_files(&context.project.root)?;
     let mut missing = Vec::new();
-    for linter in [ruff, eslint, tsc, gofmt, go_vet] {
+    for linter in [ruff, mypy, eslint, tsc, gofmt, go_vet] {
         if let Err(error) = linter(context, &files) {
             missing.push(error.downcast::<Missing>()?.to_string());
         }
     }
     if missing.is_empty() {
-        Ok(Outcome::Passed("ruff, ESLint, tsc, gofmt, go vet".to_owned()))
+        Ok(Outcome::Passed("ruff, mypy, ESLint, tsc, gofmt, go vet".to_owned()))
     } else {
         Ok(Outcome::Skipped(format!("{}; the other linters passed", missing.join(", "))))
     }
@@ -39,6 +40,14 @@ fn ruff(context: &mut StepContext<'_>, files: &[String]) -> Result<()> {
         context.build(command.arg("--no-cache").args(with_extension(files, &["py"])))?;
     }
     Ok(())
+}
+
+fn mypy(context: &mut StepContext<'_>, _: &[String]) -> Result<()> {
+    let requirements = format!("{MYPY}\n{}\n", fixtures::PYTEST);
+    let mut command = Command::new(python::environment(context.project, "mypy", &requirements)?);
+    command.current_dir(&context.project.root).args(["-m", "mypy", "--strict", "--cache-dir"]);
+    command.arg(context.project.target.join("python/mypy-cache"));
+    context.build(command.arg("broker/testkit/fixtures/python/ottla"))
 }
 
 fn eslint(context: &mut StepContext<'_>, files: &[String]) -> Result<()> {

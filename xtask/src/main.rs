@@ -13,7 +13,9 @@ mod cluster;
 mod console;
 mod containers;
 mod dist;
+mod failure_detection;
 mod fix;
+mod fixtures;
 mod go;
 mod import;
 mod jepsen;
@@ -23,7 +25,6 @@ mod libclang;
 mod lint;
 mod maven;
 mod namespace;
-mod node;
 mod npm;
 mod permissions;
 mod programs;
@@ -36,6 +37,7 @@ mod released_api;
 mod rocksdb;
 mod rolling_restart;
 mod run;
+mod scratch;
 mod sim;
 mod soak;
 mod step;
@@ -44,99 +46,109 @@ mod test;
 mod tidy;
 mod toolchain;
 mod upgrade;
+mod verify;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
+use clap::Parser;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-const HELP: &str = "\
-cargo xtask COMMAND
-
-  run [-- ARGS]            build in release mode and start a node on 127.0.0.1:9092 with its data in
-                           ./data and its console on port 9644; ARGS go to `ottla start`, for example:
-                           -- --set key=value
-  test [--quick | --full] [WORD..]
-                           run the CI steps: a sample of every kind of test; --quick skips the slow
-                           steps; --full adds all planted bugs, more seeds, every client in every
-                           mode, a rolling upgrade and the release build; WORDs select the steps
-                           whose names contain one of them, including steps of --full
-  bench [--quick] [WORD..] benchmark a single node and the machine's own limits; WORDs select the
-                           benchmarks whose names contain one of them; `bench list` lists them
-  bench --against kafka [--baseline FILE] [--quick] [WORD..]
-                           run the same workloads on Ottla and on Apache Kafka, in turns; writes a
-                           table and a chart
-  bench --baseline FILE [--quick] [WORD..]
-                           run those workloads on this build and on another build of Ottla
-  bench growth [--baseline FILE] [--quick] [WORD..]
-                           benchmark many partitions, segments, groups and connections
-  bench cluster [--quick] [WORD..]
-                           benchmark a three-node cluster: throughput, failover, groups
-  bench security [--quick] [--baseline FILE] [WORD..]
-                           benchmark TLS, logins and ACLs beside plaintext, and plaintext beside
-                           another build
-  sim --seed N             run one simulation and show its output
-  sim --seeds A..B         run the seeds A to B, inclusive
-      [--scenario NAME]    use this scenario instead of the one that the seed selects
-      [--bug NAME]         enable a planted bug, and stop at the first seed that detects it
-      [--blind]            check only the clients' history, not the nodes' internal state
-      [--history FILE]     write the clients' history in Jepsen's format; for one seed
-  sim list                 list the scenarios
-  sim bugs                 enable each planted bug in turn, and report how soon it is detected
-  sim fresh [--minutes N]  run seeds that were never used, and shrink the failures
-  sim replay FILE          run the schedule that a failure has stored
-  sim shrink FILE [--seconds N]
-                           reduce that schedule to the faults that the failure needs
-  sim shrink-bugs [--seconds N]
-                           shrink a failure of each of ten planted bugs, and report the sizes
-  sim coverage [--swarm-seeds N] [--no-lines]
-                           list the markers and the lines of the state machines that a campaign
-                           never reaches
-  sim mutants [--sample N] [--minutes N] [--only ID,..]
-                           report which of 100 mutants the simulator and the unit tests kill
-  jepsen [--time SECONDS] [--nemesis FAULT,..] [--kafka] [OPTION..]
-                           check a real three-node cluster under faults; `jepsen --help` lists the
-                           faults and the options
-  soak [--minutes N] [--seed N] [--ottla FILE] [--base-port PORT]
-                           `jepsen` with kills and disk stalls; by default for ten minutes, with a
-                           fresh release build
-  dist [--ottla FILE]      build the tarball and the Debian package into target/dist, from a release
-                           build or from FILE
-  notices                  print the licences of the crates in the binary, as the packages have them
-  api-snapshot             regenerate xtask/released-api from the released commit
-  fix                      apply clippy's suggestions and format the sources
-";
+/// Ottla's developer commands.
+#[derive(Debug, Parser)]
+#[command(name = "cargo xtask", bin_name = "cargo xtask", args_override_self = true)]
+enum Command {
+    /// Build in release mode, and start a node on 127.0.0.1:9092 with its data in ./data and its
+    /// console on port 9644.
+    Run {
+        /// Arguments of `ottla start`, for example: -- --set key=value
+        #[arg(last = true)]
+        args: Vec<String>,
+    },
+    /// Run the CI steps: a sample of every kind of test.
+    Test(test::Options),
+    /// Benchmark a single node and the machine's own limits, or a group of benchmarks.
+    Bench(bench::Options),
+    /// Measure how soon leadership leaves a faulty node, and how soon producers resume. Needs root.
+    FailureDetection(failure_detection::Options),
+    /// Run the simulator.
+    Sim(sim::Options),
+    #[command(no_binary_name = false)]
+    Jepsen(jepsen::options::Options),
+    #[command(name = jepsen::RUN_COMMAND, hide = true, no_binary_name = false)]
+    JepsenRun(jepsen::options::Options),
+    /// `jepsen` with kills and disk stalls, on a fresh release build.
+    Soak(soak::Options),
+    /// Build the tarball, the Debian package and the test fixtures into target/dist.
+    Dist {
+        /// Package this binary instead of building one.
+        #[arg(long, value_name = "FILE")]
+        ottla: Option<PathBuf>,
+    },
+    /// Print the licences of the crates in the binary, as the packages have them.
+    Notices,
+    /// Generate the part of xtask/released-api for the latest release.
+    ApiSnapshot,
+    /// Apply clippy's suggestions, and format the sources.
+    Fix,
+}
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match dispatch(&arguments) {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("xtask: {error:#}");
-            ExitCode::FAILURE
-        }
+    dispatch(Command::parse()).unwrap_or_else(|error| {
+        eprintln!("xtask: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+fn dispatch(command: Command) -> Result<ExitCode> {
+    // For the commands that run themselves again, in new namespaces.
+    let arguments = || Vec::from_iter(std::env::args().skip(2));
+    match command {
+        Command::Run { args } => run::run(&args),
+        Command::Test(options) => test::run(&options),
+        Command::Bench(options) => bench::run(&options),
+        Command::FailureDetection(options) => failure_detection::run(&options),
+        Command::Sim(options) => sim::run(options),
+        Command::Jepsen(_) => jepsen::execute(&arguments(), None).map(ExitCode::from),
+        Command::JepsenRun(options) => jepsen::run::run(&options),
+        Command::Soak(options) => soak::run(options),
+        Command::Dist { ottla } => dist::run(ottla),
+        Command::Notices => dist::print_notices(),
+        Command::ApiSnapshot => api_snapshot::run(),
+        Command::Fix => fix::run(),
     }
 }
 
-fn dispatch(arguments: &[String]) -> Result<ExitCode> {
-    let Some((command, rest)) = arguments.split_first() else {
-        print!("{HELP}");
-        return Ok(ExitCode::FAILURE);
-    };
-    match command.as_str() {
-        "run" => run::run(rest),
-        "test" => test::run(rest),
-        "bench" => bench::run(rest),
-        "sim" => sim::run(rest),
-        "jepsen" => jepsen::command(rest),
-        jepsen::RUN_COMMAND => jepsen::run::run(rest),
-        "soak" => soak::run(rest),
-        "dist" => dist::run(rest),
-        "notices" => dist::print_notices(rest),
-        "api-snapshot" => api_snapshot::run(rest),
-        "fix" => fix::run(rest),
-        "help" | "--help" | "-h" => {
-            print!("{HELP}");
-            Ok(ExitCode::SUCCESS)
+/// Parses the words after `cargo xtask`, for tests.
+#[cfg(test)]
+fn parse(line: &str) -> Option<Command> {
+    Command::try_parse_from(["xtask"].into_iter().chain(line.split_whitespace())).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    #[test]
+    fn released_command_lines_are_accepted() {
+        super::Command::command().debug_assert();
+        for line in [
+            "run -- --set a=b",
+            "test --quick tidy layers",
+            "bench list",
+            "bench cluster --quick kill",
+            "sim --seed 1 --scenario a --bug b --blind --history c",
+            "sim museum",
+            "sim shrink file --seconds 5",
+            "sim coverage --no-lines --swarm-seeds 8",
+            "sim mutants --sample 2 --minutes 5 --only a,b",
+            "jepsen --time 5 --nemesis kill -- --rate 5",
+            "soak --minutes 0.5 --seed 7 --ottla a --base-port 9000",
+            "dist --ottla a",
+        ] {
+            assert!(super::parse(line).is_some(), "{line}");
         }
-        unknown => bail!("unknown command {unknown:?}; `cargo xtask help` lists the commands"),
+        for line in ["run --set a=b", "soak --seed", "soak --hours 1", "sim fresh --minutes -1"] {
+            assert!(super::parse(line).is_none(), "{line}");
+        }
     }
 }

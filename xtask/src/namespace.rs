@@ -5,12 +5,12 @@
 //! every link disappears with its processes.
 
 use anyhow::{Context, Result, ensure};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use testkit::wait;
 
 /// The address of the caller, on the bridge.
 pub(crate) const BRIDGE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 254);
@@ -49,11 +49,8 @@ impl Namespace {
         let holder = holder.spawn().context("running unshare")?;
         let (pid, address) = (holder.id().to_string(), Ipv4Addr::new(10, 0, 0, number));
         let namespace = Self { holder, address, port: format!("veth{pid}") };
-        let deadline = Instant::now() + START_TIMEOUT;
-        while namespace_of(&pid)? == namespace_of("self")? {
-            ensure!(Instant::now() < deadline, "unshare did not create a network namespace");
-            thread::sleep(Duration::from_millis(1));
-        }
+        let is_created = || Ok(namespace_of(&pid)? != namespace_of("self")?);
+        wait::until("unshare has created a network namespace", START_TIMEOUT, is_created)?;
         let port = &namespace.port;
         run(Command::new("ip"), &format!("link add {port} type veth peer name eth0 netns {pid}"))?;
         run(Command::new("ip"), &format!("link set {port} master bridge0 up"))?;
@@ -65,9 +62,15 @@ impl Namespace {
 
     /// A command that runs in this namespace.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let mut command = Command::new("nsenter");
-        command.args(["--net", "--target", &self.holder.id().to_string()]).arg(program);
+        let words = self.wrapper();
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).arg(program);
         command
+    }
+
+    /// The words that run a further command in this namespace.
+    pub(crate) fn wrapper(&self) -> Vec<OsString> {
+        ["nsenter", "--net", "--target", &self.holder.id().to_string()].map(Into::into).to_vec()
     }
 }
 

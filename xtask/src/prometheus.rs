@@ -1,17 +1,15 @@
 //! Checks the shipped Prometheus configuration, alert rules and Grafana dashboard, and a node's
 //! metrics, with `promtool`. The broker's unit tests check that the metrics which they use exist.
 
-use crate::node::Node;
 use crate::step::{Outcome, StepContext};
 use crate::{clients, cluster, programs};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use testkit::{Cli, Listener};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -71,23 +69,15 @@ fn dashboard_queries(path: &Path) -> Result<Vec<Value>> {
 
 fn scrape_a_node(context: &mut StepContext<'_>, scratch: &Path) -> Result<String> {
     let binary = clients::ottla(context)?;
-    let address = format!("127.0.0.1:{}", cluster::free_ports()?);
-    let setting: &'static str = format!("ottla.admin.listener={address}").leak();
-    let node = Node::start(&binary, scratch.join("node"), &[setting])?;
-    let mut create = Command::new(&binary);
-    context
-        .log
-        .run(create.args(["topic", "create", "orders", "-b", &node.bootstrap()]), TIMEOUT)?;
-
-    let mut stream = TcpStream::connect(&address).context("connecting to the admin port")?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).context("reading the metrics")?;
+    let mut node = cluster::single_node(&binary, &scratch.join("node"), &[])?;
+    let admin = node.address(Listener::Admin);
+    node.properties.set("ottla.admin.listener", admin);
+    node.start()?;
+    Cli::new(&binary, node.bootstrap()).run("topic create orders")?;
+    let page = cluster::http_get(admin, "/metrics")?;
     node.stop()?;
-    let (_, page) = response.split_once("\r\n\r\n").context("the response has no body")?;
-    ensure!(page.contains("_bucket{"), "the response has no histogram: {response}");
-    Ok(page.to_owned())
+    ensure!(page.contains("_bucket{"), "the response has no histogram: {page}");
+    Ok(page)
 }
 
 fn check_metrics(promtool: &Path, page: &Path) -> Result<()> {

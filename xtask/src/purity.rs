@@ -1,9 +1,9 @@
 //! Checks that the sans-IO crates link no runtime or storage engine, and that production does not
 //! link the simulator.
 
-use crate::clients;
 use crate::step::{Outcome, StepContext};
 use crate::toolchain::BuildMode;
+use crate::{clients, dist};
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -73,10 +73,8 @@ pub(crate) fn check_debug(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn check_release(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let mut build = context.cargo(BuildMode::Real, "build");
-    context.build(build.args(["--quiet", "--release", "--package", "broker", "--bin", "ottla"]))?;
-    let path = context.project.target.join("release/ottla");
-    check_binary(context, &path)
+    context.build(&mut dist::build_command(context.project, context.toolchain))?;
+    check_binary(context, &dist::binary(context.project))
 }
 
 fn check_binary(context: &mut StepContext<'_>, path: &Path) -> Result<Outcome> {

@@ -1,4 +1,4 @@
-//! The released commit: its sources and its `ottla` binary, both taken from git's history.
+//! The released commits: their sources and their `ottla` binaries, both taken from git's history.
 
 use crate::project::Project;
 use crate::step::StepContext;
@@ -7,30 +7,55 @@ use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub(crate) const COMMIT: &str = "69bfdfb62bbedc429fc5d06f7a1fadc18d6303f0";
+#[derive(Debug)]
+pub(crate) struct Release {
+    pub(crate) name: &'static str,
+    pub(crate) commit: &'static str,
+    /// The highest `metadata.version` that it supports.
+    pub(crate) metadata_version: u8,
+    /// The environment variable that names a prebuilt binary.
+    binary_variable: &'static str,
+}
 
-/// The environment variable that names a prebuilt binary of that commit.
-const BINARY_VARIABLE: &str = "OTTLA_RELEASED";
+pub(crate) const FIRST: Release = Release {
+    name: "69bfdfb",
+    commit: "69bfdfb62bbedc429fc5d06f7a1fadc18d6303f0",
+    metadata_version: 2,
+    binary_variable: "OTTLA_RELEASED",
+};
+
+pub(crate) const V0_1_0: Release = Release {
+    name: "0.1.0",
+    commit: "1e8968595bf341563c1e14e6e5789141e6111ae1",
+    metadata_version: 4,
+    binary_variable: "OTTLA_RELEASED_0_1_0",
+};
+
+/// Oldest first.
+pub(crate) const RELEASES: [Release; 2] = [FIRST, V0_1_0];
 
 /// The released binary, or the reason why this checkout cannot build it.
-pub(crate) fn binary(context: &mut StepContext<'_>) -> Result<Result<PathBuf, String>> {
-    if let Some(binary) = std::env::var_os(BINARY_VARIABLE) {
+pub(crate) fn binary(
+    context: &mut StepContext<'_>,
+    &Release { commit, binary_variable, .. }: &Release,
+) -> Result<Result<PathBuf, String>> {
+    if let Some(binary) = std::env::var_os(binary_variable) {
         return Ok(Ok(binary.into()));
     }
-    let directory = context.project.target.join("released").join(COMMIT);
+    let directory = context.project.target.join("released").join(commit);
     let binary = directory.join("ottla");
     if binary.is_file() {
         return Ok(Ok(binary));
     }
-    let lookup = git(context.project).args(["cat-file", "-e", COMMIT]).output();
+    let lookup = git(context.project).args(["cat-file", "-e", commit]).output();
     if !lookup.context("running git")?.status.success() {
         return Ok(Err(format!(
-            "this clone lacks commit {COMMIT:.7}: run `git fetch --unshallow`, or set {BINARY_VARIABLE}"
+            "this clone lacks commit {commit:.7}: run `git fetch --unshallow`, or set {binary_variable}"
         )));
     }
 
     let source = directory.join("source");
-    extract(context.project, &source)?;
+    extract(context.project, commit, &source)?;
     // The toolchain's environment links the RocksDB archive of the current build.
     let mut build = context.cargo(BuildMode::Real, "build");
     build.current_dir(&source).env("CARGO_TARGET_DIR", source.join("target"));
@@ -40,14 +65,14 @@ pub(crate) fn binary(context: &mut StepContext<'_>) -> Result<Result<PathBuf, St
     Ok(Ok(binary))
 }
 
-/// Writes the released sources to `directory`. The files get the commit's time, so cargo resumes an
+/// Writes a commit's sources to `directory`. The files get the commit's time, so cargo resumes an
 /// interrupted build of them.
-pub(crate) fn extract(project: &Project, directory: &Path) -> Result<()> {
+pub(crate) fn extract(project: &Project, commit: &str, directory: &Path) -> Result<()> {
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     let archive = directory.join("source.tar");
     let mut pack = git(project);
-    pack.args(["archive", COMMIT, "--output"]).arg(&archive);
+    pack.args(["archive", commit, "--output"]).arg(&archive);
     let mut unpack = Command::new("tar");
     unpack.arg("-xf").arg(&archive).arg("-C").arg(directory);
     for mut command in [pack, unpack] {

@@ -1,7 +1,7 @@
 //! The CI steps that type-check `xtask/released-api`, a program that uses every released public
 //! item, against the current crates. [`crate::api_snapshot`] generates that program.
 
-use crate::released::COMMIT;
+use crate::released::RELEASES;
 use crate::step::{Outcome, StepContext};
 use crate::toolchain::BuildMode;
 use anyhow::{Result, bail};
@@ -19,11 +19,12 @@ pub(crate) fn check_simulation(context: &mut StepContext<'_>) -> Result<Outcome>
 
 fn type_check(context: &mut StepContext<'_>, mode: BuildMode) -> Result<Outcome> {
     let Err(error) = context.build(&mut context.clippy(mode, &ARGUMENTS)) else {
-        return Ok(Outcome::Passed(format!("compatible with {COMMIT:.7}")));
+        let releases = RELEASES.map(|release| release.name).join(" and ");
+        return Ok(Outcome::Passed(format!("compatible with {releases}")));
     };
     if context.log.text()?.contains("could not compile `released-api`") {
         bail!(
-            "the public API of {COMMIT:.7} is broken: restore the item or add a deprecated alias; \
+            "the public API of a release is broken: restore the item or add a deprecated alias; \
              do not edit xtask/released-api"
         );
     }

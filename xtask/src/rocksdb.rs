@@ -1,5 +1,5 @@
 //! Builds RocksDB's static library once. Its C++ takes longer to build than everything else
-//! together, so the debug, release and simulation builds all link the same archive.
+//! together, so the builds of all profiles link the same archive.
 
 use crate::project::Project;
 use anyhow::{Context, Result, bail};

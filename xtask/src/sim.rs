@@ -6,7 +6,6 @@ mod corpus;
 pub(crate) mod coverage;
 mod fresh;
 mod mutants;
-mod options;
 pub(crate) mod outside_crate;
 mod parallel;
 mod planted_bugs;
@@ -18,7 +17,7 @@ mod shrink;
 use crate::project::Project;
 use crate::step::{Level, Outcome, StepContext};
 use crate::toolchain::{BuildMode, Toolchain};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use campaign::{Campaign, Report, Until};
 use seed_run::RunOptions;
 use std::ops::RangeInclusive;
@@ -38,50 +37,113 @@ const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
 /// A run of a large cluster that takes longer is considered hung.
 const SCALE_TIME_MAX: Duration = Duration::from_secs(900);
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let project = Project::locate()?;
-    let (first, rest) =
-        arguments.split_first().map_or(("", arguments), |(it, rest)| (it.as_str(), rest));
-    match first {
-        "coverage" => coverage::run(&project, rest),
-        "fresh" => fresh::run(&project, rest),
-        "mutants" => mutants::run(&project, rest),
-        "replay" | "shrink" => {
-            let mut command = Command::new(built_program(&project)?);
-            let status = command.args(arguments).env(REPORTS_VARIABLE, reports(&project)).status();
-            let code = status.context("starting the simulator")?.code();
-            Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1).into())
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    subcommand: Option<Subcommand>,
+    /// Run one simulation, and show its output.
+    #[arg(long, value_name = "N", required_unless_present = "seeds", conflicts_with = "seeds")]
+    seed: Option<u64>,
+    /// Run the seeds A to B, inclusive.
+    #[arg(long, value_name = "A..B", value_parser = parse_range)]
+    seeds: Option<RangeInclusive<u64>>,
+    #[command(flatten)]
+    run: RunOptions,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Subcommand {
+    /// List the scenarios.
+    List,
+    /// Enable each planted bug in turn, and report how soon it is detected.
+    #[command(alias = "museum")]
+    Bugs,
+    /// Run seeds that were never used, and shrink the failures.
+    Fresh {
+        #[arg(long, value_name = "N", default_value_t = 30)]
+        minutes: u64,
+    },
+    /// Run the schedule that a failure has stored.
+    Replay(Passed),
+    /// Reduce that schedule to the faults that the failure needs, within --seconds N.
+    Shrink(Passed),
+    /// Shrink a failure of each of ten planted bugs, and report the sizes.
+    ShrinkBugs {
+        #[arg(long, value_name = "N")]
+        seconds: Option<u64>,
+    },
+    /// List the markers and the lines of the state machines that a campaign never reaches.
+    Coverage(coverage::Options),
+    /// Report which of 100 mutants the simulator and the unit tests kill.
+    Mutants(mutants::Options),
+}
+
+#[derive(Debug, clap::Args)]
+struct Passed {
+    /// The schedule's file, and further arguments of the simulator.
+    #[arg(value_name = "FILE", required = true, allow_hyphen_values = true)]
+    arguments: Vec<String>,
+}
+
+fn parse_range(text: &str) -> Result<RangeInclusive<u64>> {
+    let (from, to) = text.split_once("..").context("it is no range A..B")?;
+    let seeds = from.parse()?..=to.parse()?;
+    ensure!(!seeds.is_empty(), "the range is empty");
+    Ok(seeds)
+}
+
+pub(crate) fn run(options: Options) -> Result<ExitCode> {
+    let project = &Project::locate()?;
+    let pass_on = |name: &str, Passed { arguments }| {
+        let mut command = Command::new(built_program(project)?);
+        let status =
+            command.arg(name).args(arguments).env(REPORTS_VARIABLE, reports(project)).status();
+        let code = status.context("starting the simulator")?.code();
+        Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1).into())
+    };
+    match options.subcommand {
+        Some(Subcommand::List) => {
+            run_in_foreground(Command::new(built_program(project)?).arg("list"))
         }
-        "shrink-bugs" => shrink::planted_bugs(&project, rest),
-        _ => run_seeds(&project, Request::parse(arguments)?),
+        Some(Subcommand::Bugs) => {
+            built_program(project).and_then(|_| planted_bugs::check_all(project))
+        }
+        Some(Subcommand::Fresh { minutes }) => fresh::run(project, minutes),
+        Some(Subcommand::Replay(passed)) => pass_on("replay", passed),
+        Some(Subcommand::Shrink(passed)) => pass_on("shrink", passed),
+        Some(Subcommand::ShrinkBugs { seconds }) => shrink::planted_bugs(project, seconds),
+        Some(Subcommand::Coverage(options)) => coverage::run(project, &options),
+        Some(Subcommand::Mutants(options)) => mutants::run(project, &options),
+        None => {
+            let seeds = options.seed.map(|seed| seed..=seed).or(options.seeds);
+            run_seeds(project, seeds.expect("clap requires one of the two"), options.run)
+        }
     }
 }
 
-fn run_seeds(project: &Project, request: Request) -> Result<ExitCode> {
+fn run_seeds(
+    project: &Project,
+    seeds: RangeInclusive<u64>,
+    options: RunOptions,
+) -> Result<ExitCode> {
+    let (seed, is_single) = (*seeds.start(), seeds.start() == seeds.end());
+    ensure!(is_single || options.history.is_none(), "--history needs a single seed");
     let program = built_program(project)?;
-    match request {
-        Request::List => run_in_foreground(Command::new(program).arg("list")),
-        Request::Bugs => planted_bugs::check_all(project),
-        Request::One(seed, options) => {
-            let mut command = options.command(&program, seed);
-            command.env("RUST_BACKTRACE", "1").env(REPORTS_VARIABLE, reports(project));
-            let code = run_in_foreground(&mut command)?;
-            if code != ExitCode::SUCCESS {
-                println!("{}", options.reproduce(seed));
-            }
-            Ok(code)
+    if is_single {
+        let mut command = options.command(&program, seed);
+        command.env("RUST_BACKTRACE", "1").env(REPORTS_VARIABLE, reports(project));
+        let code = run_in_foreground(&mut command)?;
+        if code != ExitCode::SUCCESS {
+            println!("{}", options.reproduce(seed));
         }
-        Request::Campaign(seeds, options) => {
-            let until = match options.bug {
-                Some(_) => Until::FirstViolation,
-                None => Until::LastSeed,
-            };
-            let campaign = Campaign::new(project, options)?;
-            let report = campaign.run(seeds, until)?;
-            print_report(&campaign, &report);
-            Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-        }
+        return Ok(code);
     }
+    let until = if options.bug.is_some() { Until::FirstViolation } else { Until::LastSeed };
+    let campaign = Campaign::new(project, options)?;
+    let report = campaign.run(seeds, until)?;
+    print_report(&campaign, &report);
+    Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn print_report(campaign: &Campaign, report: &Report) {
@@ -187,63 +249,6 @@ fn check(
     Ok(Outcome::Passed(format!("{} seeds", report.seeds)))
 }
 
-#[derive(Debug, PartialEq, Eq)]
-enum Request {
-    List,
-    Bugs,
-    One(u64, RunOptions),
-    Campaign(RangeInclusive<u64>, RunOptions),
-}
-
-impl Request {
-    fn parse(arguments: &[String]) -> Result<Self> {
-        match arguments {
-            [only] if only == "list" => return Ok(Self::List),
-            [only] if only == "bugs" || only == "museum" => return Ok(Self::Bugs),
-            _ => {}
-        }
-        let (mut seeds, mut options) = (None, RunOptions::default());
-        let mut rest = arguments.iter();
-        while let Some(name) = rest.next() {
-            if name == "--blind" {
-                options.is_blind = true;
-                continue;
-            }
-            let value = rest.next().with_context(|| format!("{name} needs a value"))?;
-            match name.as_str() {
-                "--seed" => {
-                    let seed = parse_seed(value)?;
-                    seeds = Some(seed..=seed);
-                }
-                "--seeds" => {
-                    let (from, to) =
-                        value.split_once("..").context("--seeds takes a range A..B")?;
-                    seeds = Some(parse_seed(from)?..=parse_seed(to)?);
-                }
-                "--scenario" => options.scenario = Some(value.clone()),
-                "--bug" => options.bug = Some(value.clone()),
-                "--history" => options.history = Some(value.clone()),
-                unknown => bail!("unknown option {unknown} for sim"),
-            }
-        }
-        let seeds = seeds.context("sim needs --seed N or --seeds A..B")?;
-        if seeds.is_empty() {
-            bail!("the seed range {}..{} is empty", seeds.start(), seeds.end());
-        }
-        if seeds.start() == seeds.end() {
-            return Ok(Self::One(*seeds.start(), options));
-        }
-        if options.history.is_some() {
-            bail!("--history needs a single seed");
-        }
-        Ok(Self::Campaign(seeds, options))
-    }
-}
-
-fn parse_seed(text: &str) -> Result<u64> {
-    text.parse().with_context(|| format!("{text:?} is not a seed"))
-}
-
 /// The command that builds the simulator.
 pub(crate) fn build(toolchain: &Toolchain) -> Command {
     let mut build = toolchain.cargo(BuildMode::Simulation, "build");
@@ -279,35 +284,34 @@ fn run_in_foreground(command: &mut Command) -> Result<ExitCode> {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Option<Request> {
-        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Request::parse(&arguments).ok()
+    fn parse(line: &str) -> Option<Options> {
+        let crate::Command::Sim(options) = crate::parse(&format!("sim {line}"))? else {
+            return None;
+        };
+        Some(options)
     }
 
     #[test]
     fn museum_is_an_alias_of_bugs() {
-        assert_eq!(parse("bugs"), Some(Request::Bugs));
-        assert_eq!(parse("museum"), Some(Request::Bugs));
+        for name in ["bugs", "museum"] {
+            assert!(matches!(parse(name).unwrap().subcommand, Some(Subcommand::Bugs)));
+        }
     }
 
     #[test]
     fn parses_one_seed_or_an_inclusive_range() {
-        assert_eq!(parse("--seed 42"), Some(Request::One(42, RunOptions::default())));
-        assert_eq!(
-            parse("--seeds 1..500"),
-            Some(Request::Campaign(1..=500, RunOptions::default()))
-        );
+        assert_eq!(parse("--seeds 1..500").unwrap().seeds, Some(1..=500));
         let options = RunOptions {
             scenario: Some("crash".to_owned()),
             bug: Some("VoteBeforeSync".to_owned()),
             history: Some("h.edn".to_owned()),
             is_blind: true,
         };
-        let line = "--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn";
-        assert_eq!(parse(line), Some(Request::One(7, options)));
-        let invalid = ["", "--seeds 5..1", "--seed", "--seed x", "--beast y"];
-        for invalid in invalid.into_iter().chain(["--seeds 1..2 --history h.edn"]) {
-            assert_eq!(parse(invalid), None, "{invalid}");
+        let parsed =
+            parse("--scenario crash --bug VoteBeforeSync --seed 7 --blind --history h.edn");
+        assert_eq!(parsed.map(|it| (it.seed, it.run)), Some((Some(7), options)));
+        for invalid in ["", "--seeds 5..1", "--seed", "--seed x", "--beast y"] {
+            assert!(parse(invalid).is_none(), "{invalid}");
         }
     }
 }

@@ -23,7 +23,7 @@ const FORMER_NAMES: [(&str, &str); 4] = [
 pub(crate) enum Level {
     /// `--quick`: for the inner loop.
     Quick,
-    /// No flag: a sample of every kind of test, within 25 minutes on two cores with a warm cache.
+    /// No flag: a sample of every kind of test, within 30 minutes on two cores.
     Standard,
     /// `--full`: everything.
     Full,
@@ -37,6 +37,11 @@ pub(crate) struct Step {
 }
 
 impl Step {
+    /// Whether the step builds and runs only simulated code, which has its own target directory.
+    pub(crate) fn is_simulation(&self) -> bool {
+        self.name.starts_with("simulation: ")
+    }
+
     /// Whether a word of the command line selects this step.
     pub(crate) fn matches(&self, word: &str) -> bool {
         let former = FORMER_NAMES.iter().filter(|(name, _)| *name == self.name);
@@ -82,15 +87,11 @@ impl StepContext<'_> {
     pub(crate) fn clippy(&self, mode: BuildMode, arguments: &[&str]) -> Command {
         let mut command = self.cargo(mode, "clippy");
         command.args(["--quiet", "--all-targets"]).args(arguments);
-        match mode {
-            BuildMode::Real => {
-                command.args(["--workspace", "--exclude", "sim", "--", "-D", "warnings"])
-            }
+        command.args(mode.packages()).args(["--", "-D", "warnings"]);
+        if mode == BuildMode::Simulation {
             // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
-            BuildMode::Simulation => command
-                .args(["--package", "sim", "--package", "billing", "--", "-D", "warnings"])
-                .args(["-A", "clippy::disallowed_methods"]),
-        };
+            command.args(["-A", "clippy::disallowed_methods"]);
+        }
         command
     }
 

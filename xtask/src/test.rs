@@ -1,21 +1,26 @@
 //! `cargo xtask test`: runs the CI steps and prints one line for each. A failed step does not stop
 //! the others.
+//!
+//! The simulator's steps only compute, and their results don't depend on time. Many other steps wait
+//! for processes or for one compiler thread. So the simulator's run beside them, at a low priority.
 
 use crate::clients::transactions;
 use crate::containers;
 use crate::dist::check as install;
 use crate::jepsen::steps as jepsen;
-use crate::project::Project;
+use crate::project::{Project, cores};
 use crate::step::Level::{self, Full, Quick, Standard};
 use crate::step::{Outcome, Step, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{applications, clients, layers, lint, purity, released_api, sim, tidy, upgrade};
+use crate::{
+    applications, clients, fixtures, layers, lint, purity, released_api, sim, tidy, upgrade,
+};
 use anyhow::{Context, Result, bail};
-use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant};
+use std::sync::Mutex;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Ordered so that the fastest feedback comes first.
 const STEPS: &[Step] = &[
@@ -25,15 +30,17 @@ const STEPS: &[Step] = &[
     Step { name: "purity", level: Quick, run: purity::check_crates },
     Step { name: "lint", level: Standard, run: lint::check },
     Step { name: "clippy", level: Quick, run: clippy },
-    Step { name: "released API", level: Quick, run: released_api::check },
+    Step { name: "released API", level: Standard, run: released_api::check },
+    Step { name: "build for tests", level: Quick, run: build_tests },
     Step { name: "tests", level: Quick, run: tests },
-    Step { name: "simulation: clippy", level: Quick, run: simulation_clippy },
-    Step { name: "simulation: released API", level: Quick, run: released_api::check_simulation },
-    Step { name: "simulation: tests", level: Quick, run: simulation_tests },
+    Step { name: "simulation: clippy", level: Standard, run: simulation_clippy },
+    Step { name: "simulation: released API", level: Standard, run: released_api::check_simulation },
+    Step { name: "simulation: build", level: Quick, run: build_simulation },
+    Step { name: "simulation: tests", level: Standard, run: simulation_tests },
     Step { name: "simulation: seeds", level: Quick, run: sim::check_seeds },
     Step { name: "simulation: our client", level: Quick, run: sim::check_client_library },
     Step { name: "simulation: transactions", level: Quick, run: sim::check_transactions },
-    Step { name: "simulation: regression seeds", level: Quick, run: sim::regressions::check },
+    Step { name: "simulation: regression seeds", level: Standard, run: sim::regressions::check },
     Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
     Step { name: "simulation: scale", level: Full, run: sim::check_scale },
     Step { name: "simulation: coverage", level: Full, run: sim::coverage::check },
@@ -62,7 +69,12 @@ const STEPS: &[Step] = &[
     Step { name: "jepsen: all faults", level: Full, run: jepsen::all_faults },
     Step { name: "jepsen: lost writes", level: Full, run: jepsen::lost_writes },
     Step { name: "jepsen: Kafka's lost writes", level: Full, run: jepsen::lost_writes_of_kafka },
-    Step { name: "rolling upgrade from 69bfdfb", level: Full, run: upgrade::rolling_upgrade },
+    Step { name: "fixtures: pytest", level: Standard, run: fixtures::pytest },
+    Step { name: "fixtures: JUnit", level: Standard, run: fixtures::junit },
+    Step { name: "fixtures: Rust", level: Standard, run: fixtures::rust },
+    Step { name: "fixtures: Go and Node.js", level: Full, run: fixtures::recipes },
+    Step { name: "rolling upgrade from 69bfdfb", level: Full, run: upgrade::from_69bfdfb },
+    Step { name: "rolling upgrade from 0.1.0", level: Full, run: upgrade::from_0_1_0 },
     Step { name: "rolling restart with probes", level: Full, run: crate::rolling_restart::check },
     Step { name: "balancing runbooks", level: Full, run: crate::balancing::runbooks },
     Step { name: "security: real clients", level: Full, run: clients::security::real_clients },
@@ -85,7 +97,7 @@ const STEPS: &[Step] = &[
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "disaster recovery", level: Full, run: clients::recovery },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
-    Step { name: "documentation", level: Standard, run: documentation },
+    Step { name: "documentation", level: Full, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
     Step { name: "release: purity", level: Full, run: purity::check_release },
     Step { name: "install: packages", level: Full, run: install::packages },
@@ -97,41 +109,75 @@ const STEPS: &[Step] = &[
 /// The number of lines shown from the end of a failed step's log.
 const LOG_TAIL_LINES: usize = 80;
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let (level, chosen) = select(arguments)?;
+/// The nice value of the simulator's steps, which leaves them a tenth of a busy core.
+const SIMULATION_NICENESS: i32 = 10;
+
+/// Most tests of a broker wait for its timers, so one for each core would leave the cores idle.
+const TEST_THREADS_PER_CORE: usize = 3;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Run only the steps for the inner loop.
+    #[arg(long, conflicts_with = "full")]
+    quick: bool,
+    /// Run every step, with more seeds and with new cases for the property tests.
+    #[arg(long)]
+    full: bool,
+    /// Run only the steps whose name contains one of these words, even those of --full.
+    words: Vec<String>,
+}
+
+impl Options {
+    fn level(&self) -> Level {
+        match (self.quick, self.full) {
+            (true, _) => Quick,
+            (_, true) => Full,
+            _ => Standard,
+        }
+    }
+
+    fn steps(&self) -> Result<Vec<&'static Step>> {
+        let words = &self.words;
+        let highest = if self.quick || words.is_empty() { self.level() } else { Full };
+        let available = STEPS.iter().filter(|step| step.level <= highest);
+        let is_named = |step: &&Step| words.is_empty() || words.iter().any(|it| step.matches(it));
+        let chosen: Vec<&Step> = available.clone().filter(is_named).collect();
+        if chosen.is_empty() {
+            let names: Vec<&str> = available.map(|step| step.name).collect();
+            bail!("no step matches; the steps are: {}", names.join(", "));
+        }
+        Ok(chosen)
+    }
+}
+
+pub(crate) fn run(options: &Options) -> Result<ExitCode> {
+    let (level, steps, started_at) = (options.level(), options.steps()?, Instant::now());
     let project = Project::locate()?;
     let logs = project.target.join("xtask-logs");
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
     let toolchain = Toolchain::prepare(&project)?;
-    let mut summary = Summary::default();
-    for step in chosen {
-        let journal = StepLog::create(logs.join(log_name(step.name)))?;
-        let context = StepContext { project: &project, toolchain: &toolchain, log: journal, level };
-        summary.run_step(step, context)?;
-    }
-    Ok(summary.finish())
-}
-
-/// The level and the steps that a command line selects.
-fn select(arguments: &[String]) -> Result<(Level, Vec<&'static Step>)> {
-    let (flags, words): (Vec<&str>, Vec<&str>) =
-        arguments.iter().map(String::as_str).partition(|argument| argument.starts_with('-'));
-    let level = match flags[..] {
-        [] => Standard,
-        ["--quick"] => Quick,
-        ["--full"] => Full,
-        _ => bail!("test takes either --quick or --full, not {}", flags.join(" ")),
+    let summary = Mutex::new(Summary::default());
+    let run_steps = |steps: Vec<&Step>| {
+        steps.into_iter().try_for_each(|step| {
+            let log = StepLog::create(logs.join(log_name(step.name)))?;
+            let mut context = StepContext { project: &project, toolchain: &toolchain, log, level };
+            let (started_at, result) = (Instant::now(), (step.run)(&mut context));
+            let mut summary = summary.lock().expect("no step runs under the lock");
+            summary.report(step.name, result, started_at.elapsed(), &context.log)
+        })
     };
-    // A word also selects steps that only `--full` runs otherwise.
-    let highest = if level == Standard && !words.is_empty() { Full } else { level };
-    let available = STEPS.iter().filter(|step| step.level <= highest);
-    let is_named = |step: &&Step| words.is_empty() || words.iter().any(|word| step.matches(word));
-    let chosen: Vec<&Step> = available.clone().filter(is_named).collect();
-    if chosen.is_empty() {
-        let names: Vec<&str> = available.map(|step| step.name).collect();
-        bail!("no step matches; the steps are: {}", names.join(", "));
-    }
-    Ok((level, chosen))
+    // Some steps of `--full` report latencies, so they have the machine to themselves.
+    let (beside, others) = steps.into_iter().partition(|step| level < Full && step.is_simulation());
+    std::thread::scope(|scope| {
+        let simulation = scope.spawn(|| {
+            // On Linux this applies to one thread, and to the processes that it starts.
+            rustix::process::nice(SIMULATION_NICENESS).context("lowering the priority")?;
+            run_steps(beside)
+        });
+        run_steps(others)?;
+        simulation.join().expect("a step has panicked")
+    })?;
+    Ok(summary.into_inner().expect("no step runs under the lock").finish(started_at.elapsed()))
 }
 
 #[derive(Debug, Default)]
@@ -142,32 +188,34 @@ struct Summary {
 }
 
 impl Summary {
-    fn run_step(&mut self, step: &Step, mut context: StepContext<'_>) -> Result<()> {
-        print!("{:<30}", step.name);
-        std::io::stdout().flush().context("printing")?;
-        let started_at = Instant::now();
-        let result = (step.run)(&mut context);
-        let took = duration(started_at.elapsed());
+    fn report(
+        &mut self,
+        name: &'static str,
+        result: Result<Outcome>,
+        took: Duration,
+        log: &StepLog,
+    ) -> Result<()> {
+        let print =
+            |status, note: &str| println!("{name:<30}{status:<8}{:>9}  {note}", duration(took));
         match result {
             Ok(Outcome::Passed(note)) => {
-                println!("{:<8}{took:>9}  {note}", "ok");
+                print("ok", &note);
                 self.passed += 1;
             }
             Ok(Outcome::Skipped(reason)) => {
-                println!("{:<8}{took:>9}  {reason}", "skipped");
-                self.skipped.push((step.name, reason));
+                print("skipped", &reason);
+                self.skipped.push((name, reason));
             }
             Err(error) => {
-                println!("{:<8}{took:>9}  {error:#}", "FAILED");
-                let path = context.log.path().to_owned();
-                print_tail(&context.log)?;
-                self.failed.push((step.name, path));
+                print("FAILED", &format!("{error:#}"));
+                print_tail(log)?;
+                self.failed.push((name, log.path().to_owned()));
             }
         }
         Ok(())
     }
 
-    fn finish(self) -> ExitCode {
+    fn finish(self, took: Duration) -> ExitCode {
         println!();
         for (name, reason) in &self.skipped {
             println!("skipped: {name}: {reason}");
@@ -176,7 +224,11 @@ impl Summary {
             println!("failed: {name}; full log: {}", log.display());
         }
         let (failed, skipped) = (self.failed.len(), self.skipped.len());
-        println!("{} passed, {failed} failed, {skipped} skipped", self.passed);
+        println!(
+            "{} passed, {failed} failed, {skipped} skipped in {}",
+            self.passed,
+            duration(took)
+        );
         if self.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
 }
@@ -220,9 +272,29 @@ fn clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed(String::new()))
 }
 
+/// `cargo test` for all packages of a mode, in one command so that they share their dependencies.
+fn cargo_test(context: &mut StepContext<'_>, mode: BuildMode) -> Result<Command> {
+    let mut command = context.cargo(mode, "test");
+    command.args(["--quiet", "--no-fail-fast"]).args(mode.packages());
+    // Otherwise the seed is the one in `.cargo/config.toml`.
+    if context.level == Full {
+        let seed = UNIX_EPOCH.elapsed().context("reading the clock")?.as_secs().to_string();
+        context.log.note(&format!("PROPTEST_RNG_SEED={seed} repeats these property tests"))?;
+        command.env("PROPTEST_RNG_SEED", seed);
+    }
+    Ok(command)
+}
+
+fn build_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = cargo_test(context, BuildMode::Real)?;
+    context.build(command.arg("--no-run"))?;
+    Ok(Outcome::Passed(String::new()))
+}
+
 fn tests(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let mut command = context.cargo(BuildMode::Real, "test");
-    context.tests(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-fail-fast"]))
+    let mut command = cargo_test(context, BuildMode::Real)?;
+    let threads = format!("--test-threads={}", TEST_THREADS_PER_CORE * cores());
+    context.tests(command.args(["--", &threads]))
 }
 
 fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -230,33 +302,38 @@ fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed(String::new()))
 }
 
+fn build_simulation(context: &mut StepContext<'_>) -> Result<Outcome> {
+    context.build(sim::build(context.toolchain).arg("--quiet"))?;
+    if context.level > Quick {
+        let mut command = cargo_test(context, BuildMode::Simulation)?;
+        context.build(command.arg("--no-run"))?;
+    }
+    Ok(Outcome::Passed(String::new()))
+}
+
 fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let mut command = context.cargo(BuildMode::Simulation, "test");
-    context.tests(command.args([
-        "--quiet",
-        "--package",
-        "sim",
-        "--package",
-        "billing",
-        "--no-fail-fast",
-    ]))
+    let mut command = cargo_test(context, BuildMode::Simulation)?;
+    command.arg("--").args((context.level == Full).then_some("--include-ignored"));
+    context.tests(&mut command)
 }
 
 fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut command = context.cargo(BuildMode::Real, "doc");
     command.env("RUSTDOCFLAGS", "-D warnings");
-    context.build(command.args(["--quiet", "--workspace", "--exclude", "sim", "--no-deps"]))?;
+    context.build(command.args(["--quiet", "--no-deps"]).args(BuildMode::Real.packages()))?;
     Ok(Outcome::Passed(String::new()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{STEPS, duration, log_name, select};
+    use super::{STEPS, duration, log_name};
     use std::time::Duration;
 
     fn selected(line: &str) -> Option<Vec<&'static str>> {
-        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        Some(select(&arguments).ok()?.1.iter().map(|step| step.name).collect())
+        let crate::Command::Test(options) = crate::parse(&format!("test {line}"))? else {
+            return None;
+        };
+        Some(options.steps().ok()?.iter().map(|step| step.name).collect())
     }
 
     #[test]
@@ -270,7 +347,7 @@ mod tests {
     #[test]
     fn word_selects_a_full_step_without_the_flag() {
         assert!(!selected("").unwrap().contains(&"rolling upgrade from 69bfdfb"));
-        assert_eq!(selected("upgrade").unwrap(), ["rolling upgrade from 69bfdfb"]);
+        assert_eq!(selected("69bfdfb").unwrap(), ["rolling upgrade from 69bfdfb"]);
         assert_eq!(selected("--quick purity").unwrap(), ["purity"]);
     }
 

@@ -24,6 +24,16 @@ pub(crate) enum BuildMode {
     Simulation,
 }
 
+impl BuildMode {
+    /// Cargo's arguments that select every package with code for this mode.
+    pub(crate) fn packages(self) -> &'static [&'static str] {
+        match self {
+            Self::Real => &["--workspace", "--exclude", "sim"],
+            Self::Simulation => &["--package", "sim", "--package", "billing"],
+        }
+    }
+}
+
 /// The flags of a simulation build: `madsim` replaces the runtime, and `museum` compiles the
 /// planted bugs in.
 pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";

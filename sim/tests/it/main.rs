@@ -4,7 +4,13 @@
 mod history_checker;
 mod schedules;
 
-use std::process::{Command, Output};
+use std::{
+    iter,
+    num::NonZero,
+    process::{Command, Output},
+    sync::Mutex,
+    thread,
+};
 
 use sim::scenario::{HUNDRED_BROKERS, THIRTY_BROKERS};
 
@@ -21,7 +27,7 @@ fn stdout(output: &Output) -> String {
 fn run_scenario(scenario: &str, seed: u64) -> String {
     let output = sim(&["--scenario", scenario, "--seed", &seed.to_string()]);
     let stdout = stdout(&output);
-    assert!(output.status.success(), "{stdout}");
+    assert!(output.status.success(), "{scenario}: {stdout}");
     stdout
 }
 
@@ -42,28 +48,35 @@ fn run_every_scenario(seed: u64) {
     let names = stdout(&sim(&["list"]));
     assert!(names.lines().count() > 5, "{names}");
     let is_large = |name| THIRTY_BROKERS.iter().chain(HUNDRED_BROKERS).any(|one| one.name == name);
-    // To save time, each seed runs one of the three swarms on secured clusters.
-    let is_in_campaign = |name: &str| name.ends_with("_swarm_with_security");
-    for name in names.lines().filter(|name| !is_large(*name) && !is_in_campaign(name)) {
-        run_scenario(name, seed);
-    }
-    run_scenario("security", seed);
+    let pending = Mutex::new(names.lines().filter(|name| !is_large(*name)));
+    let next = || pending.lock().expect("no scenario runs under the lock").next();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
+            scope.spawn(|| iter::from_fn(next).for_each(|name| drop(run_scenario(name, seed))));
+        }
+    });
 }
 
-// One test for each seed, so that they run in parallel.
 #[test]
 fn every_scenario_passes_with_seed_1() {
     run_every_scenario(1);
 }
 
 #[test]
+#[ignore = "`cargo xtask test --full` runs it"]
 fn every_scenario_passes_with_seed_2() {
     run_every_scenario(2);
 }
 
 #[test]
+#[ignore = "`cargo xtask test --full` runs it"]
 fn every_scenario_passes_with_seed_3() {
     run_every_scenario(3);
+}
+
+#[test]
+fn seed_picks_a_swarm_with_security() {
+    run_scenario("security", 2);
 }
 
 #[test]

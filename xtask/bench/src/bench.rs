@@ -3,7 +3,6 @@
 use crate::cell::{Cell, CellResults};
 use crate::cells;
 use crate::chart;
-use crate::command_line::CommandLine;
 use crate::comparison::Comparisons;
 use crate::control::{self, Control};
 use crate::kafka::Kafka;
@@ -101,24 +100,52 @@ impl Setup {
     }
 }
 
-pub(crate) fn run(mut line: CommandLine) -> Result<ExitCode> {
-    let results = PathBuf::from(line.required("results")?);
-    let parent = PathBuf::from(line.required("dir")?);
-    let quick = line.flag("quick");
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    #[arg(long, value_name = "PROGRAM")]
+    ottla: PathBuf,
+    #[arg(long)]
+    dir: PathBuf,
+    #[arg(long, value_name = "FILE")]
+    results: PathBuf,
+    #[arg(long, value_name = "PROGRAM")]
+    rdkafka: Option<PathBuf>,
+    #[arg(long, value_name = "PROGRAM")]
+    sim: Option<PathBuf>,
+    #[arg(long, value_name = "PROGRAM")]
+    franz_go: Option<PathBuf>,
+    /// Another build of ottla, for the groups compare, growth and security.
+    #[arg(long, value_name = "PROGRAM")]
+    baseline: Option<PathBuf>,
+    /// Also run the group compare on Apache Kafka.
+    #[arg(long, value_name = "CLASS_PATH")]
+    kafka: Option<String>,
+    #[arg(long)]
+    quick: bool,
+    /// How long compare and growth measure each cell.
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// How long Kafka's warm-up may take for each cell.
+    #[arg(long, value_name = "SECONDS")]
+    warm_up: Option<u64>,
+    /// A group (compare, growth, cluster, network or security), and words that select its cells.
+    words: Vec<String>,
+}
+
+pub(crate) fn run(options: Options) -> Result<ExitCode> {
+    let Options { results, dir: parent, quick, words: filters, .. } = options;
     let bench = Bench {
-        ottla: line.required("ottla")?.into(),
-        baseline: line.optional("baseline").map(PathBuf::from),
-        kafka: line.optional("kafka").map(Kafka::new),
-        franz_go: line.optional("franz-go").map(PathBuf::from),
-        comparisons: Comparisons::from_options(&mut line, quick)?,
-        rdkafka: line.optional("rdkafka").map(PathBuf::from),
-        sim: line.optional("sim").map(PathBuf::from),
+        ottla: options.ottla,
+        baseline: options.baseline,
+        kafka: options.kafka.map(Kafka::new),
+        franz_go: options.franz_go,
+        comparisons: Comparisons::new(options.seconds, options.warm_up, quick),
+        rdkafka: options.rdkafka,
+        sim: options.sim,
         directory: parent.join(format!("{DATA_DIR_PREFIX}{}", std::process::id())),
         quick,
         repeats: if quick { REPEATS_QUICK } else { REPEATS },
     };
-    let filters = line.positionals();
-    line.finish()?;
     let selected = cells::select(&filters);
     if selected.is_empty() {
         bail!("no cell matches; run `bench list` for the names");
@@ -245,7 +272,7 @@ impl Bench {
     pub(crate) fn start(&self, side: Side, setup: Setup) -> Result<Server> {
         let server = match side {
             Side::Ceiling => Server::stub(&self.directory.join("stub"), &setup.stub_options())?,
-            Side::Ottla => Server::ottla(&self.ottla, &self.ottla_directory(), &[])?,
+            Side::Ottla => Server::ottla(&self.ottla, &self.ottla_directory())?,
             Side::Kafka | Side::Baseline => bail!("only a comparison starts {}", side.name()),
         };
         let configs: &[(&str, &str)] = if setup.sync { &[("flush.messages", "1")] } else { &[] };

@@ -2,37 +2,23 @@
 
 use crate::bench::Setup;
 use crate::connection::Connection;
-use crate::kafka::Kafka;
-use crate::server::{Server, node_options, node_settings};
+use crate::server::Server;
 use crate::topics;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use client::Endpoint;
 use protocol::{BrokerId, TopicName};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::Duration;
+use testkit::{Layout, Node};
 
 /// The usual node count, which is also every topic's replication factor.
 pub(crate) const NODES: i16 = 3;
 
-/// An arbitrary cluster id.
-pub(crate) const CLUSTER_ID: &str = "b3R0bGEtYmVuY2gtMDAwMA";
-
-/// Below the ephemeral port range, so that a killed node finds its ports free when it restarts.
-const PORTS: Range<u16> = 20_000..30_000;
-
 /// A topic's partitions, grouped by the address of their leader.
 pub(crate) type Leaders = BTreeMap<SocketAddr, Vec<i32>>;
-
-/// The broker that a cluster's nodes run.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Broker<'a> {
-    Ottla(&'a Path),
-    Kafka(&'a Kafka),
-}
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -42,38 +28,15 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` combined broker/controller nodes in new subdirectories of `directory`, and
-    /// waits until all are ready. `more_settings` gets a node's client and controller ports.
-    pub(crate) fn start(
-        broker: Broker<'_>,
-        directory: &Path,
-        count: i16,
-        more_settings: impl Fn([u16; 2]) -> Vec<String>,
-    ) -> Result<Self> {
-        std::fs::create_dir_all(directory).context("creating a directory")?;
-        let ports = free_ports(usize::try_from(count)?)?;
-        let voters: Vec<String> = (1..)
-            .zip(&ports)
-            .map(|(id, [_, controller])| format!("{id}@127.0.0.1:{controller}"))
-            .collect();
-        let mut cluster = Self { is_stub: false, nodes: Vec::new() };
-        for (id, ports) in (1..).zip(ports) {
-            let directory = directory.join(format!("node-{id}"));
-            let settings = [settings(id, &voters.join(","), count), more_settings(ports)].concat();
-            cluster.nodes.push(match broker {
-                Broker::Ottla(program) => {
-                    format(program, &directory, ports, &settings)?;
-                    Server::ottla_at(program, &directory, ports, &settings)?
-                }
-                Broker::Kafka(kafka) => {
-                    let own = node_settings(ports[0], ports[1], &directory);
-                    kafka.format(&directory, &[&own[..], &settings].concat())?;
-                    Server::kafka_at(kafka, &directory, ports[0])?
-                }
-            });
-        }
+    /// Starts the nodes, each of which `prepare` may change, and waits until all are ready.
+    pub(crate) fn start(layout: Layout, prepare: impl FnMut(&mut Node)) -> Result<Self> {
+        let mut nodes = testkit::Cluster::new(layout)?;
+        nodes.nodes_mut().for_each(prepare);
+        nodes.format()?;
+        let nodes: Vec<_> = nodes.into_nodes().map(Server::spawn).collect::<Result<_>>()?;
+        let (count, mut cluster) = (nodes.len(), Self { is_stub: false, nodes });
         for node in &mut cluster.nodes {
-            node.wait_until_ready(usize::try_from(count)?)?;
+            node.wait_until_ready(count)?;
         }
         Ok(cluster)
     }
@@ -154,42 +117,4 @@ impl Drop for Cluster {
             let _ = node.kill();
         }
     }
-}
-
-/// The settings that `ottla dev -n 3` uses. Everything else keeps its default.
-fn settings(id: i32, voters: &str, replicas: i16) -> Vec<String> {
-    let in_sync = (replicas - 1).max(1);
-    vec![
-        format!("node.id={id}"),
-        "process.roles=broker,controller".to_owned(),
-        "controller.listener.names=CONTROLLER".to_owned(),
-        format!("controller.quorum.voters={voters}"),
-        format!("default.replication.factor={replicas}"),
-        format!("min.insync.replicas={in_sync}"),
-        format!("offsets.topic.replication.factor={replicas}"),
-        format!("transaction.state.log.replication.factor={replicas}"),
-        format!("transaction.state.log.min.isr={in_sync}"),
-    ]
-}
-
-fn format(program: &Path, directory: &Path, ports: [u16; 2], settings: &[String]) -> Result<()> {
-    let [port, controller_port] = ports;
-    let mut command = Command::new(program);
-    command.args(["format", "--cluster-id", CLUSTER_ID]);
-    command.args(node_options(port, controller_port, directory));
-    for setting in settings {
-        command.args(["--set", setting]);
-    }
-    let output = command.stdin(Stdio::null()).output().context("formatting a node")?;
-    ensure!(output.status.success(), "formatting: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
-}
-
-/// Finds two currently free ports for each node.
-fn free_ports(nodes: usize) -> Result<Vec<[u16; 2]>> {
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let free: Vec<u16> = PORTS.filter(is_free).take(2 * nodes).collect();
-    let pairs: Vec<[u16; 2]> = free.chunks_exact(2).map(|pair| [pair[0], pair[1]]).collect();
-    ensure!(pairs.len() == nodes, "not enough free ports");
-    Ok(pairs)
 }

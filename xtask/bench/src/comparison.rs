@@ -7,7 +7,6 @@ mod warm_up;
 
 use crate::bench::{Bench, Side};
 use crate::cell::{Cell, CellResults};
-use crate::command_line::CommandLine;
 use crate::measure::{Aim, Measure, Quantity};
 use crate::report::figure;
 use anyhow::{Context, Result};
@@ -81,15 +80,15 @@ struct Shared {
 }
 
 impl Comparisons {
-    pub(crate) fn from_options(line: &mut CommandLine, quick: bool) -> Result<Self> {
-        let mut seconds = |name, default| {
-            line.number(name, if quick { 0 } else { default }).map(Duration::from_secs)
+    pub(crate) fn new(seconds: Option<u64>, warm_up: Option<u64>, quick: bool) -> Self {
+        let or = |given: Option<u64>, default| {
+            Duration::from_secs(given.unwrap_or(default * u64::from(!quick)))
         };
-        let cell_time = seconds("seconds", CELL_SECONDS)?;
-        let warm_up_allowance = seconds("warm-up", WARM_UP_SECONDS)?;
+        let (cell_time, warm_up_allowance) =
+            (or(seconds, CELL_SECONDS), or(warm_up, WARM_UP_SECONDS));
         let warm_up_left = warm_up_allowance.saturating_mul(FIRST_WARM_UP_ALLOWANCES);
         let shared = Mutex::new(Shared { warm_up_left, ..Shared::default() });
-        Ok(Self { cell_time, warm_up_allowance, shared })
+        Self { cell_time, warm_up_allowance, shared }
     }
 
     pub(crate) fn stop_clusters(&self) {

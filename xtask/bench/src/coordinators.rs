@@ -1,20 +1,19 @@
 //! Finds the coordinators of groups and transactional ids.
 
 use crate::cluster::Cluster;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
 use protocol::BrokerId;
 use protocol::api::find_coordinator::FindCoordinatorRequest;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use testkit::wait;
 
 /// The default of `offsets.topic.num.partitions` and `transaction.state.log.num.partitions`.
 pub(crate) const PARTITIONS: u16 = 50;
 
 /// The limit for a key to get a working coordinator.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 const FIND_VERSION: i16 = 4;
 
@@ -30,19 +29,15 @@ pub(crate) fn find<K: Ord + ToString + From<String>>(
         coordinator_keys: keys.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
+    let found = wait::poll(TIMEOUT, || {
         let response = cluster.connect()?.call(&request, FIND_VERSION)?;
         let found = response.coordinators.into_iter().map(|found| {
             let address = addresses.get(&found.node_id).filter(|_| found.error_code.is_none());
             Some((K::from(found.key), (found.node_id, *address?)))
         });
-        if let Some(found) = found.collect() {
-            return Ok(found);
-        }
-        ensure!(Instant::now() < deadline, "some keys have no coordinator");
-        thread::sleep(POLL_INTERVAL);
-    }
+        Ok(found.collect())
+    });
+    found?.context("some keys have no coordinator")
 }
 
 /// Whether an ASCII key maps to partition 0 of its internal topic, by Java's string hash as in

@@ -19,6 +19,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
+use testkit::wait;
 
 /// The most partitions in one request, so that a response does not wait for too many.
 const PARTITIONS_PER_REQUEST: usize = 10;
@@ -122,22 +123,15 @@ fn wait_for_leadership(
     cluster: &Cluster,
     load: &Load,
 ) -> Result<Vec<(BrokerId, SocketAddr, Vec<i32>)>> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
+    wait::retry("each partition is known to its leader", TIMEOUT, || {
         let mut nodes = Vec::new();
         for (id, address) in cluster.addresses() {
             nodes.push((id, address, load.led_by(id, &mut Connection::open(address)?)?));
         }
         let led: usize = nodes.iter().map(|(_, _, led)| led.len()).sum();
-        if led == load.partitions.len() {
-            return Ok(nodes);
-        }
-        ensure!(
-            Instant::now() < deadline,
-            "timed out with only {led} partitions known to their leaders"
-        );
-        thread::sleep(POLL_INTERVAL);
-    }
+        ensure!(led == load.partitions.len(), "only {led} are");
+        Ok(nodes)
+    })
 }
 
 /// The outcome of a steady load on one broker.

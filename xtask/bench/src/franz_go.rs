@@ -2,12 +2,12 @@
 
 use crate::comparison::meter::{Generator, Usage, metered};
 use crate::comparison::target::{Target, Topic};
-use crate::namespaces;
 use anyhow::{Context, Result, ensure};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
+use testkit::DIE_WITH_PARENT;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Load {
@@ -50,7 +50,8 @@ pub(crate) fn run(
     topic: &Topic,
     load: Load,
 ) -> Result<(u64, Usage)> {
-    let mut command = namespaces::guarded(program)?;
+    let mut command = Command::new(DIE_WITH_PARENT[0]);
+    command.args(&DIE_WITH_PARENT[1..]).arg(program);
     command.args(["-bootstrap", &target.address().to_string(), "-topic", topic.name.as_str()]);
     command.args(["-partitions", &topic.partitions.to_string()]).args(load.arguments().split(' '));
     let client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();

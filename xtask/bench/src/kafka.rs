@@ -1,10 +1,9 @@
 //! Apache Kafka's broker: its JVM options, and the settings in which it differs from Ottla.
 
-use crate::cluster::CLUSTER_ID;
-use crate::namespaces;
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use testkit::{Layout, Program};
 
 /// The options of `kafka-server-start.sh`.
 const JVM_OPTIONS: [&str; 8] = [
@@ -61,23 +60,12 @@ impl Kafka {
         Self { class_path }
     }
 
-    /// Writes a node's properties file beside `directory`, and formats the directory.
-    pub(crate) fn format(&self, directory: &Path, settings: &[String]) -> Result<()> {
+    pub(crate) fn layout(&self, directory: &Path, nodes: u16) -> Layout {
+        let jvm_options =
+            JVM_OPTIONS.into_iter().chain(MEASUREMENT_OPTIONS).map(str::to_owned).collect();
+        let program = Program::Kafka { class_path: self.class_path.clone(), jvm_options };
         let timeouts = TIMEOUTS.map(|key| format!("{key}={TIMEOUT_MS}"));
-        let lines = [settings, &SETTINGS.map(str::to_owned), &timeouts].concat();
-        let file = directory.with_extension("properties");
-        std::fs::write(&file, lines.join("\n")).context("writing Kafka's properties")?;
-        let mut command = self.tool("kafka.tools.StorageTool");
-        output(command.args(["format", "-t", CLUSTER_ID, "-c"]).arg(file))?;
-        Ok(())
-    }
-
-    /// The command of a node whose directory is formatted.
-    pub(crate) fn broker(&self, directory: &Path) -> Result<Command> {
-        let mut command = namespaces::guarded("java")?;
-        command.args(JVM_OPTIONS).args(MEASUREMENT_OPTIONS).args(["-cp", &self.class_path]);
-        command.arg("kafka.Kafka").arg(directory.with_extension("properties"));
-        Ok(command)
+        Layout::new(program, directory, nodes).with(SETTINGS).with(timeouts)
     }
 
     /// Names the versions of Kafka and of the JVM.

@@ -13,6 +13,7 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
+use testkit::wait;
 
 /// Kafka's default for `max.in.flight.requests.per.connection`.
 pub(crate) const DEPTH: usize = 5;
@@ -22,7 +23,6 @@ const LATENCY_MAX: Duration = Duration::from_secs(60);
 
 /// The limit for a node that has just started, or just become a leader, to serve a request.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_INTERVAL: Duration = Duration::from_micros(500);
 
 /// The amount of data acknowledged or read, and the time that it took.
 #[derive(Debug, Default, Clone, Copy)]
@@ -115,15 +115,8 @@ pub(crate) fn produce_once(connection: &mut Connection, request: &mut Prepared) 
 }
 
 /// Repeats `attempt` until it succeeds.
-pub(crate) fn retry(mut attempt: impl FnMut() -> Result<()>) -> Result<()> {
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    loop {
-        match attempt() {
-            Ok(()) => return Ok(()),
-            Err(error) if Instant::now() > deadline => return Err(error),
-            Err(_) => thread::sleep(RETRY_INTERVAL),
-        }
-    }
+pub(crate) fn retry(attempt: impl FnMut() -> Result<()>) -> Result<()> {
+    wait::retry("an attempt succeeds", RETRY_TIMEOUT, attempt)
 }
 
 fn saturate_connection(

@@ -7,7 +7,6 @@ mod cell;
 mod cells;
 mod chart;
 mod cluster;
-mod command_line;
 mod committers;
 mod comparison;
 mod connection;
@@ -35,80 +34,74 @@ mod topics;
 mod transactional_ids;
 mod usage;
 
-use anyhow::{Result, bail};
-use command_line::CommandLine;
+use anyhow::Result;
+use clap::Parser;
+use load::commands;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-const HELP: &str = "\
-bench COMMAND
-
-  run --ottla PROGRAM --dir DIR --results FILE [--rdkafka PROGRAM] [--sim PROGRAM] [--quick]
-      [--baseline PROGRAM] [--kafka CLASS_PATH] [--franz-go PROGRAM] [--seconds N] [--warm-up N]
-      [compare|growth|cluster|network|security] [WORD..]
-      runs the single-node cells or those of a group, and prints a table; with WORDs, runs only the
-      cells whose names contain one of them; the baseline is another build of ottla, for the groups
-      compare, growth and security; compare also runs on Kafka, whose warm-up may take --warm-up
-      seconds a cell; compare and growth measure each cell for --seconds
-  list
-      lists the cells
-  touch --dir DIR [--megabytes N]
-      pre-touches all free memory, or N MB of it; run it right before a load
-  stub --dir DIR [--partitions N] [--wrap-mib N] [--sync] [--copy-to HOST:PORT,..]
-      runs the stub broker, prints its port, and exits when stdin closes; with --copy-to, it
-      replicates acks=all batches to those stubs before it responds
-  produce --bootstrap HOST:PORT [--topic T] [--partitions N] [--record-bytes N] [--batch-bytes N]
-          [--batches-per-request N] [--compression CODEC] [--acks N] [--connections N] [--depth N]
-          [--megabytes N] [--replicas N] [--pid N]
-      creates the topic and produces at full speed; with --pid, also reports the broker's CPU time
-  paced --bootstrap HOST:PORT [--rate N] [--seconds N] and the options of produce
-      produces at a fixed request rate; latency is measured from each request's due time
-  fetch --bootstrap HOST:PORT [--topic T] [--partitions N] [--consumers N] [--pid N]
-      reads a topic from the first offset to the last
-";
-
-fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match dispatch(&arguments) {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("bench: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+/// Ottla's benchmarks, and their parts for profiling a node.
+#[derive(Debug, Parser)]
+#[command(args_override_self = true)]
+enum Command {
+    /// Run the single-node cells or those of a group, and print a table.
+    Run(bench::Options),
+    /// List the cells.
+    List,
+    /// Pre-touch memory. Run it right before a load.
+    Touch {
+        #[arg(long)]
+        dir: PathBuf,
+        /// With 0, all free memory.
+        #[arg(long, default_value_t = 0)]
+        megabytes: u64,
+    },
+    /// Run the stub broker, print its port, and exit when stdin closes.
+    Stub(stub::Flags),
+    /// Create the topic, and produce at full speed.
+    Produce(commands::Produce),
+    /// Produce at a fixed request rate. Latency is measured from each request's due time.
+    Paced(commands::Paced),
+    /// Read a topic from the first offset to the last.
+    Fetch(commands::Fetch),
 }
 
-fn dispatch(arguments: &[String]) -> Result<ExitCode> {
-    let Some((command, rest)) = arguments.split_first() else {
-        print!("{HELP}");
-        return Ok(ExitCode::FAILURE);
-    };
-    if command == server::GUARDED {
-        match server::guarded(rest)? {}
-    }
-    let line = CommandLine::parse(rest)?;
-    match command.as_str() {
-        "run" => return bench::run(line),
-        "list" => cells::list(),
-        "stub" => stub::run(line)?,
-        "touch" => touch(line)?,
-        "produce" => load::commands::produce(line)?,
-        "paced" => load::commands::paced(line)?,
-        "fetch" => load::commands::fetch(line)?,
-        "help" | "--help" | "-h" => print!("{HELP}"),
-        unknown => bail!("unknown command {unknown:?}; run `bench help` for the list"),
+fn main() -> ExitCode {
+    dispatch(Command::parse()).unwrap_or_else(|error| {
+        eprintln!("bench: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+fn dispatch(command: Command) -> Result<ExitCode> {
+    match command {
+        Command::Run(options) => return bench::run(options),
+        Command::List => cells::list(),
+        Command::Stub(flags) => stub::run(&flags)?,
+        Command::Produce(flags) => flags.run()?,
+        Command::Paced(flags) => flags.run()?,
+        Command::Fetch(flags) => flags.run()?,
+        Command::Touch { dir, megabytes } => {
+            let touched = match megabytes {
+                0 => control::touch_free_memory(&dir)?,
+                some => control::touch_memory(&dir, some * 1_000_000)?,
+            };
+            println!("{:.1} GB touched", touched as f64 / 1e9);
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn touch(mut line: CommandLine) -> Result<()> {
-    let directory = PathBuf::from(line.required("dir")?);
-    let megabytes: u64 = line.number("megabytes", 0)?;
-    line.finish()?;
-    let touched = match megabytes {
-        0 => control::touch_free_memory(&directory)?,
-        some => control::touch_memory(&directory, some * 1_000_000)?,
-    };
-    println!("{:.1} GB touched", touched as f64 / 1e9);
-    Ok(())
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_flags_and_words_may_be_mixed_but_must_be_known() {
+        let parses =
+            |line: &str| Command::try_parse_from(format!("bench {line}").split(' ')).is_ok();
+        assert!(parses("run cold --dir a --quick start --ottla b --results c"));
+        assert!(parses("paced --bootstrap 127.0.0.1:1 --acks -1 --compression lz4 --pid 7"));
+        assert!(!parses("stub --dir a --speed 9") && !parses("stub --dir") && !parses("list all"));
+    }
 }

@@ -8,12 +8,10 @@ mod unlimited;
 
 pub(crate) use unlimited::BRIDGE_ADDRESS;
 
-use crate::server::GUARDED;
 use anyhow::{Context, Result};
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::Command;
 use unlimited::{create_bridge, namespace_of, run};
 
@@ -34,7 +32,8 @@ pub(crate) fn isolate() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         unshare.arg("--map-root-user");
     }
-    unshare.arg("--net").arg(own_program()?).args(std::env::args_os().skip(1));
+    let program = std::env::current_exe().context("locating the bench executable")?;
+    unshare.arg("--net").arg(program).args(std::env::args_os().skip(1));
     Err(unshare.env(HOST_NAMESPACE, own).exec()).context("running unshare")
 }
 
@@ -59,21 +58,8 @@ impl Namespace {
         Ok(Self { address: inner.address, inner })
     }
 
-    /// A command that runs in this namespace, and ends with the benchmark.
-    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Result<Command> {
-        let mut command = self.inner.command(own_program()?);
-        command.arg(GUARDED).arg(program);
-        Ok(command)
+    /// The words that run a further command in this namespace.
+    pub(crate) fn wrapper(&self) -> Vec<OsString> {
+        self.inner.wrapper()
     }
-}
-
-/// A command that runs in the benchmark's own namespace, and ends with the benchmark.
-pub(crate) fn guarded(program: impl AsRef<OsStr>) -> Result<Command> {
-    let mut command = Command::new(own_program()?);
-    command.arg(GUARDED).arg(program);
-    Ok(command)
-}
-
-fn own_program() -> Result<PathBuf> {
-    std::env::current_exe().context("locating the bench executable")
 }

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
-use crate::coordinators::{POLL_INTERVAL, TIMEOUT, find, is_in_first_partition};
+use crate::coordinators::{TIMEOUT, find, is_in_first_partition};
 use anyhow::{Context, Result, ensure};
 use protocol::api::find_coordinator::KEY_GROUP;
 use protocol::api::offset_commit::{
@@ -12,8 +12,7 @@ use protocol::{BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, TopicName};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::thread;
-use std::time::Instant;
+use testkit::wait;
 
 /// The last OffsetCommit version that identifies topics by name.
 const COMMIT_VERSION: i16 = 9;
@@ -59,29 +58,22 @@ fn try_commit(
 /// Sends the commit, retrying on retriable errors. A newly elected coordinator may not have loaded
 /// its partition yet.
 pub(crate) fn send(connection: &mut Connection, request: &OffsetCommitRequest) -> Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let Some(code) = try_commit(connection, request)? else { return Ok(()) };
-        ensure!(code.is_retriable() && Instant::now() < deadline, "offset commit failed: {code}");
-        thread::sleep(POLL_INTERVAL);
-    }
+    wait::until("the commit is accepted", TIMEOUT, || {
+        let Some(code) = try_commit(connection, request)? else { return Ok(true) };
+        ensure!(code.is_retriable(), "offset commit failed: {code}");
+        Ok(false)
+    })
 }
 
 /// Tries the commit on every node until one accepts it.
 pub(crate) fn send_to_any_node(cluster: &Cluster, request: &OffsetCommitRequest) -> Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let accepted = cluster.addresses().into_iter().any(|(_, address)| {
-            let result = Connection::open(address)
-                .and_then(|mut connection| try_commit(&mut connection, request));
-            result.is_ok_and(|code| code.is_none())
-        });
-        if accepted {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "no node accepted the commit in time");
-        thread::sleep(POLL_INTERVAL);
-    }
+    let accepts = |(_, address)| {
+        let result = Connection::open(address).and_then(|mut it| try_commit(&mut it, request));
+        result.is_ok_and(|code| code.is_none())
+    };
+    wait::until("a node accepts the commit", TIMEOUT, || {
+        Ok(cluster.addresses().into_iter().any(accepts))
+    })
 }
 
 /// Generates `count` group ids.

@@ -2,7 +2,7 @@
 
 use crate::bench::TOPIC;
 use crate::connection::Connection;
-use crate::server::{Server, free_ports};
+use crate::server::Server;
 use crate::socket::Socket;
 use anyhow::{Context, Result, ensure};
 use protocol::Secret;
@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
+use testkit::{Node, Port};
 use tls::generate::Authority;
 
 pub(crate) const USER: &str = "bench";
@@ -50,7 +51,17 @@ pub(crate) struct SecuredNode {
 impl SecuredNode {
     /// Starts a node with new certificates and further `settings`, and creates the topic.
     pub(crate) fn start(program: &Path, directory: &Path, settings: &[&str]) -> Result<Self> {
-        let [port, controller, tls, mutual, rsa, sasl, sasl_tls] = free_ports()?;
+        let mut node = Node::single(program, directory, [""; 0])?;
+        let [port, controller] =
+            [node.bootstrap(), node.address(testkit::Listener::Controller)].map(|it| it.port());
+        let reserved = [
+            Port::reserve()?,
+            Port::reserve()?,
+            Port::reserve()?,
+            Port::reserve()?,
+            Port::reserve()?,
+        ];
+        let [tls, mutual, rsa, sasl, sasl_tls] = reserved.each_ref().map(|it| it.address().port());
         let authority = Authority::new("bench")?;
         let [key_store, rsa_store, trust_store] =
             ["pem", "rsa", "crt"].map(|kind| directory.with_extension(kind));
@@ -79,7 +90,7 @@ impl SecuredNode {
             "org.apache.kafka.common.security.plain.PlainLoginModule required \
              user_{USER}=\"{PASSWORD}\";"
         );
-        let mut all = vec![
+        node.properties.extend([
             format!("listeners={}", addresses.join(",")),
             format!("listener.security.protocol.map={}", protocols.join(",")),
             "ssl.keystore.type=PEM".to_owned(),
@@ -92,9 +103,9 @@ impl SecuredNode {
             "sasl.enabled.mechanisms=PLAIN".to_owned(),
             format!("listener.name.sasl.plain.sasl.jaas.config={jaas}"),
             format!("listener.name.sasl_tls.plain.sasl.jaas.config={jaas}"),
-        ];
-        all.extend(settings.iter().map(|&setting| setting.to_owned()));
-        let mut server = Server::ottla_at(program, directory, [port, controller], &all)?;
+        ]);
+        node.properties.extend(settings);
+        let mut server = Server::spawn(node)?;
         server.wait_until_ready(1)?;
 
         let [anonymous, identified] = client_configs(&authority, &trusted)?;
@@ -111,7 +122,7 @@ impl SecuredNode {
 
     /// Starts a node without any security setting, which an older build accepts too.
     pub(crate) fn plaintext_only(program: &Path, directory: &Path) -> Result<Self> {
-        Self::with_topic(Server::ottla(program, directory, &[])?)
+        Self::with_topic(Server::ottla(program, directory)?)
     }
 
     fn with_topic(server: Server) -> Result<Self> {

@@ -8,7 +8,6 @@ mod followers;
 mod partition;
 mod response_buffer;
 
-use crate::command_line::CommandLine;
 use crate::frame::Frames;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -29,7 +28,7 @@ use response_buffer::ResponseBuffer;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -62,17 +61,30 @@ pub(crate) struct Stub {
     port: u16,
 }
 
+#[derive(Debug, clap::Args)]
+pub(crate) struct Flags {
+    #[arg(long)]
+    dir: PathBuf,
+    #[arg(long, default_value_t = 6)]
+    partitions: usize,
+    #[arg(long, default_value_t = WRAP_MIB)]
+    wrap_mib: u64,
+    #[arg(long)]
+    sync: bool,
+    /// Replicate acks=all batches to these stubs before responding.
+    #[arg(long, value_name = "HOST:PORT,..", default_value = "")]
+    copy_to: String,
+}
+
 /// Serves until stdin closes, so that the stub never outlives its parent.
-pub(crate) fn run(mut line: CommandLine) -> Result<()> {
-    let directory = line.required("dir")?;
+pub(crate) fn run(flags: &Flags) -> Result<()> {
     let options = Options {
-        partitions: line.number("partitions", 6)?,
-        wrap_bytes: line.number("wrap-mib", WRAP_MIB)? * 1024 * 1024,
-        sync: line.flag("sync"),
-        copy_to: addresses(&line.optional("copy-to").unwrap_or_default())?,
+        partitions: flags.partitions,
+        wrap_bytes: flags.wrap_mib << 20,
+        sync: flags.sync,
+        copy_to: addresses(&flags.copy_to)?,
     };
-    line.finish()?;
-    let port = Stub::start(Path::new(&directory), &options)?;
+    let port = Stub::start(&flags.dir, &options)?;
     println!("{port}");
     let mut rest = Vec::new();
     std::io::stdin().read_to_end(&mut rest).context("waiting for stdin to close")?;

@@ -13,8 +13,8 @@ use protocol::api::metadata::{
 };
 use protocol::{BrokerId, ErrorCode, TopicName};
 use std::net::SocketAddr;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use testkit::wait;
 
 const METADATA_VERSION: i16 = 9;
 const CREATE_TOPICS_VERSION: i16 = 5;
@@ -24,8 +24,6 @@ const ELECT_LEADERS_VERSION: i16 = 1;
 
 /// The limit for a metadata change to become visible.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The interval between Metadata requests, each of which is real work for a large topic.
-const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// A topic's partition count and replication factor.
 #[derive(Debug, Clone, Copy)]
@@ -184,12 +182,9 @@ fn wait(
     layout: TopicLayout,
     predicate: impl Fn(&MetadataResponsePartition) -> bool + Copy,
 ) -> Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
-    while !is_ready(&metadata(connection, topics)?, layout.partitions, predicate) {
-        ensure!(Instant::now() < deadline, "timed out after {TIMEOUT:?}");
-        thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
+    wait::until("the partitions are ready", TIMEOUT, || {
+        Ok(is_ready(&metadata(connection, topics)?, layout.partitions, predicate))
+    })
 }
 
 fn is_ready(

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
-use crate::coordinators::{self, POLL_INTERVAL, TIMEOUT, is_in_first_partition};
+use crate::coordinators::{self, TIMEOUT, is_in_first_partition};
 use crate::load::join;
 use anyhow::{Result, ensure};
 use protocol::api::find_coordinator::KEY_TRANSACTION;
@@ -10,9 +10,11 @@ use protocol::api::init_producer_id::{InitProducerIdRequest, InitProducerIdRespo
 use protocol::{BrokerId, ProducerEpoch, ProducerId};
 use std::net::SocketAddr;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use testkit::wait;
 
 const INIT_VERSION: i16 = 4;
+const RETRY_BACKOFF: Duration = Duration::from_millis(2);
 
 /// A broker starts the requests of a connection one at a time, so it takes many connections for
 /// the coordinator to write large batches.
@@ -68,7 +70,7 @@ fn create_share(mut connection: Connection, numbers: &[usize]) -> Result<()> {
                 break;
             }
             pending = refused;
-            thread::sleep(POLL_INTERVAL);
+            thread::sleep(RETRY_BACKOFF);
         }
     }
     Ok(())
@@ -81,8 +83,7 @@ pub(crate) fn init_on_any_node(
     id: &str,
 ) -> Result<(BrokerId, ProducerId, ProducerEpoch)> {
     let request = init(id.to_owned());
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
+    wait::retry("a node accepts InitProducerId", TIMEOUT, || {
         for (node, address) in cluster.addresses() {
             let response = Connection::open(address)
                 .and_then(|mut connection| connection.call(&request, INIT_VERSION));
@@ -93,9 +94,8 @@ pub(crate) fn init_on_any_node(
                 return Ok((node, producer_id, producer_epoch));
             }
         }
-        ensure!(Instant::now() < deadline, "no node accepted InitProducerId in time");
-        thread::sleep(POLL_INTERVAL);
-    }
+        anyhow::bail!("all have refused it")
+    })
 }
 
 fn init(id: String) -> InitProducerIdRequest {

@@ -1,7 +1,7 @@
 """Real clients and Kafka's tools against a cluster whose every listener is secured.
 
 OTTLA names the binary, KAFKA_CLASS_PATH has Kafka's tools, and CLIENTS is a JSON object with the
-command line of each client's program. Arguments select the clients whose names contain one of them.
+command line of each client's program. A second run, with --after-kill, follows a kill of all nodes.
 
 A program produces the words of VALUES to TOPIC, reads them as a member of GROUP, commits, and then
 produces to FORBIDDEN. It prints `consumed VALUE` for each record, and `refused` if the last write
@@ -13,16 +13,14 @@ password or token in SECRET (or SECRET_FILE).
 import json
 import os
 import sys
-import tempfile
 import time
 import traceback
 from collections.abc import Callable
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from cluster_checks import CHECKS
-from containers.checks import output_of, print_log_tails
+from cluster_checks import CHECKS, CHECKS_AFTER_A_KILL_OF_ALL_NODES
+from containers.checks import output_of
 from secure_cluster import FORBIDDEN, MECHANISMS, SecureCluster, password
 from stores import STORE_PASSWORD
 
@@ -83,31 +81,25 @@ def passes(name: str, check: Callable[[], None]) -> bool:
     return True
 
 
-def check_all(cluster: SecureCluster) -> list[str]:
-    """Returns the names of the checks that failed."""
+def client_checks(cluster: SecureCluster) -> dict[str, Callable[[], None]]:
     cluster.create_topic(FORBIDDEN)
     checks: dict[str, Callable[[], None]] = {}
     for client in CLIENTS:
-        if sys.argv[1:] and not any(word in client for word in sys.argv[1:]):
-            continue
         prepare_client(cluster, client)
         for mechanism in [MUTUAL_TLS, *MECHANISMS]:
             if (client, mechanism) not in UNSUPPORTED:
                 name = f"{client} with {mechanism or 'mutual TLS'}"
                 checks[name] = partial(client_works, cluster, client, mechanism)
-    for check in CHECKS:
-        checks[check.__name__] = partial(check, cluster)
-    return [name for name, check in checks.items() if not passes(name, check)]
+    return checks
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as directory, ExitStack() as cleanup:
-        try:
-            failed = check_all(SecureCluster(Path(directory), cleanup, list(CLIENTS)))
-            assert not failed, f"failed: {', '.join(failed)}"
-        except Exception:
-            print_log_tails(Path(directory))
-            raise
+    cluster, is_after_kill = SecureCluster(), sys.argv[1:] == ["--after-kill"]
+    checks = {} if is_after_kill else client_checks(cluster)
+    for check in CHECKS_AFTER_A_KILL_OF_ALL_NODES if is_after_kill else CHECKS:
+        checks[check.__name__] = partial(check, cluster)
+    failed = [name for name, check in checks.items() if not passes(name, check)]
+    sys.exit(f"failed: {', '.join(failed)}" if failed else 0)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,12 @@
-"""Keys, certificates and stores as Kafka's guides create them, with keytool and openssl."""
+"""Keys, certificates and stores as Kafka's guides create them, with keytool and openssl.
+
+As a program, it creates those of the three nodes in the directory that its argument names.
+"""
 
 import base64
 import json
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -20,8 +24,10 @@ class Stores:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        directory.mkdir()
-        (directory / "extensions").write_text(EXTENSIONS)
+
+    def create_authorities(self) -> None:
+        self.directory.mkdir()
+        (self.directory / "extensions").write_text(EXTENSIONS)
         self.run(f"openssl req -x509 {EC_KEY} -nodes -subj /CN=ca -keyout ca.key -out ca.crt")
         for store, kind in [("trust.jks", "JKS"), ("trust.p12", "PKCS12")]:
             self.keytool(f"-importcert -alias ca -file ca.crt -storetype {kind}", store)
@@ -29,7 +35,7 @@ class Stores:
         modulus = self.run("openssl rsa -in issuer.key -noout -modulus").decode().split("=")[1]
         key = {"kty": "RSA", "kid": "first", "use": "sig", "alg": "RS256", "e": "AQAB"}
         key["n"] = base64url(bytes.fromhex(modulus))
-        (directory / "jwks.json").write_text(json.dumps({"keys": [key]}))
+        (self.directory / "jwks.json").write_text(json.dumps({"keys": [key]}))
 
     def __getitem__(self, file: str) -> str:
         return str(self.directory / file)
@@ -80,3 +86,11 @@ class Stores:
 
 def base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+if __name__ == "__main__":
+    stores = Stores(Path(sys.argv[1]))
+    stores.create_authorities()
+    stores.with_keytool("node-1", "node-1.jks", "JKS", KEY_PASSWORD)
+    stores.with_keytool("node-2", "node-2.p12", "PKCS12", STORE_PASSWORD)
+    stores.with_openssl("node-3")

@@ -2,7 +2,7 @@
 //!
 //! A compile error here means that a change breaks the released API. Restore the item, or keep its
 //! old name as a `#[deprecated]` alias. `cargo xtask test "released API"` runs the check, and
-//! `cargo xtask api-snapshot` regenerates the code in `generated/` after a release.
+//! `cargo xtask api-snapshot` adds a directory to `generated/` after a release.
 //!
 //! The generated code
 //!
@@ -35,13 +35,25 @@ macro_rules! fields {
     )*};
 }
 
-#[cfg(not(madsim))]
-include!("generated/broker.rs");
-#[cfg(not(madsim))]
-include!("generated/client.rs");
-#[cfg(not(madsim))]
-include!("generated/jepsen.rs");
-#[cfg(not(madsim))]
-include!("generated/protocol.rs");
-#[cfg(madsim)]
-include!("generated/sim.rs");
+/// Includes the generated code of one release.
+macro_rules! release {
+    ($name:ident, $commit:literal) => {
+        mod $name {
+            use super::any;
+
+            #[cfg(not(madsim))]
+            include!(concat!("generated/", $commit, "/broker.rs"));
+            #[cfg(not(madsim))]
+            include!(concat!("generated/", $commit, "/client.rs"));
+            #[cfg(not(madsim))]
+            include!(concat!("generated/", $commit, "/jepsen.rs"));
+            #[cfg(not(madsim))]
+            include!(concat!("generated/", $commit, "/protocol.rs"));
+            #[cfg(madsim)]
+            include!(concat!("generated/", $commit, "/sim.rs"));
+        }
+    };
+}
+
+release!(commit_69bfdfb, "69bfdfb");
+release!(version_0_1_0, "1e89685");

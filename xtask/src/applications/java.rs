@@ -1,11 +1,11 @@
-//! Compiles the Java programs, and runs them as child processes.
+//! Compiles the Java programs, and builds their command lines.
 
 use crate::maven::{self, FAST_START_OPTIONS, LINT_OPTIONS};
 use crate::step::StepContext;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::fs::File;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 
 /// Spark refuses to start with less than 450 MiB.
 const HEAP_MAX: &str = "-Xmx512m";
@@ -46,27 +46,6 @@ impl Java {
         command.arg("-Dorg.slf4j.simpleLogger.showDateTime=true");
         command.arg("-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS");
         command
-    }
-}
-
-/// A running JVM, killed when it is dropped.
-#[derive(Debug)]
-pub(super) struct Jvm(pub(super) Child);
-
-impl Jvm {
-    /// Sends the signal with this name.
-    pub(super) fn signal(&self, name: &str) -> Result<()> {
-        let status = Command::new("kill").args(["-s", name, &self.0.id().to_string()]).status();
-        ensure!(status.context("running kill")?.success(), "cannot send SIG{name} to the JVM");
-        Ok(())
-    }
-}
-
-impl Drop for Jvm {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

@@ -1,18 +1,17 @@
 //! A running application with its cluster and its probe: the faults, and the waits between them.
 
 use super::application::Application;
-use super::java::{Java, Jvm, open_log};
+use super::java::{Java, open_log};
 use super::probe::{OpenTransaction, Probe, Progress};
 use super::{INPUT_TOPIC, OUTPUT_TOPIC, PARTITIONS, output};
-use crate::cluster::{self, Cluster, NODES, Nodes};
-use crate::node::FAST_GROUP_SETTINGS;
+use crate::cluster::{FAST_GROUP_SETTINGS, NODES};
 use crate::step_log::StepLog;
 use anyhow::{Context, Result, bail, ensure};
-use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use testkit::{Cluster, Layout, Process, Signal, wait};
 
 /// Small internal topics start and fail over quickly.
 const SETTINGS: [&str; 3] = [
@@ -25,7 +24,9 @@ const SETTINGS: [&str; 3] = [
 const RECORDS_PER_PHASE: u64 = 100;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a killed node stays down.
+const DOWN_TIME: Duration = Duration::from_secs(1);
 
 const SIGKILL: i32 = 9;
 
@@ -34,13 +35,14 @@ pub(super) struct Pipeline<'a> {
     application: Application,
     java: Java,
     // The clients are dropped before the cluster.
-    jvm: Jvm,
+    jvm: Process,
     probe: Probe,
     cluster: Cluster,
-    nodes: Nodes,
     directory: &'a Path,
     log: &'a mut StepLog,
     started_at: Instant,
+    /// The time of the last kill.
+    killed_at: Instant,
     /// One entry for each kill.
     killed_nodes: Vec<u16>,
     application_kills: u32,
@@ -57,27 +59,24 @@ impl<'a> Pipeline<'a> {
         log: &'a mut StepLog,
     ) -> Result<Self> {
         let started_at = Instant::now();
-        if directory.exists() {
-            fs::remove_dir_all(directory).context("removing the previous run")?;
+        testkit::recreate_dir(directory)?;
+        let layout = Layout::new(ottla, &directory.join("cluster"), NODES);
+        let cluster = Cluster::launch(layout.with(FAST_GROUP_SETTINGS).with(SETTINGS))?;
+        for topic in [INPUT_TOPIC, OUTPUT_TOPIC] {
+            cluster.cli().run(&format!("topic create {topic} --partitions {PARTITIONS}"))?;
         }
-        let port = cluster::free_ports()?;
-        let settings = [&FAST_GROUP_SETTINGS[..], &SETTINGS].concat();
-        let cluster = Cluster::start(port, ottla, directory.join("cluster"), &settings)?;
-        let nodes = Nodes::new(ottla, port, cluster.pid(), OUTPUT_TOPIC);
-        nodes.create_topic(INPUT_TOPIC, PARTITIONS)?;
-        nodes.create_topic(OUTPUT_TOPIC, PARTITIONS)?;
-        let probe = Probe::start(probe_java, nodes.bootstrap(), directory)?;
-        let jvm = spawn(application.command(&java, nodes.bootstrap(), directory), directory)?;
+        let probe = Probe::start(probe_java, &cluster.bootstrap(), directory)?;
+        let jvm = spawn(application.command(&java, &cluster.bootstrap(), directory), directory)?;
         Ok(Self {
             application,
             java,
             jvm,
             probe,
             cluster,
-            nodes,
             directory,
             log,
             started_at,
+            killed_at: started_at,
             killed_nodes: Vec::new(),
             application_kills: 0,
         })
@@ -96,17 +95,17 @@ impl<'a> Pipeline<'a> {
         (1..=NODES).filter(|node| !self.killed_nodes.contains(node)).collect()
     }
 
-    /// Kills a node with SIGKILL. `ottla dev` restarts it.
+    /// Kills a node with SIGKILL. The next wait restarts it.
     pub(super) fn kill_node(&mut self, node: u16) -> Result<()> {
-        ensure!(self.nodes.kill(node)?, "node {node} was not running");
+        ensure!(self.cluster.kill(&[node])? == 1, "node {node} was not running");
+        self.killed_at = Instant::now();
         self.killed_nodes.push(node);
         self.note(&format!("killed node {node}"))
     }
 
     /// Kills the application with SIGKILL and starts it again, from `checkpoint` if there is one.
     pub(super) fn kill_and_restart_application(&mut self, checkpoint: Option<&Path>) -> Result<()> {
-        self.jvm.0.kill().context("killing the application")?;
-        let status = self.jvm.0.wait().context("waiting for the killed application")?;
+        let status = self.jvm.kill()?;
         ensure!(status.signal() == Some(SIGKILL), "the application had exited with {status}");
         self.application_kills += 1;
         self.note("killed the application")?;
@@ -117,7 +116,7 @@ impl<'a> Pipeline<'a> {
     /// is still open at the next fault.
     pub(super) fn suspend_in_transaction(&mut self) -> Result<OpenTransaction> {
         let transaction = self.wait_for("an open transaction", |pipeline| {
-            pipeline.jvm.signal("STOP")?;
+            pipeline.jvm.signal(Signal::STOP)?;
             let transaction = pipeline.probe.open_transactions()?.pop();
             if transaction.is_none() {
                 pipeline.resume()?;
@@ -128,8 +127,8 @@ impl<'a> Pipeline<'a> {
         Ok(transaction)
     }
 
-    pub(super) fn resume(&self) -> Result<()> {
-        self.jvm.signal("CONT")
+    pub(super) fn resume(&mut self) -> Result<()> {
+        self.jvm.signal(Signal::CONT)
     }
 
     /// Waits until at least `count` transactions are open, and returns one of them.
@@ -155,7 +154,10 @@ impl<'a> Pipeline<'a> {
     /// Waits until the application makes progress, and the killed node is back in the ISR.
     pub(super) fn await_recovery(&mut self) -> Result<()> {
         self.await_progress()?;
-        self.wait_for("full ISRs", |pipeline| Ok(pipeline.nodes.are_healthy().then_some(())))
+        self.wait_for("full ISRs", |pipeline| {
+            let is_up = pipeline.cluster.nodes().all(|node| node.pid().is_some());
+            Ok(pipeline.cluster.check_health().ok().filter(|()| is_up))
+        })
     }
 
     /// The number of aborted records in the output, once the open transactions have ended.
@@ -174,12 +176,7 @@ impl<'a> Pipeline<'a> {
             .context("the output that was read during the faults differs from the input")?;
         self.note("the output equals the input")?;
 
-        // `ottla dev` would also restart a node that crashed.
-        let cluster_log = fs::read_to_string(self.cluster.log()).context("reading cluster.log")?;
-        let exits = cluster_log.lines().filter(|line| is_node_exit(line)).count();
         let kills = self.killed_nodes.len();
-        ensure!(exits == kills, "nodes exited {exits} times, and were killed {kills} times");
-
         drop((self.jvm, self.probe));
         self.cluster.stop()?;
         Ok(format!(
@@ -194,13 +191,13 @@ impl<'a> Pipeline<'a> {
         what: &str,
         mut condition: impl FnMut(&mut Self) -> Result<Option<T>>,
     ) -> Result<T> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while Instant::now() < deadline {
+        let value = wait::poll(WAIT_TIMEOUT, || {
+            self.keep_nodes_running()?;
             self.keep_application_running()?;
-            if let Some(value) = condition(self)? {
-                return Ok(value);
-            }
-            std::thread::sleep(POLL_INTERVAL);
+            condition(self)
+        })?;
+        if let Some(value) = value {
+            return Ok(value);
         }
         let Progress { produced, committed } = self.probe.progress()?;
         bail!(
@@ -212,8 +209,18 @@ impl<'a> Pipeline<'a> {
         self.wait_for(what, |pipeline| Ok(holds(pipeline.probe.progress()?).then_some(())))
     }
 
+    /// Restarts a killed node once it has been down long enough. Fails if a node has crashed.
+    fn keep_nodes_running(&mut self) -> Result<()> {
+        let is_due = self.killed_at.elapsed() >= DOWN_TIME;
+        self.cluster.nodes_mut().try_for_each(|node| match node.pid() {
+            Some(_) => node.ensure_running(),
+            None if is_due => node.spawn(),
+            None => Ok(()),
+        })
+    }
+
     fn keep_application_running(&mut self) -> Result<()> {
-        match self.jvm.0.try_wait().context("polling the application")? {
+        match self.jvm.poll()? {
             None => Ok(()),
             Some(status) if status.success() && self.application.exits_when_caught_up() => {
                 self.restart_application(None)
@@ -224,7 +231,7 @@ impl<'a> Pipeline<'a> {
 
     fn restart_application(&mut self, checkpoint: Option<&Path>) -> Result<()> {
         let mut command =
-            self.application.command(&self.java, self.nodes.bootstrap(), self.directory);
+            self.application.command(&self.java, &self.cluster.bootstrap(), self.directory);
         command.args(checkpoint);
         self.jvm = spawn(command, self.directory)?;
         Ok(())
@@ -242,13 +249,8 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn spawn(mut command: Command, directory: &Path) -> Result<Jvm> {
+fn spawn(mut command: Command, directory: &Path) -> Result<Process> {
     let log = open_log(&directory.join("application.log"))?;
     command.stdin(Stdio::null()).stdout(log.try_clone().context("sharing the log")?).stderr(log);
-    command.spawn().map(Jvm).context("starting the application")
-}
-
-/// Whether this is the line that `ottla dev` prints when a node has exited.
-fn is_node_exit(line: &str) -> bool {
-    line.contains(" exited: ") && line.ends_with("; restarting it")
+    Process::spawn(&mut command)
 }

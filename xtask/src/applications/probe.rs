@@ -1,6 +1,6 @@
 //! Drives `Probe.java`, which writes the input and observes the output with Kafka's Java client.
 
-use super::java::{Java, Jvm, open_log};
+use super::java::{Java, open_log};
 use super::output::Record;
 use super::{INPUT_TOPIC, KEYS, OUTPUT_TOPIC, PARTITIONS};
 use anyhow::{Context, Result, ensure};
@@ -16,7 +16,7 @@ pub(super) const LIBRARIES: &str = "kafka";
 pub(super) struct Probe {
     commands: ChildStdin,
     responses: BufReader<ChildStdout>,
-    _jvm: Jvm,
+    _jvm: testkit::Process,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -51,9 +51,8 @@ impl Probe {
         command.args([PARTITIONS.to_string(), KEYS.to_string()]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         command.stderr(open_log(&directory.join("probe.log"))?);
-        let mut jvm = Jvm(command.spawn().context("starting the probe")?);
-        let commands = jvm.0.stdin.take().context("the probe has no stdin")?;
-        let responses = BufReader::new(jvm.0.stdout.take().context("the probe has no stdout")?);
+        let mut jvm = testkit::Process::spawn(&mut command)?;
+        let (commands, responses) = (jvm.stdin(), BufReader::new(jvm.stdout()));
         Ok(Self { commands, responses, _jvm: jvm })
     }
 

@@ -2,14 +2,13 @@
 //! `kafka-groups.sh`, and has the Java client and librdkafka push their metrics to it.
 
 use super::{CLIENT_TIMEOUT, clients_python, with_cluster};
-use crate::cluster::{Cluster, METRICS_PORT_OFFSET, NODES};
+use crate::cluster::http_get;
 use crate::kafka::Kafka;
 use crate::python;
 use crate::step::{Outcome, StepContext};
 use crate::step_log::StepLog;
-use anyhow::{Context, Result, ensure};
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use anyhow::{Result, ensure};
+use testkit::{Cluster, Listener};
 
 const CONFIGS: &str = "ConfigCommand";
 const CLIENT_METRICS: &str = "ClientMetricsCommand";
@@ -31,7 +30,7 @@ pub(crate) fn admin_tools(context: &mut StepContext<'_>) -> Result<Outcome> {
     };
     with_cluster(context, "admin-tools", &[], |context, cluster| {
         let mut librdkafka = python::program(&python, &context.project.clients(), "telemetry.py");
-        let bootstrap = format!("127.0.0.1:{}", cluster.port_of(1));
+        let bootstrap = cluster.node(1).bootstrap().to_string();
         librdkafka.arg(&bootstrap);
         let mut tools = Tools { kafka: &kafka, log: &mut context.log, bootstrap };
         topics_and_brokers(&mut tools)?;
@@ -107,14 +106,8 @@ fn features(tools: &mut Tools<'_>) -> Result<()> {
 
 /// A client pushes to any one broker, which keeps its last push for a minute.
 fn check_pushed_metrics(cluster: &Cluster) -> Result<()> {
-    let mut pages = String::new();
-    for node in 1..=NODES {
-        let port = cluster.port_of(node) + METRICS_PORT_OFFSET;
-        let mut stream = TcpStream::connect(("127.0.0.1", port)).context("the admin port")?;
-        stream.set_read_timeout(Some(CLIENT_TIMEOUT))?;
-        stream.write_all(b"GET /metrics/clients HTTP/1.0\r\n\r\n")?;
-        stream.read_to_string(&mut pages).context("reading the clients' metrics")?;
-    }
+    let page = |node: &testkit::Node| http_get(node.address(Listener::Admin), "/metrics/clients");
+    let pages = cluster.nodes().map(page).collect::<Result<String>>()?;
     for sample in [
         r#"kafka_client_producer_record_send_total{client_id="pushes-java""#,
         r#"kafka_client_producer_connection_creation_total{client_id="pushes-librdkafka""#,

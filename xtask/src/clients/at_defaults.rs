@@ -4,19 +4,19 @@
 //! with the client's other checks, on a separate cluster.
 
 use super::{CLIENT_TIMEOUT, clusters_directory, ottla, pass_cluster};
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, NODES};
 use crate::step::StepContext;
-use crate::step_log::finish;
 use anyhow::{Context, Result};
-use std::process::{Child, Command};
+use std::path::PathBuf;
+use std::process::Command;
+use testkit::Process;
 
 pub(super) struct AtDefaults {
     /// Declared first, so that it is dropped before the cluster, also after a failure.
-    checks: Checks,
-    cluster: Cluster,
+    checks: Process,
+    cluster: ottla_fixture::Cluster,
+    directory: PathBuf,
 }
-
-struct Checks(Child);
 
 impl AtDefaults {
     pub(super) fn start(
@@ -25,29 +25,17 @@ impl AtDefaults {
         program: impl Fn() -> Command,
         adapter: &[&str],
     ) -> Result<Self> {
-        let binary = ottla(context)?;
-        let data = clusters_directory(context).join(format!("{name}-at-defaults"));
-        let cluster = Cluster::start(cluster::free_ports()?, &binary, data, &[])?;
+        let directory = clusters_directory(context).join(format!("{name}-at-defaults"));
+        let cluster = cluster::dev_cluster(&ottla(context)?, &directory, NODES, &[])?;
         let mut program = program();
         program.env("AT_DEFAULTS", "");
         pass_cluster(&cluster, &mut program);
-        let checks = Checks(context.log.start(program.args(adapter))?);
-        Ok(Self { checks, cluster })
+        Ok(Self { checks: context.log.start(program.args(adapter))?, cluster, directory })
     }
 
     pub(super) fn finish(mut self) -> Result<()> {
-        let log = self.cluster.log();
-        let result = finish(&mut self.checks.0, "the group checks", CLIENT_TIMEOUT);
-        result.and_then(|()| self.cluster.stop()).with_context(|| {
-            format!("group checks with default settings; the cluster's log is {}", log.display())
-        })
-    }
-}
-
-impl Drop for Checks {
-    fn drop(&mut self) {
-        // The process may have exited already. Group members exit when their stdin closes.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let result = self.checks.finish(CLIENT_TIMEOUT).and_then(|()| Ok(self.cluster.close()?));
+        let directory = self.directory.display();
+        result.with_context(|| format!("group checks with default settings: see {directory}"))
     }
 }

@@ -1,10 +1,10 @@
 //! Changes the log levels of a cluster's nodes with Kafka's `kafka-configs.sh`.
 
 use super::with_cluster;
-use crate::cluster::CONTROLLER_PORT_OFFSET;
 use crate::kafka::Kafka;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Result, ensure};
+use testkit::Listener;
 
 const TOOL: &str = "org.apache.kafka.tools.ConfigCommand";
 
@@ -14,10 +14,9 @@ pub(crate) fn broker_loggers(context: &mut StepContext<'_>) -> Result<Outcome> {
         Err(error) => return Outcome::skip_if_missing(error),
     };
     with_cluster(context, "broker-loggers", &[], |context, cluster| {
-        let port = cluster.port_of(1);
-        let broker = format!("--bootstrap-server 127.0.0.1:{port}");
+        let broker = format!("--bootstrap-server {}", cluster.node(1).bootstrap());
         let controller =
-            format!("--bootstrap-controller 127.0.0.1:{}", port + CONTROLLER_PORT_OFFSET);
+            format!("--bootstrap-controller {}", cluster.node(1).address(Listener::Controller));
         let mut run = |bootstrap: &str, node: u16, action: &str| {
             let line =
                 format!("{bootstrap} --entity-type broker-loggers --entity-name {node} {action}");
@@ -40,11 +39,13 @@ pub(crate) fn broker_loggers(context: &mut StepContext<'_>) -> Result<Outcome> {
         }
         shows(run(&broker, 2, "--describe")?, &["broker.network=DEBUG", "client=INFO"])?;
 
-        let log = std::fs::read_to_string(cluster.log())?;
-        let debug_lines = || log.lines().filter(|line| line.contains(" DEBUG "));
-        let is_wanted = |line: &str| line.starts_with("node 2") && line.contains("broker::network");
-        ensure!(debug_lines().count() > 0, "node 2 wrote no line at DEBUG");
-        ensure!(debug_lines().all(is_wanted), "another node or logger wrote a line at DEBUG");
+        for node in cluster.nodes() {
+            let log = node.log();
+            let lines = Vec::from_iter(log.lines().filter(|line| line.contains(" DEBUG ")));
+            ensure!(lines.is_empty() == (node.id != 2), "only node 2 must write lines at DEBUG");
+            let is_wanted = |line: &&str| line.contains("broker::network");
+            ensure!(lines.iter().all(is_wanted), "another logger wrote a line at DEBUG");
+        }
         Ok(())
     })?;
     Ok(Outcome::Passed(String::new()))

@@ -3,26 +3,25 @@
 
 use super::{ottla, with_cluster, with_node};
 use crate::step::{Outcome, StepContext};
-use anyhow::{Context, Result, bail, ensure};
-use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use anyhow::{Result, ensure};
+use std::time::Duration;
+use testkit::{Cli, Process};
+
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 
 const TOPIC: &str = "first-steps";
 const PIPED: &str = "piped";
 
 pub(crate) fn cli_commands(context: &mut StepContext<'_>) -> Result<Outcome> {
     let binary = ottla(context)?;
-    with_node(context, "ottla", |_, node| first_steps(&binary, &node.bootstrap()))?;
-    with_cluster(context, "ottla", &[], |_, cluster| first_steps(&binary, &cluster.bootstraps()))?;
+    with_node(context, "ottla", |_, node| first_steps(&Cli::new(&binary, node.bootstrap())))?;
+    with_cluster(context, "ottla", &[], |_, cluster| first_steps(&cluster.cli()))?;
     Ok(Outcome::Passed(String::new()))
 }
 
-fn first_steps(binary: &Path, bootstrap: &str) -> Result<()> {
+fn first_steps(cli: &Cli) -> Result<()> {
     let run = |arguments: &[&str], input: &str| {
-        let mut command = Command::new(binary);
-        command.args(arguments).args(["--bootstrap", bootstrap]);
-        output_of(command, input).with_context(|| format!("ottla {}", arguments.join(" ")))
+        Process::run(cli.command("").args(arguments), input.as_bytes(), COMMAND_TIMEOUT)
     };
     let set = ["--config", "retention.ms=60000"];
     run(&[&["topic", "create", TOPIC, "--partitions", "1"][..], &set].concat(), "")?;
@@ -69,22 +68,4 @@ fn check_round_trip(run: &impl Fn(&[&str], &str) -> Result<String>) -> Result<()
                 \"key\":\"c\",\"value\":\"three\",\
                 \"headers\":[{\"key\":\"source\",\"value\":\"own\"}]}\n";
     consume(&["--offset", "2", "-n", "1", "-o", "json"], json)
-}
-
-fn output_of(mut command: Command, input: &str) -> Result<String> {
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .context("starting ottla")?;
-    // The input fits into the pipe's buffer. Closing the pipe ends the input.
-    let mut stdin = child.stdin.take().context("ottla has no stdin")?;
-    stdin.write_all(input.as_bytes()).context("writing to ottla's stdin")?;
-    drop(stdin);
-    let done = child.wait_with_output().context("waiting for ottla")?;
-    if !done.status.success() {
-        bail!("{}: {}", done.status, String::from_utf8_lossy(&done.stderr).trim_end());
-    }
-    String::from_utf8(done.stdout).context("ottla's output is not UTF-8")
 }

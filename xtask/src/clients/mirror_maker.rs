@@ -2,18 +2,18 @@
 //! `docs/mirrormaker.md`.
 
 use super::{ottla, with_cluster};
-use crate::kafka::{Kafka, KafkaCluster};
+use crate::kafka::Kafka;
 use crate::maven::{self, FAST_START_OPTIONS};
 use crate::step::{Outcome, StepContext};
-use crate::step_log::wait;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use testkit::{Cli, Cluster, Process, Signal, wait};
 
 /// How long MirrorMaker may take to copy a change, including its own start.
 const COPY_TIMEOUT: Duration = Duration::from_secs(240);
@@ -29,13 +29,12 @@ pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
     let class_path = maven::class_path(context, &pom, &directory.join("jars"))?;
     let page = std::fs::read_to_string(context.project.root.join("docs/mirrormaker.md"))?;
     let binary = ottla(context)?;
-    let source = KafkaCluster::start(&kafka, &mut context.log, &directory.join("source"), 1, &[])?;
-    let commands =
-        |bootstrap| Commands { binary: binary.clone(), bootstrap, input: directory.join("input") };
+    let source = Cluster::launch(kafka.layout(&directory.join("source"), 1))?;
     let mut summary = String::new();
     with_cluster(context, "mirror-maker", &[], |_, cluster| {
-        let (source, target) = (commands(source.bootstrap()), commands(cluster.bootstraps()));
-        let properties = properties(&page, &source.bootstrap, &target.bootstrap)?;
+        let (source, target) =
+            (Commands(Cli::new(&binary, source.bootstrap())), Commands(cluster.cli()));
+        let properties = properties(&page, &source.0.bootstrap, &target.0.bootstrap)?;
         let start = || MirrorMaker::start(&class_path, &directory, &properties);
         summary = migrate(&source, &target, start)
             .with_context(|| format!("MirrorMaker's log is in {}", directory.display()))?;
@@ -125,31 +124,15 @@ fn has_same_records(source: &Commands, target: &Commands, topic: &str) -> Result
 }
 
 /// The `ottla` client commands, against either cluster.
-struct Commands {
-    binary: PathBuf,
-    bootstrap: String,
-    /// The file from which `produce` reads.
-    input: PathBuf,
-}
+struct Commands(Cli);
 
 impl Commands {
     fn run(&self, line: &str) -> Result<String> {
-        self.run_with(line, Stdio::null())
-    }
-
-    fn run_with(&self, line: &str, input: Stdio) -> Result<String> {
-        let mut command = Command::new(&self.binary);
-        command.args(line.split(' ')).args(["--bootstrap", &self.bootstrap, "--timeout", "60"]);
-        let output = command.stdin(input).output().context("running ottla")?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "ottla {line}, at {}: {errors}", self.bootstrap);
-        Ok(String::from_utf8(output.stdout)?)
+        self.0.run(&format!("{line} --timeout 60"))
     }
 
     fn produce(&self, arguments: &str, lines: &str) -> Result<()> {
-        std::fs::write(&self.input, lines).context("writing the input")?;
-        let input = File::open(&self.input).context("opening the input")?;
-        self.run_with(&format!("produce {arguments} -K :"), input.into()).map(drop)
+        self.0.run_with_input(&format!("produce {arguments} -K : --timeout 60"), lines).map(drop)
     }
 
     /// The numbers of the next `count` records that a group reads from `orders`. It commits them.
@@ -171,7 +154,7 @@ impl Commands {
 }
 
 /// The JVM of `connect-mirror-maker.sh`, killed when it is dropped.
-struct MirrorMaker(Child);
+struct MirrorMaker(Process);
 
 impl MirrorMaker {
     fn start(class_path: &str, directory: &Path, properties: &str) -> Result<Self> {
@@ -182,34 +165,17 @@ impl MirrorMaker {
         command.args(FAST_START_OPTIONS).args(["-Xmx512m", "-XX:-UsePerfData", "-cp", class_path]);
         command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        Ok(Self(command.spawn().context("starting MirrorMaker")?))
+        Process::spawn(&mut command).map(Self)
     }
 
     /// Repeats a check until it passes.
     fn until(&mut self, subject: &str, check: impl Fn() -> Result<()>) -> Result<()> {
-        let deadline = Instant::now() + COPY_TIMEOUT;
-        while let Err(error) = check() {
-            if let Some(status) = self.0.try_wait().context("polling MirrorMaker")? {
-                bail!("MirrorMaker exited with {status}");
-            }
-            ensure!(Instant::now() < deadline, "waiting for the copy of {subject}: {error:#}");
-            std::thread::sleep(Duration::from_secs(1));
-        }
-        Ok(())
+        let attempt = || self.0.ensure_running().map(|()| check());
+        wait::retry_while(format_args!("the copy has {subject}"), COPY_TIMEOUT, attempt)
     }
 
     fn stop(mut self) -> Result<()> {
-        Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status()?;
-        let status = wait(&mut self.0, SHUTDOWN_TIMEOUT)?;
-        ensure!(status.is_some(), "MirrorMaker did not stop within {SHUTDOWN_TIMEOUT:?}");
-        Ok(())
-    }
-}
-
-impl Drop for MirrorMaker {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.0.signal(Signal::TERM)?;
+        self.0.wait(SHUTDOWN_TIMEOUT).map(drop)
     }
 }

@@ -1,17 +1,17 @@
-//! Moves partitions with Kafka's `kafka-reassign-partitions.sh`, under an acks=all producer.
+//! Moves partitions with Kafka's `kafka-reassign-partitions.sh`: one with a backlog, and beside it one
+//! that `ottla verify` is writing to.
 
 use super::{nodes_directory, ottla, with_cluster};
+use crate::cluster::single_node;
 use crate::kafka::Kafka;
-use crate::node::Node;
 use crate::step::{Outcome, StepContext};
-use crate::step_log::{StepLog, finish};
+use crate::step_log::StepLog;
+use crate::verify::Verify;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use testkit::{Cli, wait};
 
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
@@ -19,11 +19,7 @@ const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// The limit of each wait.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
-/// The producer ends by itself after this many records, about ten minutes.
-const RECORDS_MAX: usize = 60_000;
-const RECORD_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The records that are written first, 8 MB in all. A replica needs several fetches for them.
+/// The records of `orders`, 8 MB in all. A replica needs several fetches for them.
 const BACKLOG_RECORDS: usize = 8000;
 
 pub(crate) fn reassign_partitions(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -32,28 +28,32 @@ pub(crate) fn reassign_partitions(context: &mut StepContext<'_>) -> Result<Outco
         Err(error) => return Outcome::skip_if_missing(error),
     };
     let (binary, directory) = (ottla(context)?, nodes_directory(context).join("reassign"));
-    let tools = |bootstrap| Tools {
-        kafka: kafka.clone(),
-        binary: binary.clone(),
-        bootstrap,
-        file: directory.with_extension("json"),
-    };
-    std::fs::create_dir_all(&directory).context("creating the step's directory")?;
+    let file = directory.with_extension("json");
     let mut records = 0;
-    with_cluster(context, "reassign", &["ottla.balancer.enable=false"], |context, cluster| {
-        let tools = tools(cluster.bootstraps());
+    with_cluster(context, "reassign", &[], |context, cluster| {
+        let (cli, files) = (cluster.cli(), cluster.layout().dir.join("verify"));
+        cli.run("topic create orders --replica-assignment 1:2 --config min.insync.replicas=2")?;
+        let load =
+            Verify::load(&cli, "--workload assign --replication-factor 2", &files, &context.log)?;
+        let tools = Tools::new(&kafka, cli, &file, &load)?;
         tools
-            .ottla("topic create orders --replica-assignment 1:2 --config min.insync.replicas=2")?;
-        let log_on_1 = cluster.node_data().join("orders-0");
-        records += tools.under_load(|| between_brokers(&tools, &mut context.log, &log_on_1))?;
+            .ottla(&format!("topic reassign {} --partition 0 --replicas 1,2 --wait", tools.live))?;
+        between_brokers(&tools, &mut context.log, &cluster.node(1).data_dir().join("orders-0"))?;
+        records += tools.finish(load)?;
         Ok(())
     })?;
     let dirs = ["first", "second"].map(|name| directory.join(name));
     let setting = format!("log.dirs={},{}", dirs[0].display(), dirs[1].display());
-    let node = Node::start(&binary, directory.clone(), &[&*setting.leak()])?;
-    let tools = tools(node.bootstrap());
-    tools.ottla("topic create orders")?;
-    records += tools.under_load(|| between_directories(&tools, &mut context.log, &dirs))?;
+    let mut node = single_node(&binary, &directory, &[&setting])?;
+    node.start()?;
+    let cli = Cli::new(&binary, node.bootstrap());
+    cli.run("topic create orders")?;
+    let load = Verify::load(&cli, "--workload assign", &directory.join("verify"), &context.log)?;
+    let tools = Tools::new(&kafka, cli, &file, &load)?;
+    for topic in ["orders", &tools.live] {
+        between_directories(&tools, &mut context.log, topic, &dirs)?;
+    }
+    records += tools.finish(load)?;
     node.stop()?;
     Ok(Outcome::Passed(format!("{records} records")))
 }
@@ -66,7 +66,7 @@ fn between_brokers(tools: &Tools, log: &mut StepLog, log_on_1: &Path) -> Result<
     let proposed = generated.lines().rfind(|line| line.starts_with('{')).context("no proposal")?;
     let proposed: Value = serde_json::from_str(proposed)?;
     let target = proposed["partitions"][0]["replicas"].clone();
-    tools.write_file(&proposed)?;
+    tools.write_target(&proposed["partitions"][0])?;
 
     // At this rate, the move does not end.
     tools.reassign(log, "--execute --throttle 1000")?;
@@ -77,7 +77,9 @@ fn between_brokers(tools: &Tools, log: &mut StepLog, log_on_1: &Path) -> Result<
     tools.ottla("cluster status --check")?;
     tools.ottla("topic explain orders --check")?;
     expect(&tools.reassign(log, "--verify")?, "is still in progress")?;
-    expect(&tools.reassign(log, "--cancel")?, "cancelled partition reassignment for: orders-0")?;
+    let cancelled = tools.reassign(log, "--cancel")?;
+    expect(&cancelled, "Successfully cancelled partition reassignment")?;
+    expect(&cancelled, "orders-0")?;
     tools.expect_replicas(&json!([1, 2]))?;
 
     tools.reassign(log, "--execute --throttle 1000")?;
@@ -87,7 +89,7 @@ fn between_brokers(tools: &Tools, log: &mut StepLog, log_on_1: &Path) -> Result<
     expect(&verified, "orders-0 is completed")?;
     expect(&verified, "Clearing topic-level throttles")?;
     tools.expect_replicas(&target)?;
-    wait_until("broker 1 has deleted its log", || !log_on_1.exists())?;
+    wait::until("broker 1 has deleted its log", WAIT_MAX, || Ok(!log_on_1.exists()))?;
 
     for replicas in [json!([3, 2, 1]), json!([1])] {
         tools.write_target(&json!({"replicas": replicas}))?;
@@ -102,28 +104,55 @@ fn between_brokers(tools: &Tools, log: &mut StepLog, log_on_1: &Path) -> Result<
     tools.expect_replicas(&json!([1]))
 }
 
-fn between_directories(tools: &Tools, log: &mut StepLog, dirs: &[PathBuf; 2]) -> Result<()> {
-    let has_log = |dir: &&PathBuf| dir.join("orders-0").exists();
+fn between_directories(
+    tools: &Tools,
+    log: &mut StepLog,
+    topic: &str,
+    dirs: &[PathBuf; 2],
+) -> Result<()> {
+    let has_log = |dir: &&PathBuf| dir.join(format!("{topic}-0")).exists();
     let from = dirs.iter().find(has_log).context("no directory has the log")?;
     let to = dirs.iter().find(|dir| *dir != from).context("the directories are equal")?;
-    tools.write_target(&json!({"replicas": [1], "log_dirs": [to.display().to_string()]}))?;
+    tools.write_targets(
+        &[topic],
+        &json!({"replicas": [1], "log_dirs": [to.display().to_string()]}),
+    )?;
     tools.reassign(log, "--execute --replica-alter-log-dirs-throttle 50000000")?;
-    wait_until("the log has moved", || has_log(&to) && !has_log(&from))?;
+    wait::until("the log has moved", WAIT_MAX, || Ok(has_log(&to) && !has_log(&from)))?;
     expect(&tools.reassign(log, "--verify")?, "completed successfully")
 }
 
 /// Kafka's tools and `ottla`, directed at one cluster.
 struct Tools {
     kafka: Kafka,
-    binary: PathBuf,
-    bootstrap: String,
+    cli: Cli,
+    /// The topic of `ottla verify`.
+    live: String,
     /// The JSON input of the next call.
     file: PathBuf,
 }
 
 impl Tools {
+    /// Also writes the backlog.
+    fn new(kafka: &Kafka, cli: Cli, file: &Path, load: &Verify) -> Result<Self> {
+        cli.run_with_input("produce orders --acks all", &backlog())?;
+        let live = load.topics().pop().context("the workload has no topic")?;
+        Ok(Self { kafka: kafka.clone(), cli, live, file: file.to_owned() })
+    }
+
+    /// Checks the records of both topics. Returns the number of the workload's.
+    fn finish(&self, load: Verify) -> Result<u64> {
+        let consumed = self.ottla("consume orders --from-beginning --exit")?;
+        ensure!(consumed == backlog(), "orders differs from the records that were sent");
+        load.finish_without_failures()
+    }
+
     fn kafka(&self, log: &mut StepLog, class: &str, arguments: &[&str]) -> Result<String> {
-        self.kafka.tool(log, class, &[&["--bootstrap-server", &self.bootstrap], arguments].concat())
+        self.kafka.tool(
+            log,
+            class,
+            &[&["--bootstrap-server", &self.cli.bootstrap], arguments].concat(),
+        )
     }
 
     fn reassign(&self, log: &mut StepLog, flags: &str) -> Result<String> {
@@ -136,23 +165,24 @@ impl Tools {
         std::fs::write(&self.file, content.to_string()).context("writing the JSON file")
     }
 
-    /// Writes a reassignment of `orders-0` with these fields.
+    /// Writes a reassignment of both topics' partition 0 with these fields.
     fn write_target(&self, fields: &Value) -> Result<()> {
-        let mut entry = fields.clone();
-        (entry["topic"], entry["partition"]) = (json!("orders"), json!(0));
-        self.write_file(&json!({"version": 1, "partitions": [entry]}))
+        self.write_targets(&["orders", &self.live], fields)
     }
 
-    fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(&self.binary);
-        command.args(line.split(' ')).args(["--bootstrap", &self.bootstrap, "--timeout", "120"]);
-        command
+    fn write_targets(&self, topics: &[&str], fields: &Value) -> Result<()> {
+        let entry = |topic: &&str| {
+            let mut entry = fields.clone();
+            (entry["topic"], entry["partition"]) = (json!(topic), json!(0));
+            entry
+        };
+        self.write_file(
+            &json!({"version": 1, "partitions": Value::from_iter(topics.iter().map(entry))}),
+        )
     }
 
     fn ottla(&self, line: &str) -> Result<String> {
-        let output = self.command(line).stdin(Stdio::null()).output().context("running ottla")?;
-        ensure!(output.status.success(), "ottla {line}: {output:?}");
-        Ok(String::from_utf8(output.stdout)?)
+        self.cli.run(&format!("{line} --timeout 120"))
     }
 
     fn wait_for_reassignments(&self) -> Result<()> {
@@ -160,63 +190,19 @@ impl Tools {
     }
 
     fn expect_replicas(&self, expected: &Value) -> Result<()> {
-        let has_them = || {
-            let described = self.ottla("topic describe orders -o json").unwrap_or_default();
-            let described: Value = serde_json::from_str(&described).unwrap_or_default();
-            described[0]["partitions"][0]["replicas"] == *expected
-        };
-        wait_until(&format!("the replicas are {expected}"), has_them)
+        wait::retry(format_args!("the replicas are {expected}"), WAIT_MAX, || {
+            let described = self.cli.json("topic describe orders")?;
+            ensure!(described[0]["partitions"][0]["replicas"] == *expected, "{described}");
+            Ok(())
+        })
     }
+}
 
-    /// Runs `work` while a producer writes to `orders`. Every record must then be there once and in
-    /// order. Returns their number.
-    fn under_load(&self, work: impl FnOnce() -> Result<()>) -> Result<usize> {
-        let record = |number: usize| format!("{number:0999}");
-        let produce = |numbers: &mut dyn Iterator<Item = usize>| {
-            let mut command = self.command("produce orders --acks all");
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
-            let (mut input, mut count) = (child.stdin.take().context("no pipe")?, 0);
-            for number in numbers {
-                input.write_all(format!("{}\n", record(number)).as_bytes())?;
-                count += 1;
-            }
-            drop(input);
-            finish(&mut child, "the producer", WAIT_MAX).map(|()| count)
-        };
-        let backlog: usize = produce(&mut (0..BACKLOG_RECORDS))?;
-        let is_done = AtomicBool::new(false);
-        let live = std::thread::scope(|scope| {
-            let producer = scope.spawn(|| {
-                let numbers =
-                    (backlog..RECORDS_MAX).take_while(|_| !is_done.load(Ordering::Relaxed));
-                produce(&mut numbers.inspect(|_| std::thread::sleep(RECORD_INTERVAL)))
-            });
-            let worked = work();
-            is_done.store(true, Ordering::Relaxed);
-            let produced = producer.join().expect("the producer's thread does not panic");
-            worked.and(produced)
-        })?;
-        let count = backlog + live;
-        let consumed =
-            self.ottla(&format!("consume orders --from-beginning --max-messages {count}"))?;
-        ensure!(
-            consumed.lines().eq((0..count).map(record)),
-            "the topic differs from what was sent"
-        );
-        Ok(count)
-    }
+fn backlog() -> String {
+    (0..BACKLOG_RECORDS).map(|number| format!("{number:0999}\n")).collect()
 }
 
 fn expect(output: &str, wanted: &str) -> Result<()> {
     ensure!(output.contains(wanted), "expected {wanted:?} in: {output}");
-    Ok(())
-}
-
-fn wait_until(what: &str, holds: impl Fn() -> bool) -> Result<()> {
-    let deadline = Instant::now() + WAIT_MAX;
-    while !holds() {
-        ensure!(Instant::now() < deadline, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
     Ok(())
 }

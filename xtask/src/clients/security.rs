@@ -1,30 +1,107 @@
-//! Real clients and Kafka's tools against secured clusters, and the procedures of
-//! `docs/security.md`. The checks and each client's program are in `clients/security`.
+//! Real clients and Kafka's tools against three nodes whose every listener is secured. The nodes'
+//! settings, the checks and each client's program are in `clients/security`.
 
-use super::{KAFKAJS, clients_python, count_passed, has_kcat, java, ottla};
+mod runbooks;
+
+pub(crate) use runbooks::runbooks;
+
+use super::{KAFKAJS, clients_python, clusters_directory, count_passed, has_kcat, java, ottla};
+use crate::cluster::NODES;
 use crate::kafka::Kafka;
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
 use crate::{go, maven, npm, python};
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use testkit::{Cluster, Layout, Listener, Node, Port};
 
 /// The timeout of one program, which normally takes a few minutes.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
+/// For each node, the type, the key store and the trust store that `stores.py` creates.
+const STORES: [[&str; 3]; NODES as usize] = [
+    ["JKS", "node-1.jks", "trust.jks"],
+    ["PKCS12", "node-2.p12", "trust.p12"],
+    ["PEM", "node-3.pem", "ca.crt"],
+];
+
 /// Six clients over mutual TLS and SASL_SSL, `kafka-acls.sh` and `kafka-configs.sh`.
 pub(crate) fn real_clients(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let prepared = real_clients_program(context);
-    prepared.and_then(|program| run(context, program)).or_else(Outcome::skip_if_missing)
+    let mut program = match real_clients_program(context) {
+        Ok(program) => program,
+        Err(error) => return Outcome::skip_if_missing(error),
+    };
+    let (ottla, directory) = (ottla(context)?, clusters_directory(context).join("security"));
+    let settings = std::fs::read_to_string(sources(context).join("node.properties"))?;
+    let stores = directory.join("stores");
+    let settings = settings.replace("@STORES@", &stores.display().to_string());
+    let layout = Layout { has_admin_ports: true, ..Layout::new(&ottla, &directory, NODES) };
+    let mut cluster = Cluster::create(layout.with(settings.lines()))?;
+    context.log.run(script(context, "stores.py")?.arg(&stores), TIMEOUT)?;
+
+    let (mut ports, mut addresses) = (Vec::new(), BTreeMap::new());
+    let cluster_id = cluster.layout().cluster_id.clone();
+    for (node, files) in cluster.nodes_mut().zip(STORES) {
+        let [mutual, sessions] = [Port::reserve()?, Port::reserve()?];
+        let mut own = BTreeMap::from([
+            ("LOGIN", node.bootstrap()),
+            ("MUTUAL", mutual.address()),
+            ("SESSIONS", sessions.address()),
+            ("INTERNAL", node.address(Listener::Internal)),
+            ("CONTROLLER", node.address(Listener::Controller)),
+        ]);
+        ports.extend([mutual, sessions]);
+        let listeners = Vec::from_iter(own.iter().map(|(name, at)| format!("{name}://{at}")));
+        node.properties.set("listeners", listeners.join(","));
+        set_stores(node, &stores, files);
+        let add = |user| {
+            format!(
+                "--add-scram=SCRAM-SHA-512=[name={user},password={user}-scram-sha-512-password]"
+            )
+        };
+        node.format(&cluster_id, &["broker", "admin"].map(add))?;
+        node.arguments.push("--strict".to_owned());
+        own.insert("ADMIN", node.address(Listener::Admin));
+        addresses.insert(node.id, own);
+    }
+    cluster.start()?;
+    program
+        .env("OTTLA", ottla)
+        .env("STORES", stores)
+        .env("ADDRESSES", json!(addresses).to_string());
+    context.log.run(&mut program, TIMEOUT)?;
+    cluster.kill(&Vec::from_iter(1..=NODES))?;
+    cluster.start()?;
+    context.log.run(program.arg("--after-kill"), TIMEOUT)?;
+    cluster.nodes_mut().try_for_each(Node::stop)?;
+    check_logs(&cluster).with_context(|| format!("see {}", directory.display()))?;
+    count_passed(context)
 }
 
-/// A new secure cluster, and the move of a running one to TLS and ACLs.
-pub(crate) fn runbooks(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let prepared = script(context, "runbooks.py");
-    prepared.and_then(|program| run(context, program)).or_else(Outcome::skip_if_missing)
+fn set_stores(node: &mut Node, directory: &Path, [kind, keys, trust]: [&str; 3]) {
+    for (store, file) in [("keystore", keys), ("truststore", trust)] {
+        node.properties.set(&format!("ssl.{store}.type"), kind);
+        node.properties.set(&format!("ssl.{store}.location"), directory.join(file).display());
+        if kind != "PEM" {
+            node.properties.set(&format!("ssl.{store}.password"), "store-password");
+        }
+    }
+    // keytool gives the key in a PKCS12 file the store's password.
+    let password = if kind == "PKCS12" { "store-password" } else { "key-password" };
+    node.properties.set("ssl.key.password", password);
+}
+
+fn check_logs(cluster: &Cluster) -> Result<()> {
+    let logs: String = cluster.nodes().map(Node::log).collect();
+    let is_denial = |line: &str| line.contains("User:alice") && line.contains("alice.orders");
+    ensure!(logs.lines().any(is_denial), "no log has the denial of alice");
+    // Every password has this suffix, and every token this prefix.
+    ensure!(!logs.contains("-password") && !logs.contains("eyJ"), "a log has a secret");
+    Ok(())
 }
 
 fn real_clients_program(context: &mut StepContext<'_>) -> Result<Command> {
@@ -62,10 +139,4 @@ fn script(context: &StepContext<'_>, file: &str) -> Result<Command> {
 
 fn sources(context: &StepContext<'_>) -> PathBuf {
     context.project.clients().join("security")
-}
-
-fn run(context: &mut StepContext<'_>, mut program: Command) -> Result<Outcome> {
-    program.env("OTTLA", ottla(context)?);
-    context.log.run(&mut program, TIMEOUT)?;
-    count_passed(context)
 }

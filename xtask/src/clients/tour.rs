@@ -30,14 +30,15 @@ pub(crate) fn tour(context: &mut StepContext<'_>) -> Result<Outcome> {
     let has_kcat = has_kcat(context);
     let mut skipped = 0;
     with_node(context, "tour", |_, node| {
+        let bootstrap = node.bootstrap().to_string();
         for example in &examples {
             if example.commands.contains("kcat") && !has_kcat {
                 skipped += 1;
                 continue;
             }
             let documented = example.commands.trim_end();
-            let commands = example.commands.replace(DOCUMENTED_ADDRESS, &node.bootstrap());
-            let output = run(&commands, &binary, &node.bootstrap(), &node.data)
+            let commands = example.commands.replace(DOCUMENTED_ADDRESS, &bootstrap);
+            let output = run(&commands, &binary, &bootstrap, node.data_dir())
                 .with_context(|| format!("in {PAGE}: {documented}"))?;
             if let Some(expected) = &example.expected {
                 ensure!(

@@ -44,7 +44,7 @@ pub(crate) fn kafka_command(context: &mut StepContext<'_>) -> Result<Outcome> {
         let mut checks = script(context, "transactions_command.py")?;
         let (classes, adapter) = (java::classes(context)?, Client::Java.adapter(context)?);
         with_cluster(context, "transactions-command", &SETTINGS, |context, cluster| {
-            checks.arg(cluster.bootstraps()).arg(classes).args(adapter);
+            checks.arg(cluster.bootstrap()).arg(classes).args(adapter);
             context.log.run(&mut checks, CLIENT_TIMEOUT)
         })
     })
@@ -81,7 +81,7 @@ fn run_scenario(context: &mut StepContext<'_>, cluster: &str, clients: &[Client]
     with_cluster(context, cluster, &SETTINGS, |context, cluster| {
         for (client, adapter) in clients.iter().zip(adapters) {
             let mut scenario = script(context, "scenario.py")?;
-            scenario.arg(cluster.bootstraps()).arg(client.name());
+            scenario.arg(cluster.bootstrap()).arg(client.name());
             scenario.arg(client.protocol().to_string()).args(adapter);
             context.log.run(&mut scenario, CLIENT_TIMEOUT)?;
         }

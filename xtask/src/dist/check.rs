@@ -1,18 +1,20 @@
 //! The `install` steps: each way to install Ottla, tried outside the checkout. The scripts of the
 //! steps that need root are in `xtask/install`.
 
-use super::{COMMIT_VARIABLE, Packages, git, output, parse_version, recreate, release_build};
+use super::{COMMIT_VARIABLE, Packages, binary, build_command, git, output, parse_version};
 use crate::clients;
-use crate::node::Node;
+use crate::cluster::single_node;
 use crate::project::{Missing, require};
+use crate::scratch::Scratch;
 use crate::step::{Outcome, StepContext};
 use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use testkit::recreate_dir;
 
-/// The environment variable that names a binary to package instead of a release build.
+/// The environment variable that names a binary to package instead of a production build.
 const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -35,12 +37,12 @@ pub(crate) fn packages(context: &mut StepContext<'_>) -> Result<Outcome> {
         return Outcome::skip_if_missing(error);
     }
     let scratch = Scratch::create()?;
-    let Packages { tarball, debian, checksums } = build_packages(context, &scratch)?;
+    let Packages { tarball, debian, checksums, .. } = build_packages(context, &scratch)?;
     let mut verify = Command::new("sha256sum");
     context.build(verify.current_dir(scratch.0.join("dist")).arg("--check").arg(checksums))?;
 
     let (local, root) = (scratch.0.join("local"), scratch.0.join("root"));
-    recreate(&local)?;
+    recreate_dir(&local)?;
     let mut tar = Command::new("tar");
     context.build(tar.arg("-xf").arg(tarball).arg("--strip-components=1").arg("-C").arg(&local))?;
     let debian = debian.context("no Debian package was built")?;
@@ -54,14 +56,14 @@ pub(crate) fn packages(context: &mut StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed("tarball, Debian package".to_owned()))
 }
 
-/// Installs the checkout's `HEAD` from its git URL. Cargo reuses the release build's dependencies,
+/// Installs the checkout's `HEAD` from its git URL. Cargo reuses the production build's dependencies,
 /// and RocksDB's archive.
 pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     let scratch = Scratch::create()?;
     let head = output(git(context.project).args(["rev-parse", "HEAD"]))?;
     // Cargo may refuse a repository that another user owns, so it gets a copy.
     let repository = context.project.target.join("install.git");
-    recreate(&repository)?;
+    recreate_dir(&repository)?;
     context.build(Command::new("git").args(["init", "--quiet", "--bare"]).arg(&repository))?;
     let mut push = git(context.project);
     context.build(push.arg("push").arg(&repository).arg("HEAD:refs/heads/main"))?;
@@ -73,7 +75,7 @@ pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     // Outside the checkout, `.cargo/config.toml` does not apply.
     install.current_dir(&scratch.0).env_remove(COMMIT_VARIABLE).arg("--root").arg(&scratch.0);
     let url = format!("file://{}", repository.display());
-    context.build(install.args(["--locked", "--git", &url, "broker"]))?;
+    context.build(install.args(["--locked", "--profile=production", "--git", &url, "broker"]))?;
 
     let binary = scratch.0.join("bin/ottla");
     let printed = output(Command::new(&binary).arg("--version"))?;
@@ -121,8 +123,8 @@ fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Pa
     let binary = match std::env::var_os(BINARY_VARIABLE) {
         Some(binary) => PathBuf::from(binary),
         None => {
-            context.build(&mut release_build(context.project, context.toolchain))?;
-            context.project.target.join("release/ottla")
+            context.build(&mut build_command(context.project, context.toolchain))?;
+            binary(context.project)
         }
     };
     super::build(context.project, binary, &scratch.0.join("dist"))
@@ -130,32 +132,20 @@ fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Pa
 
 /// Starts a node, and produces and consumes a record with the same binary.
 fn first_record(binary: &Path, scratch: &Scratch) -> Result<()> {
-    let node = Node::start(binary, scratch.0.join("data"), &["ottla.log.dir.free.bytes.min=0"])?;
+    let mut node = single_node(binary, &scratch.0.join("data"), &[])?;
+    node.start()?;
     let input = scratch.0.join("input");
     super::files::write(&input, "hello\n")?;
     let ottla = || {
         let mut command = Command::new(binary);
-        command.current_dir(&scratch.0).env_clear().env("OTTLA_BOOTSTRAP", node.bootstrap());
+        command
+            .current_dir(&scratch.0)
+            .env_clear()
+            .env("OTTLA_BOOTSTRAP", node.bootstrap().to_string());
         command
     };
     output(ottla().args(["produce", "greetings"]).arg(&input))?;
     let consumed = output(ottla().args(["consume", "greetings", "--from-beginning", "--exit"]))?;
     ensure!(consumed == "hello", "{} consumed {consumed:?}", binary.display());
     node.stop()
-}
-
-/// A directory outside the checkout, which is removed on drop.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn create() -> Result<Self> {
-        let template = std::env::temp_dir().join("ottla-install.XXXXXX");
-        Ok(Self(output(Command::new("mktemp").arg("-d").arg(template))?.into()))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
 }

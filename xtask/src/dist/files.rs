@@ -95,7 +95,7 @@ pub(super) fn write(path: &Path, contents: impl AsRef<[u8]>) -> Result<()> {
 }
 
 /// Copies a file or a directory.
-pub(super) fn copy(from: &Path, to: &Path) -> Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     create_parent(to)?;
     output(Command::new("cp").args(["-R", "--dereference"]).arg(from).arg(to)).map(drop)
 }

@@ -2,28 +2,21 @@
 //! under the fault library.
 
 use super::fault::Kind;
-use super::metadata::Metadata;
 use super::network::Network;
 use super::options::Options;
 use super::plan::Plan;
 use super::preload::{self, Preload};
 use super::volume::Volume;
-use crate::cluster::{CONTROLLER_PORT_OFFSET, NODES};
+use crate::cluster::{FAST_GROUP_SETTINGS, NODES};
 use crate::kafka::Kafka;
 use crate::namespace::run;
-use crate::node::FAST_GROUP_SETTINGS;
-use crate::step_log::finish;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
-use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
-
-const CLUSTER_ID: &str = "amVwc2VuLWZvci10ZXN0cw";
-const FORMAT_TIMEOUT: Duration = Duration::from_secs(240);
+use std::process::{Command, ExitStatus};
+use testkit::{Cli, DIE_WITH_PARENT, Layout, Listener, Metadata, Quorum, Signal};
 
 /// The timeout of one `ottla` command. It is short, so that a retry can reach another node.
 const COMMAND_TIMEOUT_SECONDS: &str = "5";
@@ -33,11 +26,7 @@ pub(super) const RESERVE_BYTES: u64 = 16 << 20;
 
 /// The timeouts let ISRs shrink and leaders return within one fault. The small segments roll during
 /// a run, and keep the durable image cheap: each sync compares a whole file.
-const SETTINGS: [&str; 14] = [
-    "process.roles=broker,controller",
-    "controller.listener.names=CONTROLLER",
-    "default.replication.factor=3",
-    "min.insync.replicas=2",
+const SETTINGS: [&str; 10] = [
     "auto.create.topics.enable=false",
     "replica.lag.time.max.ms=5000",
     "leader.imbalance.check.interval.seconds=5",
@@ -51,6 +40,7 @@ const SETTINGS: [&str; 14] = [
     "log.cleaner.dedupe.buffer.size=8388608",
 ];
 
+/// The disk of a node, and the state of its faults.
 #[derive(Debug)]
 pub(super) struct Node {
     /// The log directory.
@@ -61,19 +51,18 @@ pub(super) struct Node {
     pub(super) volume: Option<Volume>,
     /// Whether the current fault may make the process exit.
     pub(super) may_exit: bool,
-    config: PathBuf,
-    log: PathBuf,
-    process: Option<Child>,
+    /// The id under which it votes, which outlasts a wiped disk.
+    pub(super) directory_id: String,
 }
 
 /// The processes are killed when this is dropped.
 #[derive(Debug)]
 pub(super) struct Cluster {
+    /// Declared first, so that the processes end before their volumes and namespaces.
+    processes: testkit::Cluster,
     /// `None` on loopback.
     pub(super) network: Option<Network>,
     pub(super) ottla: PathBuf,
-    kafka: Option<Kafka>,
-    first_port: u16,
     nodes: Vec<Node>,
 }
 
@@ -81,98 +70,61 @@ impl Cluster {
     /// Creates the network and formats the nodes, without starting them.
     pub(super) fn create(plan: &Plan, options: &Options) -> Result<Self> {
         let (scratch, logs) = (plan.scratch(), plan.directory.join("logs"));
-        for directory in [&scratch, &logs] {
-            fs::create_dir(directory)
-                .with_context(|| format!("creating {}", directory.display()))?;
-        }
+        testkit::recreate_dir(&scratch)?;
         // With a copy, a concurrent build does not replace the binary between restarts.
         let ottla = scratch.join("ottla");
         fs::copy(&plan.ottla, &ottla).context("copying ottla")?;
         preload::build_library(&plan.sources, &scratch)?;
         let create = |host: &String| Network::create(host, &plan.nft, &plan.sources, &scratch);
         let network = plan.host_namespace.as_ref().map(create).transpose()?;
-        let has_volumes = network.is_some() && options.kinds.contains(&Kind::DiskFull);
-        let has_images = options.kinds.iter().any(|kind| kind.loses_power());
+        let has_volumes = network.is_some() && options.kinds().contains(&Kind::DiskFull);
+        let has_images = options.kinds().iter().any(|kind| kind.loses_power());
+
         let kafka = plan.kafka_class_path.clone().map(Kafka::with_class_path);
-        let mut cluster =
-            Self { network, ottla, kafka, first_port: plan.first_port, nodes: Vec::new() };
-        for id in 1..=NODES {
-            let (home, name) = (scratch.join(format!("node-{id}")), format!("node-{id}"));
+        let program = kafka.map_or_else(|| (&ottla).into(), |kafka| kafka.program("info"));
+        let mut layout =
+            Layout::new(program, &logs, NODES).with(SETTINGS).with(FAST_GROUP_SETTINGS);
+        if !layout.program.is_kafka() {
+            layout.settings.set("ottla.log.dir.free.bytes.min", RESERVE_BYTES);
+        }
+        (layout.quorum, layout.first_port) = (Quorum::InitialControllers, plan.first_port);
+        if let Some(network) = &network {
+            layout.hosts.extend((1..=NODES).map(|id| (id, network.address(id).into())));
+        }
+        let mut processes = testkit::Cluster::create(layout.with(options.settings()))?;
+        let mut nodes = Vec::new();
+        for process in processes.nodes_mut() {
+            let home = scratch.join(format!("node-{}", process.id));
             fs::create_dir(&home).context("creating a node's directory")?;
             let (disk, image) = (home.join("data"), home.with_extension("image"));
-            let (control, config) =
-                (home.with_extension("control"), logs.join(format!("{name}.properties")));
-            fs::write(&config, cluster.properties(id, &disk, options))
-                .context("writing the properties")?;
-            cluster.nodes.push(Node {
-                preload: Preload::create(
-                    &scratch,
-                    &control,
-                    &disk,
-                    has_images.then_some(image.as_path()),
-                )?,
-                volume: has_volumes.then(|| Volume::mount(&home)).transpose()?,
-                may_exit: false,
-                log: logs.join(format!("{name}.log")),
-                process: None,
+            let control = home.with_extension("control");
+            let preload =
+                Preload::create(&scratch, &control, &disk, has_images.then_some(&*image))?;
+            process.properties.set("log.dirs", disk.display());
+            process.wrapper = match &network {
+                Some(network) => network.namespace(process.id).context("no namespace")?.wrapper(),
+                None => DIE_WITH_PARENT.map(Into::into).to_vec(),
+            };
+            process.wrapper.extend(["env".into()].into_iter().chain(preload.environment.clone()));
+            let volume = has_volumes.then(|| Volume::mount(&home)).transpose()?;
+            nodes.push(Node {
                 disk,
                 image,
-                config,
+                preload,
+                volume,
+                may_exit: false,
+                directory_id: String::new(),
             });
         }
-        cluster.format()?;
-        Ok(cluster)
-    }
-
-    fn properties(&self, id: u16, disk: &Path, options: &Options) -> String {
-        let controllers: Vec<_> = (1..=NODES).map(|id| self.controller(id).to_string()).collect();
-        let mut lines = vec![
-            format!("node.id={id}"),
-            format!(
-                "listeners=PLAINTEXT://{},CONTROLLER://{}",
-                self.broker(id),
-                self.controller(id)
-            ),
-            format!("controller.quorum.bootstrap.servers={}", controllers.join(",")),
-            format!("log.dirs={}", disk.display()),
-        ];
-        lines.extend(SETTINGS.iter().chain(&FAST_GROUP_SETTINGS).map(|line| (*line).to_owned()));
-        if !self.is_kafka() {
-            lines.push(format!("ottla.log.dir.free.bytes.min={RESERVE_BYTES}"));
+        processes.format()?;
+        for (node, process) in nodes.iter_mut().zip(processes.nodes()) {
+            node.directory_id = process.directory_id()?;
         }
-        let key = |line: &str| line.split('=').next().map(str::to_owned);
-        lines.retain(|line| options.settings.iter().all(|setting| key(setting) != key(line)));
-        lines.iter().chain(&options.settings).flat_map(|line| [line.as_str(), "\n"]).collect()
-    }
-
-    fn format(&self) -> Result<()> {
-        let voter = |id| format!("{id}@{}:{}", self.controller(id), directory_id(id));
-        let voters = (1..=NODES).map(voter).collect::<Vec<_>>().join(",");
-        let mut children = Vec::new();
-        for node in &self.nodes {
-            let mut command = self.program("kafka.tools.StorageTool");
-            command.args(["format", "--cluster-id", CLUSTER_ID, "--initial-controllers", &voters]);
-            command.arg("--config").arg(&node.config);
-            children.push((spawn(command, &node.log)?, node.log.display()));
-        }
-        children.iter_mut().try_for_each(|(child, log)| {
-            finish(child, "format", FORMAT_TIMEOUT).with_context(|| format!("see {log}"))
-        })
-    }
-
-    /// `ottla`, or the JVM with this main class.
-    fn program(&self, class: &str) -> Command {
-        let Some(kafka) = &self.kafka else { return Command::new(&self.ottla) };
-        let mut command = kafka.java();
-        for option in ["defaultLogLevel=info", "showDateTime=true", "dateTimeFormat=HH:mm:ss.SSS"] {
-            command.arg(format!("-Dorg.slf4j.simpleLogger.{option}"));
-        }
-        command.arg(class);
-        command
+        Ok(Self { processes, network, ottla, nodes })
     }
 
     pub(super) fn is_kafka(&self) -> bool {
-        self.kafka.is_some()
+        self.processes.layout().program.is_kafka()
     }
 
     pub(super) fn node(&mut self, id: u16) -> &mut Node {
@@ -180,17 +132,15 @@ impl Cluster {
     }
 
     pub(super) fn broker(&self, id: u16) -> SocketAddr {
-        let host = self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |network| network.address(id));
-        (host, self.first_port + id - 1).into()
+        self.processes.node(id).bootstrap()
     }
 
     pub(super) fn controller(&self, id: u16) -> SocketAddr {
-        let broker = self.broker(id);
-        (broker.ip(), broker.port() + CONTROLLER_PORT_OFFSET).into()
+        self.processes.node(id).address(Listener::Controller)
     }
 
     pub(super) fn bootstrap(&self) -> String {
-        (1..=NODES).map(|id| self.broker(id).to_string()).collect::<Vec<_>>().join(",")
+        self.processes.bootstrap()
     }
 
     pub(super) fn metadata(&self, id: u16) -> Option<Metadata> {
@@ -199,68 +149,35 @@ impl Cluster {
 
     /// Runs an `ottla` command against the cluster, and returns its JSON output.
     pub(super) fn admin(&self, words: &[&str]) -> Result<Value> {
-        let mut command = Command::new(&self.ottla);
-        command
-            .args(words)
-            .args(["--bootstrap", &self.bootstrap()])
-            .env_remove("OTTLA_COMMAND_CONFIG");
+        let mut command = Cli::new(&self.ottla, self.bootstrap()).command("");
+        command.args(words);
         let output = run(command, &format!("--timeout {COMMAND_TIMEOUT_SECONDS} --output json"))?;
         Ok(serde_json::from_str(&output).unwrap_or_default())
     }
 
     /// Starts a node, unless it is running.
     pub(super) fn start(&mut self, id: u16) -> Result<()> {
-        let mut program = self.program("kafka.Kafka");
-        if !self.is_kafka() {
-            program.args(["start", "--config"]);
-        }
-        let mut command = match &self.network {
-            Some(network) => network.command(id, "env"),
-            None => guarded("env"),
-        };
-        let node = self.node(id);
-        if node.process.is_none() {
-            command
-                .args(&node.preload.environment)
-                .arg(program.get_program())
-                .args(program.get_args());
-            command.arg(&node.config);
-            node.process = Some(spawn(command, &node.log)?);
-        }
-        Ok(())
+        self.processes.node_mut(id).spawn()
     }
 
     pub(super) fn pid(&self, id: u16) -> Option<u32> {
-        self.nodes[usize::from(id - 1)].process.as_ref().map(Child::id)
+        self.processes.node(id).pid()
     }
 
-    /// Sends a signal, such as `STOP`, to those of the nodes that are running.
-    pub(super) fn signal(&self, ids: &[u16], signal: &str) -> Result<()> {
-        let pids: Vec<_> = ids.iter().filter_map(|id| Some(self.pid(*id)?.to_string())).collect();
-        if !pids.is_empty() {
-            run(Command::new("kill"), &format!("-{signal} {}", pids.join(" ")))?;
-        }
-        Ok(())
+    /// Sends a signal to those of the nodes whose exit has not been noticed.
+    pub(super) fn signal(&self, ids: &[u16], signal: Signal) -> Result<()> {
+        let mut pids = ids.iter().filter_map(|id| self.pid(*id));
+        pids.try_for_each(|pid| testkit::send_signal(pid, signal))
     }
 
     /// Kills the nodes at the same time. Returns how many of them the signal has ended.
     pub(super) fn kill(&mut self, ids: &[u16]) -> Result<usize> {
-        let mut children: Vec<Child> =
-            ids.iter().filter_map(|id| self.node(*id).process.take()).collect();
-        children.iter_mut().try_for_each(Child::kill).context("killing a node")?;
-        let statuses = children.iter_mut().map(Child::wait).collect::<Result<Vec<_>, _>>()?;
-        Ok(statuses.iter().filter(|status| status.code().is_none()).count())
+        self.processes.kill(ids)
     }
 
     /// The status of a node that has exited since the last call.
     pub(super) fn reap(&mut self, id: u16) -> Result<Option<ExitStatus>> {
-        let process = &mut self.node(id).process;
-        let status =
-            process.as_mut().map(Child::try_wait).transpose().context("polling a node")?.flatten();
-        if status.is_some() {
-            *process = None;
-        }
-        Ok(status)
+        self.processes.node_mut(id).poll_exit()
     }
 
     /// Fails if a node has exited without a reason.
@@ -271,7 +188,7 @@ impl Cluster {
             {
                 bail!(
                     "node {id} ended by itself, with {status}: see {}",
-                    self.node(id).log.display()
+                    self.processes.node(id).log_file().display()
                 );
             }
         }
@@ -286,7 +203,7 @@ impl Cluster {
             let node = self.node(id);
             node.preload.end_faults()?;
             node.volume.as_ref().map_or(Ok(()), Volume::restore)?;
-            self.signal(&[id], "CONT")?;
+            self.signal(&[id], Signal::CONT)?;
             self.start(id)?;
         }
         Ok(())
@@ -294,12 +211,12 @@ impl Cluster {
 
     /// The first panic in each node's log. A node survives the panic of some of its tasks.
     pub(super) fn panics(&self) -> Vec<String> {
-        let first_panic = |node: &Node| {
-            let text = String::from_utf8_lossy(&fs::read(&node.log).ok()?).into_owned();
+        let first_panic = |node: &testkit::Node| {
+            let text = node.log();
             let line = text.lines().find(|line| line.contains("panicked"))?;
-            Some(format!("{}: {line}", node.log.display()))
+            Some(format!("{}: {line}", node.log_file().display()))
         };
-        self.nodes.iter().filter_map(first_panic).collect()
+        self.processes.nodes().filter_map(first_panic).collect()
     }
 
     /// Stops the nodes, and copies their files into `directory`.
@@ -313,33 +230,4 @@ impl Cluster {
         }
         Ok(())
     }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for child in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
-            // It may have exited already.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-}
-
-/// The id of a node's log directory, which identifies it as a voter.
-pub(super) fn directory_id(node: u16) -> String {
-    format!("amVwc2VuLWRpcmVjdG9y{node}A")
-}
-
-/// A command whose process is killed when the calling thread ends, also on loopback.
-pub(super) fn guarded(program: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL", "--"]).arg(program);
-    command
-}
-
-fn spawn(mut command: Command, log: &Path) -> Result<Child> {
-    let output =
-        File::options().create(true).append(true).open(log).context("opening a node's log")?;
-    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-    command.spawn().with_context(|| format!("starting {}", command.get_program().display()))
 }

@@ -1,10 +1,10 @@
 //! Damages one file of a stopped node.
 
 use super::power_loss::files_below;
-use super::random::Random;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
+use testkit::Random;
 
 const INVERTED_BYTES_MAX: usize = 16;
 

@@ -4,15 +4,15 @@
 //! every node, link, rule and volume when it exits, and it exits when its stdin closes, that is,
 //! however this process ends. A shell around it removes the run's scratch directory.
 
+use super::RUN_COMMAND;
 use super::options::{Client, Options};
 use super::plan::{self, Plan};
-use super::{RUN_COMMAND, verify};
 use crate::kafka::Kafka;
 use crate::namespace::namespace_of;
 use crate::project::{Missing, require};
 use crate::step::StepContext;
 use crate::toolchain::BuildMode;
-use crate::{clients, cluster, programs};
+use crate::{clients, programs, verify};
 use anyhow::{Context, Result, bail, ensure};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,9 @@ const UNSHARE: [&str; 5] = ["unshare", "--net", "--pid", "--kill-child", "--moun
 /// create a file during the first attempt.
 const CLEAN_UP: &str =
     r#""$@"; code=$?; rm -rf -- "$0" 2>/dev/null || { sleep 1; rm -rf -- "$0"; }; exit $code"#;
+
+/// In namespaces of their own, the nodes need no free ports.
+const ISOLATED_FIRST_PORT: u16 = 9092;
 
 /// `nft` and the libraries that Debian's base system lacks.
 const NFT_PACKAGES: [&str; 5] =
@@ -40,7 +43,7 @@ pub(super) fn prepare(
     if !cfg!(target_os = "linux") {
         bail!(Missing("fault injection needs Linux".to_owned()));
     }
-    require(&["setpriv", "kill"])?;
+    require(&["setpriv"])?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("reading the clock")?;
     let seed = options.seed.unwrap_or_else(|| now.subsec_micros().into());
     let is_isolated = !options.is_loopback
@@ -61,10 +64,10 @@ pub(super) fn prepare(
         host_namespace: host_namespace.map(|path| path.display().to_string()),
         nft: if is_isolated { nft(context)? } else { Vec::new() },
         seed,
-        first_port: options.port.map_or_else(cluster::free_ports, Ok)?,
+        first_port: options.port.or_else(|| is_isolated.then_some(ISOLATED_FIRST_PORT)),
     };
     let obstacles: Option<Vec<_>> =
-        options.kinds.iter().map(|kind| Some((kind, plan.obstacle(*kind)?))).collect();
+        options.kinds().iter().map(|kind| Some((kind, plan.obstacle(*kind)?))).collect();
     if let Some([(kind, obstacle), ..]) = obstacles.as_deref() {
         bail!(Missing(format!("cannot inject {kind}: {obstacle}")));
     }

@@ -10,18 +10,17 @@ mod processes;
 
 use super::cluster::Cluster;
 use super::fault::{Fault, Kind};
-use super::metadata::Metadata;
 use super::schedule::{Roles, Round};
-use super::verify::Verify;
 use crate::cluster::NODES;
+use crate::verify::Verify;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::time::{Duration, Instant};
+use testkit::Metadata;
+use testkit::wait;
 
 /// The timeout for a cluster without faults to recover, or to complete a change.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The part of a round that passes while a fault is active.
 type During<'a> = &'a mut dyn FnMut(&mut Nemesis<'_>) -> Result<()>;
@@ -155,7 +154,7 @@ impl<'a> Nemesis<'a> {
                 let metadata = nemesis.cluster.metadata(node);
                 let metadata = metadata.with_context(|| format!("node {node} does not respond"))?;
                 metadata
-                    .degradation()
+                    .degradation(NODES.into())
                     .map_or(Ok(()), |reason| bail!("node {node} says that {reason}"))
             })
         })?;
@@ -177,14 +176,9 @@ impl<'a> Nemesis<'a> {
         failure: &str,
         mut attempt: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let deadline = Instant::now() + RECOVERY_TIMEOUT;
-        loop {
-            let result = attempt(self);
-            if result.is_ok() || Instant::now() > deadline {
-                return result.with_context(|| format!("{failure} after {RECOVERY_TIMEOUT:?}"));
-            }
-            self.sleep(POLL_INTERVAL)?;
-        }
+        let attempt = || self.ensure_running().map(|()| attempt(self));
+        wait::retry_while("an attempt succeeds", RECOVERY_TIMEOUT, attempt)
+            .context(failure.to_owned())
     }
 
     /// Waits for at most `limit`, and returns whether the condition came true.
@@ -193,25 +187,18 @@ impl<'a> Nemesis<'a> {
         limit: Duration,
         mut condition: impl FnMut(&mut Self) -> bool,
     ) -> Result<bool> {
-        let deadline = Instant::now() + limit;
-        while !condition(self) {
-            if Instant::now() > deadline {
-                return Ok(false);
-            }
-            self.sleep(POLL_INTERVAL)?;
-        }
-        Ok(true)
+        let poll = || self.ensure_running().map(|()| condition(self).then_some(()));
+        Ok(wait::poll(limit, poll)?.is_some())
     }
 
-    /// Fails as soon as a node or the workloads end by themselves.
+    /// Like every wait here, it fails as soon as a node or the workloads end by themselves.
     pub(super) fn sleep(&mut self, duration: Duration) -> Result<()> {
-        let deadline = Instant::now() + duration;
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            self.cluster.ensure_running()?;
-            self.verify.as_mut().map_or(Ok(()), Verify::ensure_running)?;
-            std::thread::sleep(left.min(POLL_INTERVAL));
-        }
-        Ok(())
+        self.wait_for(duration, |_| false).map(drop)
+    }
+
+    fn ensure_running(&mut self) -> Result<()> {
+        self.cluster.ensure_running()?;
+        self.verify.as_mut().map_or(Ok(()), Verify::ensure_running)
     }
 }
 

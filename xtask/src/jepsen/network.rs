@@ -65,7 +65,7 @@ impl Network {
         }
     }
 
-    fn namespace(&self, host: u16) -> Option<&Namespace> {
+    pub(super) fn namespace(&self, host: u16) -> Option<&Namespace> {
         host.checked_sub(1).map(|index| &self.namespaces[usize::from(index)])
     }
 

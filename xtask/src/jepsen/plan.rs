@@ -24,7 +24,8 @@ pub(super) struct Plan {
     /// The words that run `nft`. Empty if it is missing.
     pub(super) nft: Vec<String>,
     pub(super) seed: u64,
-    pub(super) first_port: u16,
+    /// `None` for free ports.
+    pub(super) first_port: Option<u16>,
 }
 
 impl Plan {

@@ -1,12 +1,12 @@
 //! Replaces the files of a stopped node with those that a power loss would leave.
 //! `xtask/faults/durable_image.c` describes the model and the image.
 
-use super::random::Random;
 use anyhow::{Context, Result};
 use std::fs;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use testkit::Random;
 
 /// The difference between a disk before and after a power loss.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,7 +14,7 @@ const CONTROL_BYTES: u64 = 64;
 
 /// The first fields of `struct control`. Zero ends a fault.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Setting {
+pub(crate) enum Setting {
     ClockOffsetSeconds,
     SyncDelayMs,
     IsStalled,
@@ -23,7 +23,7 @@ pub(super) enum Setting {
 
 /// The other fields: the calls that each fault has affected, across restarts.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Counter {
+pub(crate) enum Counter {
     ShiftedClockReads = 4,
     DelayedSyncs,
     StalledCalls,
@@ -31,12 +31,12 @@ pub(super) enum Counter {
 }
 
 /// Compiles the fault library into the directory `programs`.
-pub(super) fn build_library(sources: &Path, programs: &Path) -> Result<()> {
+pub(crate) fn build_library(sources: &Path, programs: &Path) -> Result<()> {
     let files = ["process_faults.c", "durable_image.c"].map(|file| sources.join(file));
     compile(&files, &["-shared", "-fPIC", "-pthread", "-ldl"], &programs.join(LIBRARY))
 }
 
-pub(super) fn compile(files: &[PathBuf], flags: &[&str], program: &Path) -> Result<()> {
+pub(crate) fn compile(files: &[PathBuf], flags: &[&str], program: &Path) -> Result<()> {
     let compiler = std::env::var("CC").unwrap_or_else(|_| "cc".into());
     let mut words = compiler.split_whitespace();
     let mut command = Command::new(words.next().context("CC is empty")?);
@@ -48,15 +48,15 @@ pub(super) fn compile(files: &[PathBuf], flags: &[&str], program: &Path) -> Resu
 
 /// The fault library's view of one node.
 #[derive(Debug)]
-pub(super) struct Preload {
+pub(crate) struct Preload {
     control: File,
     /// `NAME=VALUE` arguments for `env`, which load the library into the node alone.
-    pub(super) environment: Vec<OsString>,
+    pub(crate) environment: Vec<OsString>,
 }
 
 impl Preload {
     /// `disk` must be a canonical path. With `image`, the library keeps the disk's durable image.
-    pub(super) fn create(
+    pub(crate) fn create(
         programs: &Path,
         control: &Path,
         disk: &Path,
@@ -83,23 +83,23 @@ impl Preload {
         Ok(Self { control, environment })
     }
 
-    pub(super) fn try_clone(&self) -> Result<Self> {
+    pub(crate) fn try_clone(&self) -> Result<Self> {
         let control = self.control.try_clone().context("sharing a control file")?;
         Ok(Self { control, environment: self.environment.clone() })
     }
 
-    pub(super) fn set(&self, setting: Setting, value: i64) -> Result<()> {
+    pub(crate) fn set(&self, setting: Setting, value: i64) -> Result<()> {
         let written = self.control.write_all_at(&value.to_ne_bytes(), setting as u64 * 8);
         written.context("writing a control file")
     }
 
-    pub(super) fn count(&self, counter: Counter) -> Result<u64> {
+    pub(crate) fn count(&self, counter: Counter) -> Result<u64> {
         let mut bytes = [0; 8];
         self.control.read_exact_at(&mut bytes, counter as u64 * 8).context("reading a counter")?;
         Ok(u64::from_ne_bytes(bytes))
     }
 
-    pub(super) fn end_faults(&self) -> Result<()> {
+    pub(crate) fn end_faults(&self) -> Result<()> {
         use Setting::{ClockOffsetSeconds, IsFull, IsStalled, SyncDelayMs};
         [ClockOffsetSeconds, SyncDelayMs, IsStalled, IsFull]
             .into_iter()

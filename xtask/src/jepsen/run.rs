@@ -1,20 +1,21 @@
 //! One run, in the process that the launcher has started: the cluster, the workloads, the faults and
 //! the verdict.
 
-use super::cluster::{Cluster, guarded};
+use super::cluster::Cluster;
 use super::fault::Kind;
 use super::nemesis::{Injection, Nemesis};
 use super::options::Options;
 use super::plan::Plan;
 use super::schedule::Schedule;
 use super::summary::Summary;
-use super::verify::Verify;
 use crate::cluster::NODES;
+use crate::verify::Verify;
 use anyhow::{Context, Result, ensure};
 use std::fs::File;
 use std::io::Write;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
+use testkit::DIE_WITH_PARENT;
 
 /// The time of the workloads before the first fault, so that there are records to lose.
 const WARM_UP: Duration = Duration::from_secs(2);
@@ -25,16 +26,16 @@ const OPERATIONS_MAX: &str = "100000000";
 /// The exit code after the launcher has ended.
 const INTERRUPTED: i32 = 130;
 
-pub(crate) fn run(arguments: &[String]) -> Result<ExitCode> {
-    let (plan, options) = (Plan::from_environment()?, Options::parse(arguments)?);
+pub(crate) fn run(options: &Options) -> Result<ExitCode> {
+    let plan = Plan::from_environment()?;
     std::thread::spawn(|| {
         // The launcher writes nothing. The kernel kills the nodes once this process has exited.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         std::process::exit(INTERRUPTED);
     });
-    let mut cluster = Cluster::create(&plan, &options)?;
+    let mut cluster = Cluster::create(&plan, options)?;
     let file = File::create(plan.directory.join("logs/nemesis.log")).context("creating the log")?;
-    let mut run = Run { plan: &plan, options: &options, log: file, summary: Summary::default() };
+    let mut run = Run { plan: &plan, options, log: file, summary: Summary::default() };
     if let Err(error) = run.test(&mut cluster) {
         run.summary.errors.push(format!("{error:#}"));
     }
@@ -98,7 +99,7 @@ impl Run<'_> {
 
     fn possible_kinds(&mut self) -> Result<Vec<Kind>> {
         let mut kinds = Vec::new();
-        for kind in &self.options.kinds {
+        for kind in self.options.kinds() {
             self.summary.select(*kind, self.plan.obstacle(*kind));
             match self.plan.obstacle(*kind) {
                 Some(obstacle) => self.say(&format!("cannot inject {kind}: {obstacle}"))?,
@@ -109,13 +110,14 @@ impl Run<'_> {
     }
 
     fn start_workloads(&self, cluster: &Cluster) -> Result<Verify> {
-        let mut command = guarded(&cluster.ottla);
+        let mut command = Command::new(DIE_WITH_PARENT[0]);
+        command.args(&DIE_WITH_PARENT[1..]).arg(&cluster.ottla);
         command
             .args(["verify", "--bootstrap", &cluster.bootstrap()])
             .env_remove("OTTLA_COMMAND_CONFIG");
         command.args(["--time", &self.options.time().as_secs().max(1).to_string()]);
-        command.args(["--seed", &self.plan.seed.to_string()]).args(&self.options.verify_arguments);
-        if !self.options.verify_arguments.iter().any(|word| word.starts_with("--operations")) {
+        command.args(["--seed", &self.plan.seed.to_string()]).args(self.options.verify_arguments());
+        if !self.options.verify_arguments().iter().any(|word| word.starts_with("--operations")) {
             command.args(["--operations", OPERATIONS_MAX]);
         }
         Verify::start(command, &self.plan.directory, self.plan.client.as_deref())
@@ -128,7 +130,7 @@ impl Run<'_> {
         // The workloads have created the internal topics meanwhile.
         nemesis.await_recovery()?;
         let mut schedule = Schedule::new(self.plan.seed, kinds);
-        while !time_left().is_zero() && Some(schedule.passes()) != self.options.passes {
+        while !time_left().is_zero() && Some(schedule.passes()) != self.options.passes() {
             let Some(round) = schedule.next(nemesis.roles()?) else {
                 return nemesis.sleep(time_left());
             };

@@ -5,10 +5,10 @@
 //! cluster that is still recovering, unless that could destroy the last copy of a record.
 
 use super::fault::{Fault, Kind, Peers};
-use super::random::Random;
 use crate::cluster::NODES;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use testkit::Random;
 
 /// Long enough for the active controller to resign, which it does after 5 s.
 const STALL_DURATION: Duration = Duration::from_secs(8);
@@ -101,7 +101,7 @@ impl Schedule {
         let other = another(random, controller);
         let node = if hits_controller { controller } else { other };
         let leader = roles.leader.unwrap_or(node);
-        let seed = random.next();
+        let seed = random.number();
         match kind {
             Kind::Kill => Fault::Kill { nodes: with_others(random, node) },
             Kind::KillLeader => Fault::KillLeader { node: leader },

@@ -63,7 +63,7 @@ fn check(
 ) -> Result<String> {
     let line = format!("{line} --seed 1");
     let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let plan = launch::prepare(context, &Options::parse(&arguments)?, Some(name))?;
+    let plan = launch::prepare(context, &Options::from_words(&arguments)?, Some(name))?;
     context.log.note(&format!("$ cargo xtask jepsen {}", arguments.join(" ")))?;
     let code = launch::execute(&plan, &arguments, context.log.output()?, context.log.output()?)?;
     let (summary, directory) = (Summary::read(&plan.directory)?, plan.directory.display());
@@ -97,7 +97,7 @@ mod tests {
     fn command_lines_parse() {
         for line in DEMONSTRATIONS.map(|(_, line, _)| line).into_iter().chain([SLICE, ALL_FAULTS]) {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            assert!(Options::parse(&arguments).unwrap().passes.is_some(), "{line}");
+            assert!(Options::from_words(&arguments).unwrap().passes().is_some(), "{line}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::fault::Kind;
 use super::nemesis::Injection;
-use super::verify::exit_code;
+use crate::verify::exit_code;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

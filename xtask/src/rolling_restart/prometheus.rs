@@ -1,16 +1,17 @@
 //! A Prometheus server with the shipped configuration and alert rules.
 
-use super::{Process, get_json};
+use crate::cluster::http_get;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs::File;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use testkit::{Port, Process};
 
 #[derive(Debug)]
 pub(super) struct Prometheus {
-    address: String,
+    port: Port,
     _process: Process,
 }
 
@@ -20,28 +21,24 @@ impl Prometheus {
         program: &Path,
         deploy: &Path,
         directory: &Path,
-        targets: &[String],
+        targets: &[SocketAddr],
     ) -> Result<Self> {
         let shipped = std::fs::read_to_string(deploy.join("prometheus/prometheus.yml"));
         let configuration = adapt(&shipped.context("reading prometheus.yml")?, targets)?;
         std::fs::write(directory.join("prometheus.yml"), configuration)?;
         std::fs::copy(deploy.join("prometheus/alerts.yml"), directory.join("alerts.yml"))?;
-        let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.to_string();
-        let child = Command::new(program)
-            .current_dir(directory)
-            .args(["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus.data"])
-            .arg(format!("--web.listen-address={address}"))
-            .stdin(Stdio::null())
-            .stderr(File::create(directory.join("prometheus.log"))?)
-            .spawn()
-            .context("starting Prometheus")?;
-        Ok(Self { address, _process: Process(child) })
+        let (port, mut command) = (Port::reserve()?, Command::new(program));
+        command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus.data"]);
+        command.arg(format!("--web.listen-address={}", port.address())).current_dir(directory);
+        command.stdin(Stdio::null()).stderr(File::create(directory.join("prometheus.log"))?);
+        Ok(Self { port, _process: Process::spawn(&mut command)? })
     }
 
     /// The labels of each series that an instant query returns.
     pub(super) fn query(&self, query: &str) -> Result<Vec<Value>> {
         let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        let body = get_json(&self.address, &format!("/api/v1/query?query={encoded}"))?;
+        let body: Value =
+            http_get(self.port.address(), &format!("/api/v1/query?query={encoded}"))?.parse()?;
         let failed = || format!("the query {query} failed: {body}");
         let series = body["data"]["result"].as_array().with_context(failed)?;
         Ok(series.iter().map(|series| series["metric"].clone()).collect())
@@ -50,8 +47,8 @@ impl Prometheus {
 
 /// The shipped configuration with these targets, and with intervals so short that Prometheus sees
 /// each restart.
-fn adapt(shipped: &str, targets: &[String]) -> Result<String> {
-    let targets = serde_json::to_string(targets)?;
+fn adapt(shipped: &str, targets: &[SocketAddr]) -> Result<String> {
+    let targets = serde_json::to_string(&Vec::from_iter(targets.iter().map(ToString::to_string)))?;
     let values =
         [("scrape_interval:", "1s"), ("evaluation_interval:", "1s"), ("targets:", &targets)];
     let mut lines: Vec<String> = shipped.lines().map(str::to_owned).collect();

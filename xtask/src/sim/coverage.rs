@@ -3,7 +3,7 @@
 
 mod lines;
 
-use super::{corpus, options::Options, parallel};
+use super::{corpus, parallel};
 use crate::project::Project;
 use crate::step::{Outcome, StepContext};
 use crate::tidy::tracked_files;
@@ -23,10 +23,19 @@ const OPTIONAL: &str = "sim/optional-markers.txt";
 /// Their markers are examples and tests.
 const NOT_MARKED: [&str; 2] = ["client/protocol/src/coverage.rs", "xtask/"];
 
-pub(super) fn run(project: &Project, arguments: &[String]) -> Result<ExitCode> {
-    let options = Options::parse(arguments, &["--swarm-seeds"], &["--no-lines"])?;
-    let seeds = options.number("--swarm-seeds")?.unwrap_or(SWARM_SEEDS);
-    let markers = if options.text("--no-lines").is_some() {
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// The seeds of each swarm.
+    #[arg(long, value_name = "N", default_value_t = SWARM_SEEDS)]
+    swarm_seeds: u64,
+    /// Report only the markers, which needs no instrumented build.
+    #[arg(long)]
+    no_lines: bool,
+}
+
+pub(super) fn run(project: &Project, options: &Options) -> Result<ExitCode> {
+    let seeds = options.swarm_seeds;
+    let markers = if options.no_lines {
         Markers::measure(project, &super::built_program(project)?, seeds, |_| {})?
     } else {
         let build = Instrumented::build(project)?;

@@ -1,7 +1,7 @@
 //! `cargo xtask sim fresh`: runs seeds that no earlier campaign has used, and shrinks the failures.
 
 use super::campaign::{Campaign, Until};
-use super::{CLIENT_LIBRARY, TRANSACTIONS, options::Options, seed_run::RunOptions, shrink};
+use super::{CLIENT_LIBRARY, TRANSACTIONS, seed_run::RunOptions, shrink};
 use crate::project::{Project, cores};
 use anyhow::Result;
 use std::process::ExitCode;
@@ -28,9 +28,8 @@ const SEEDS_PER_SECOND: u64 = 1_000;
 /// The number of failures to shrink. Later ones often have the same cause.
 const SHRUNK_MAX: usize = 3;
 
-pub(super) fn run(project: &Project, arguments: &[String]) -> Result<ExitCode> {
-    let minutes = Options::parse(arguments, &["--minutes"], &[])?.number("--minutes")?;
-    let time_max = Duration::from_secs(minutes.unwrap_or(30).saturating_mul(60));
+pub(super) fn run(project: &Project, minutes: u64) -> Result<ExitCode> {
+    let time_max = Duration::from_secs(minutes.saturating_mul(60));
     super::built_program(project)?;
     let first = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() * SEEDS_PER_SECOND;
     let (started_at, mut next, mut failures) = (Instant::now(), first, Vec::new());

@@ -8,10 +8,10 @@ mod switch;
 mod trial;
 
 use super::rules::AREA_NAMES;
-use super::{corpus, options::Options, parallel};
+use super::{corpus, parallel};
 use crate::project::Project;
 use crate::toolchain::Toolchain;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use build::Scratch;
 use sites::{Mutant, hash};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,17 +33,27 @@ const EQUIVALENT: &str = "sim/equivalent-mutants.txt";
 /// The exit status when the time is up. The same command then continues.
 const UNFINISHED: u8 = 3;
 
-pub(super) fn run(project: &Project, arguments: &[String]) -> Result<ExitCode> {
-    let options = Options::parse(arguments, &["--sample", "--minutes", "--only"], &[])?;
-    let sample = options.number("--sample")?.unwrap_or(1);
-    ensure!(sample > 0, "samples are numbered from 1");
-    let time_max =
-        Duration::from_secs(options.number("--minutes")?.unwrap_or(60).saturating_mul(60));
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// The number of the random sample.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    sample: u64,
+    /// Start no mutant after this time. The same command then continues.
+    #[arg(long, value_name = "N", default_value_t = 60)]
+    minutes: u64,
+    /// Try these mutants instead of a sample.
+    #[arg(long, value_name = "ID,..")]
+    only: Option<String>,
+}
+
+pub(super) fn run(project: &Project, options: &Options) -> Result<ExitCode> {
+    let (sample, time_max) =
+        (options.sample, Duration::from_secs(options.minutes.saturating_mul(60)));
     let toolchain = &Toolchain::prepare(project)?;
     let started_at = Instant::now();
 
     let scratch = Scratch::prepare(project, project.target.join("mutants/source"))?;
-    let chosen = match options.text("--only") {
+    let chosen = match &options.only {
         Some(ids) => ids.split(',').map(|id| find(&scratch.mutants, id)).collect::<Result<_>>()?,
         None => draw_sample(&scratch.mutants, sample),
     };

@@ -2,6 +2,7 @@
 //! checkout, which depends on the checkout's last commit through a git URL.
 
 use super::REPORTS_VARIABLE;
+use crate::scratch::Scratch;
 use crate::step::{Outcome, StepContext};
 use crate::toolchain::{BuildMode, SIMULATION_FLAGS};
 use anyhow::{Context, Result, ensure};
@@ -21,7 +22,7 @@ pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let settings = settings.with_context(|| format!("{GUIDE} has no TOML block"))?.0;
     let settings = settings.replace(URL, &format!("file://{}", root.display()));
 
-    let directory = std::env::temp_dir().join(format!("ottla-billing-{}", std::process::id()));
+    let Scratch(directory) = &Scratch::create()?;
     for file in ["src/lib.rs", "tests/simulation.rs"] {
         let copy = directory.join(file);
         copy.parent().map_or(Ok(()), std::fs::create_dir_all)?;
@@ -33,8 +34,6 @@ pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
     std::fs::copy(root.join("Cargo.lock"), directory.join("Cargo.lock"))?;
 
     let mut test = stage.cargo(BuildMode::Simulation, "test");
-    test.current_dir(&directory).env(REPORTS_VARIABLE, directory.join("reports"));
-    let outcome = stage.tests(&mut test);
-    std::fs::remove_dir_all(&directory).context("removing the crate")?;
-    outcome
+    test.current_dir(directory).env(REPORTS_VARIABLE, directory.join("reports"));
+    stage.tests(&mut test)
 }

@@ -7,13 +7,13 @@
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
 
-use crate::step_log::wait;
 use anyhow::{Context, Result};
 use std::fmt;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use testkit::Process;
 
 /// A run that takes longer is considered hung: waiting in simulated time costs almost nothing.
 const TIME_MAX: Duration = Duration::from_secs(300);
@@ -22,15 +22,19 @@ const TIME_MAX: Duration = Duration::from_secs(300);
 const TAIL: usize = 12;
 
 /// The options shared by all runs of a campaign.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct RunOptions {
-    /// The scenario to run, instead of the one that the seed selects.
+    /// Run this scenario instead of the one that the seed selects.
+    #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
-    /// The planted bug to enable.
+    /// Enable a planted bug, and stop at the first seed that detects it.
+    #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// The file to write the client history to.
+    /// Write the clients' history in Jepsen's format; for one seed.
+    #[arg(long, value_name = "FILE")]
     pub(crate) history: Option<String>,
-    /// Whether only the client history is checked.
+    /// Check only the clients' history, not the nodes' internal state.
+    #[arg(long = "blind")]
     pub(crate) is_blind: bool,
 }
 
@@ -102,13 +106,11 @@ impl SeedRun {
     pub(crate) fn run(command: &mut Command, seed: u64, logs: &Path) -> Result<Self> {
         let log = logs.join(format!("{seed}.log"));
         let output = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
-        let mut child = command
+        command
             .stdin(Stdio::null())
             .stdout(output.try_clone().context("duplicating the log file handle")?)
-            .stderr(output)
-            .spawn()
-            .context("starting the simulator")?;
-        let status = wait(&mut child, TIME_MAX)?;
+            .stderr(output);
+        let status = Process::spawn(command)?.wait_or_kill(TIME_MAX)?;
         let text = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
         let reason = match status {
             Some(status) if status.success() => None,

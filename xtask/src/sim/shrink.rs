@@ -1,6 +1,6 @@
 //! `cargo xtask sim shrink-bugs`: measures the shrinker on the failures of planted bugs.
 
-use super::{options::Options, planted_bugs};
+use super::planted_bugs;
 use crate::project::Project;
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
@@ -13,8 +13,7 @@ const BUGS: usize = 10;
 
 /// Shrinks the first failure of each of the first ten bugs that a swarm finds within 50 seeds. The
 /// faults of a directed scenario are in its code, so there is nothing to shrink.
-pub(super) fn planted_bugs(project: &Project, arguments: &[String]) -> Result<ExitCode> {
-    let seconds = Options::parse(arguments, &["--seconds"], &[])?.number("--seconds")?;
+pub(super) fn planted_bugs(project: &Project, seconds: Option<u64>) -> Result<ExitCode> {
     super::built_program(project)?;
     let mut bugs = planted_bugs::list(project)?;
     bugs.retain(|bug| bug.tier == "A" && bug.scenario.contains("swarm"));

@@ -1,76 +1,75 @@
-//! `metadata.version` 3 and 4 in a rolling upgrade. A released node cannot read their records, so
+//! `metadata.version` 3 and 4 in a rolling upgrade. A node of 69bfdfb cannot read their records, so
 //! nothing may write one until every node is upgraded and the level is raised.
 
-use super::commands::{expect_refusal, expect_refusal_with_input, expect_success};
-use super::{PHASE_TIMEOUT, POLL_INTERVAL, RECOVERY_TIMEOUT, Setup, await_progress};
-use crate::cluster::Nodes;
-use crate::jepsen::verify::Verify;
+use super::{RECORDS_PER_PHASE, WAIT_MAX};
+use crate::verify::Verify;
 use anyhow::{Result, ensure};
-use std::time::Instant;
+use testkit::{Cli, Cluster, wait};
 
-const RAISE: [&str; 4] = ["cluster", "upgrade", "--feature", "metadata.version=3"];
-const CONFIGURE_GROUP: [&str; 5] =
-    ["config", "set", "group", "other", "consumer.session.timeout.ms=50000"];
+const RAISE_TO_3: &str = "cluster upgrade --feature metadata.version=3";
+const CONFIGURE_GROUP: &str = "config set group other consumer.session.timeout.ms=50000";
 
-const RAISE_TO_4: [&str; 4] = ["cluster", "upgrade", "--feature", "metadata.version=4"];
-const SET_USER: [&str; 3] = ["user", "set", "alice"];
-const SET_QUOTA: [&str; 5] = ["quota", "set", "--user", "alice", "producer_byte_rate=1000000"];
+const RAISE_TO_4: &str = "cluster upgrade --feature metadata.version=4";
+const SET_USER: &str = "user set alice";
+const SET_QUOTA: &str = "quota set --user alice producer_byte_rate=1000000";
 
 /// The advice in every refusal for the level.
 const REMEDY: &str = "ottla cluster upgrade";
 
-fn reassign<'a>(nodes: &'a Nodes, replicas: &'a str) -> [&'a str; 8] {
-    ["topic", "reassign", nodes.topic(), "--partition", "0", "--replicas", replicas, "--wait"]
+fn reassignment(topic: &str, replicas: &str) -> String {
+    format!("topic reassign {topic} --partition 0 --replicas {replicas} --wait")
 }
 
 /// Checks that the level can be neither raised nor used while a released node runs.
-pub(super) fn check_unsupported(nodes: &Nodes) -> Result<()> {
+pub(super) fn check_unsupported(cli: &Cli, topic: &str) -> Result<()> {
     // The text of the refusal depends on the build of the active controller.
-    expect_refusal(nodes, &RAISE, "INVALID_UPDATE_VERSION")?;
-    check_disabled(nodes)
+    cli.expect_refusal(RAISE_TO_3, "", "INVALID_UPDATE_VERSION")?;
+    check_disabled(cli, topic)
 }
 
-fn check_disabled(nodes: &Nodes) -> Result<()> {
-    expect_refusal(nodes, &reassign(nodes, "2,3"), REMEDY)?;
-    check_security_disabled(nodes)?;
-    expect_refusal(nodes, &CONFIGURE_GROUP, REMEDY)
+fn check_disabled(cli: &Cli, topic: &str) -> Result<()> {
+    cli.expect_refusal(&reassignment(topic, "2,3"), "", REMEDY)?;
+    check_security_disabled(cli)?;
+    cli.expect_refusal(CONFIGURE_GROUP, "", REMEDY)
 }
 
-fn check_security_disabled(nodes: &Nodes) -> Result<()> {
-    expect_refusal_with_input(nodes, &SET_USER, "password", REMEDY)?;
-    expect_refusal(nodes, &SET_QUOTA, REMEDY)
+fn check_security_disabled(cli: &Cli) -> Result<()> {
+    cli.expect_refusal(SET_USER, "password", REMEDY)?;
+    cli.expect_refusal(SET_QUOTA, "", REMEDY)
 }
 
-/// Raises the level from 3 to 4, and stores a user and a quota.
-pub(super) fn raise_and_add_user(nodes: &Nodes, clients: &mut Verify) -> Result<()> {
-    check_security_disabled(nodes)?;
-    expect_success(nodes, &RAISE_TO_4, "")?;
-    expect_success(nodes, &SET_USER, "password")?;
-    expect_success(nodes, &SET_QUOTA, "")?;
-    let users = expect_success(nodes, &["user", "list"], "")?;
+pub(super) fn raise_to_3(cli: &Cli, topic: &str) -> Result<()> {
+    check_disabled(cli, topic)?;
+    cli.run(RAISE_TO_3).map(drop)
+}
+
+pub(super) fn raise_to_4(cli: &Cli) -> Result<()> {
+    check_security_disabled(cli)?;
+    cli.run(RAISE_TO_4).map(drop)
+}
+
+/// Stores a user and a quota.
+pub(super) fn add_user(cli: &Cli) -> Result<()> {
+    cli.run_with_input(SET_USER, "password")?;
+    cli.run(SET_QUOTA)?;
+    let users = cli.run("user list")?;
     ensure!(users.contains("alice"), "the new user is not listed: {users}");
-    await_progress(clients)
+    Ok(())
 }
 
-/// Raises the level once every node is upgraded. Broker 1 then gives up a partition, copies the log
-/// that both builds have written, and leads it, so that the clients' last reads come from the copy.
-pub(super) fn raise_and_reassign(setup: &Setup, nodes: &Nodes, clients: &mut Verify) -> Result<()> {
-    check_disabled(nodes)?;
-    expect_success(nodes, &RAISE, "")?;
-    expect_success(nodes, &CONFIGURE_GROUP, "")?;
-    let log = setup.file("node-1").join(format!("{}-0", nodes.topic()));
+/// Broker 1 gives up a partition, copies the log that both builds have written, and leads it, so
+/// that the clients' last reads come from the copy.
+pub(super) fn reassign(nodes: &Cluster, cli: &Cli, topic: &str, load: &mut Verify) -> Result<()> {
+    cli.run(CONFIGURE_GROUP)?;
+    let log = nodes.node(1).data_dir().join(format!("{topic}-0"));
     ensure!(log.is_dir(), "{} is missing before the reassignment", log.display());
 
-    expect_success(nodes, &reassign(nodes, "2,3"), "")?;
-    let deadline = Instant::now() + PHASE_TIMEOUT;
-    while log.exists() {
-        ensure!(Instant::now() < deadline, "{} remains after its removal", log.display());
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    await_progress(clients)?;
+    cli.run(&reassignment(topic, "2,3"))?;
+    wait::until(format_args!("{} is removed", log.display()), WAIT_MAX, || Ok(!log.exists()))?;
+    load.await_progress(RECORDS_PER_PHASE)?;
 
-    expect_success(nodes, &reassign(nodes, "1,2,3"), "")?;
-    nodes.wait_until_healthy(RECOVERY_TIMEOUT, || clients.ensure_running())?;
-    expect_success(nodes, &["topic", "elect", nodes.topic()], "")?;
-    await_progress(clients)
+    cli.run(&reassignment(topic, "1,2,3"))?;
+    nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running())?;
+    cli.run(&format!("topic elect {topic}"))?;
+    load.await_progress(RECORDS_PER_PHASE)
 }

@@ -13,11 +13,12 @@ mod transactions;
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
 use crate::cell::Cell;
-use crate::cluster::{Broker, Cluster, NODES};
+use crate::cluster::{Cluster, NODES};
 use crate::topics::{TopicLayout, create_topic, wait_for_full_isr};
 use crate::{coordinators, transactional_ids};
 use anyhow::Result;
 use protocol::TopicName;
+use testkit::Layout;
 
 pub(super) fn cells() -> Vec<Cell> {
     [
@@ -43,7 +44,8 @@ fn start(bench: &Bench, side: Side, partitions: i32) -> Result<Cluster> {
     if side == Side::Ceiling {
         return Cluster::stubs(&directory, NODES, Setup::partitions(partitions));
     }
-    let cluster = Cluster::start(Broker::Ottla(&bench.ottla), &directory, NODES, |_| Vec::new())?;
+    let cluster =
+        Cluster::start(Layout::new(&bench.ottla, &directory, NODES.unsigned_abs()), |_| ())?;
     let topic = TopicName::from(TOPIC);
     let (_, address) = cluster.addresses()[0];
     create_topic(address, &topic, layout(partitions), &[])?;

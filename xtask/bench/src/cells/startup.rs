@@ -52,8 +52,7 @@ pub(crate) fn cells() -> Vec<Cell> {
 fn start_empty(bench: &Bench) -> Result<CellResults> {
     bench.repeat(&START_EMPTY, START_REPEATS, || {
         let started_at = Instant::now();
-        let mut server = Server::ottla_starting(&bench.ottla, &bench.ottla_directory(), &[])?;
-        server.wait_until_ready(1)?;
+        let server = Server::ottla(&bench.ottla, &bench.ottla_directory())?;
         let ready = started_at.elapsed();
         server.create_topic(&TopicName::from(TOPIC), 1, &[])?;
         produce_one(&server)?;

@@ -149,7 +149,7 @@ pub(crate) fn metered<T>(
 
 fn compiler_cpu(cluster: &Cluster) -> Result<Duration> {
     let threads =
-        cluster.nodes().iter().map(|node| usage::thread_cpu(node.pid(), is_compiler_thread));
+        cluster.nodes().iter().map(|node| usage::thread_cpu(node.pid()?, is_compiler_thread));
     threads.map(|threads| Ok(threads?.values().sum::<Duration>())).sum()
 }
 

@@ -1,25 +1,24 @@
 //! One side's cluster, which is started once and serves many cells, one topic at a time.
 
 use crate::bench::{Bench, Setup, Side, TOPIC};
-use crate::cluster::{Broker, Cluster, Leaders, NODES};
+use crate::cluster::{Cluster, Leaders, NODES};
 use crate::connection::Connection;
 use crate::control;
 use crate::load::leaders::LeaderRequests;
 use crate::load::{Volume, retry};
 use crate::prepared::Shape;
 use crate::secured_node::client_configs;
-use crate::server::free_ports;
 use crate::socket::Socket;
 use crate::topics::{self, TopicLayout};
 use anyhow::{Context, Result, ensure};
 use protocol::TopicName;
-use rustix::process::Signal;
 use rustls::ClientConfig;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
+use testkit::{DIE_WITH_PARENT, Layout, Node, Port, Signal};
 use tls::generate::Authority;
 
 const TURN_TIME: Duration = Duration::from_secs(1);
@@ -82,7 +81,7 @@ pub(crate) struct Target {
     pub(crate) turn_time: Duration,
     directory: PathBuf,
     /// The port of the TLS listener, and its client's settings.
-    tls: Option<(u16, Arc<ClientConfig>)>,
+    tls: Option<(Port, Arc<ClientConfig>)>,
     topic: Option<TopicName>,
     topics_created: u32,
 }
@@ -96,21 +95,25 @@ impl Target {
         suffix: &str,
     ) -> Result<Self> {
         let directory = bench.subdirectory(&format!("{}{suffix}", side.name().to_lowercase()));
-        if directory.exists() {
-            std::fs::remove_dir_all(&directory).context("removing the previous cluster's logs")?;
-        }
-        std::fs::create_dir_all(&directory).context("creating a directory")?;
+        testkit::recreate_dir(&directory)?;
         let key_store = directory.join("key-store.pem");
         let tls = (topology == Topology::TlsNode).then(|| prepare_tls(&key_store)).transpose()?;
-        let settings = |ports| {
-            let tls = tls.iter().flat_map(|(port, _)| tls_settings(ports, *port, &key_store));
-            tls.chain([DELETION_SETTING.to_owned()]).collect()
+        let start = |layout: Layout| {
+            Cluster::start(layout.with([DELETION_SETTING]), |node| {
+                if node.program.is_kafka() {
+                    node.wrapper = DIE_WITH_PARENT.map(Into::into).to_vec();
+                }
+                tls.iter().for_each(|(port, _)| add_tls_listener(node, port, &key_store));
+            })
         };
-        let start = |broker| Cluster::start(broker, &directory, topology.nodes(), settings);
+        let nodes = topology.nodes().unsigned_abs();
+        let of = |ottla: &PathBuf| Layout::new(ottla, &directory, nodes);
         let cluster = match side {
-            Side::Ottla => start(Broker::Ottla(&bench.ottla)),
-            Side::Baseline => start(Broker::Ottla(bench.baseline.as_ref().context("no baseline")?)),
-            Side::Kafka => start(Broker::Kafka(bench.kafka.as_ref().context("no Kafka")?)),
+            Side::Ottla => start(of(&bench.ottla)),
+            Side::Baseline => start(of(bench.baseline.as_ref().context("no baseline")?)),
+            Side::Kafka => {
+                start(bench.kafka.as_ref().context("no Kafka")?.layout(&directory, nodes))
+            }
             Side::Ceiling => stub_without_topic(&directory),
         }?;
         let turn_time = if bench.quick { TURN_TIME_QUICK } else { TURN_TIME };
@@ -155,7 +158,7 @@ impl Target {
     /// Connects to a node for a load, over TLS if the topology has it.
     pub(crate) fn connect(&self, node: SocketAddr) -> Result<Connection> {
         let Some((port, config)) = &self.tls else { return Connection::open(node) };
-        Connection::over(Socket::connect((node.ip(), *port).into(), Some(config))?)
+        Connection::over(Socket::connect(port.address(), Some(config))?)
     }
 
     /// The number of connections of a closed loop of produce requests.
@@ -238,24 +241,21 @@ fn stub_without_topic(directory: &Path) -> Result<Cluster> {
 }
 
 /// Writes a node's key store, and returns a free port and the client's settings.
-fn prepare_tls(key_store: &Path) -> Result<(u16, Arc<ClientConfig>)> {
+fn prepare_tls(key_store: &Path) -> Result<(Port, Arc<ClientConfig>)> {
     let authority = Authority::new("bench")?;
     let own = authority.issue("CN=node", &["127.0.0.1"])?;
     std::fs::write(key_store, own.keystore_pem()).context("writing a key store")?;
     let [anonymous, _] = client_configs(&authority, &authority.certificate_pem())?;
-    let [port] = free_ports()?;
-    Ok((port, anonymous))
+    Ok((Port::reserve()?, anonymous))
 }
 
-fn tls_settings([plaintext, controller]: [u16; 2], port: u16, key_store: &Path) -> [String; 4] {
-    [
-        format!(
-            "listeners=PLAINTEXT://127.0.0.1:{plaintext},CONTROLLER://127.0.0.1:{controller},\
-             SSL://127.0.0.1:{port}"
-        ),
+fn add_tls_listener(node: &mut Node, port: &Port, key_store: &Path) {
+    let others = node.properties.get("listeners").unwrap_or_default();
+    node.properties.extend([
+        format!("listeners={others},SSL://{}", port.address()),
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL"
             .to_owned(),
         "ssl.keystore.type=PEM".to_owned(),
         format!("ssl.keystore.location={}", key_store.display()),
-    ]
+    ]);
 }

@@ -1,8 +1,7 @@
 //! The `produce`, `paced` and `fetch` commands, which run a single load against any broker for
 //! profiling.
 
-use super::{DEPTH, Latencies, Volume, paced as run_paced, read_all, saturate, total_in_parallel};
-use crate::command_line::CommandLine;
+use super::{DEPTH, Latencies, Volume, paced, read_all, saturate, total_in_parallel};
 use crate::fetcher::Fetcher;
 use crate::payload::Payload;
 use crate::prepared::Shape;
@@ -15,69 +14,129 @@ use protocol::records::Compression;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-pub(crate) fn produce(mut line: CommandLine) -> Result<()> {
-    let address = bootstrap(&mut line)?;
-    let shape = shape(&mut line)?;
-    let layout = layout(&mut line, &shape)?;
-    let connections = line.number("connections", 2)?;
-    let depth = line.number("depth", DEPTH)?;
-    let megabytes: u64 = line.number("megabytes", 2000)?;
-    let cpu = Cpu::from_args(&mut line)?;
-    line.finish()?;
-    let requests = shape.requests();
-    create_topic(address, &shape.topic, layout, &[])?;
-    let before = cpu.used()?;
-    let volume = saturate(address, &requests, connections, depth, megabytes * 1_000_000)?;
-    report(&volume, cpu.used()?.zip(before));
-    Ok(())
+#[derive(Debug, clap::Args)]
+struct Target {
+    #[arg(long, value_name = "HOST:PORT", value_parser = resolve)]
+    bootstrap: SocketAddr,
+    #[arg(long, default_value = "load")]
+    topic: String,
+    #[arg(long, default_value_t = Shape::default().partitions.end)]
+    partitions: i32,
+    /// Also report the CPU time of the broker with this process id.
+    #[arg(long, default_value_t = 0)]
+    pid: u32,
 }
 
-pub(crate) fn paced(mut line: CommandLine) -> Result<()> {
-    let address = bootstrap(&mut line)?;
-    let shape = shape(&mut line)?;
-    let layout = layout(&mut line, &shape)?;
-    let rate = line.number("rate", 1000)?;
-    let seconds = line.number("seconds", 5)?;
-    let cpu = Cpu::from_args(&mut line)?;
-    line.finish()?;
-    create_topic(address, &shape.topic, layout, &[])?;
-    let schedule = Schedule::steady(rate, Duration::from_secs(seconds));
-    let before = cpu.used()?;
-    let latencies = run_paced(address, shape.requests(), &schedule, Instant::now())?;
-    print_latencies(&latencies[0]);
-    if let Some((after, before)) = cpu.used()?.zip(before) {
-        let per_request = (after - before).as_secs_f64() * 1e6 / latencies[0].count() as f64;
-        println!("{per_request:.1} us of broker CPU per request");
+impl Target {
+    fn cpu(&self) -> Result<Option<Duration>> {
+        (self.pid > 0).then(|| usage::cpu(self.pid)).transpose()
     }
-    Ok(())
 }
 
-pub(crate) fn fetch(mut line: CommandLine) -> Result<()> {
-    let address = bootstrap(&mut line)?;
-    let topic: TopicName = line.optional("topic").unwrap_or_else(|| "load".to_owned()).into();
-    let partitions = line.number("partitions", 6)?;
-    let consumers: usize = line.number("consumers", 1)?;
-    let cpu = Cpu::from_args(&mut line)?;
-    line.finish()?;
-    let before = cpu.used()?;
-    let total = total_in_parallel(0..consumers, |_| {
-        read_all(&mut Fetcher::open(address, topic.clone(), 0..partitions)?)
-    })?;
-    report(&total, cpu.used()?.zip(before));
-    Ok(())
+#[derive(Debug, clap::Args)]
+struct Writes {
+    #[command(flatten)]
+    target: Target,
+    #[arg(long, default_value_t = Shape::default().record_bytes)]
+    record_bytes: usize,
+    #[arg(long, default_value_t = Shape::default().batch_bytes)]
+    batch_bytes: usize,
+    #[arg(long, default_value_t = Shape::default().batches_per_request)]
+    batches_per_request: usize,
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = compression)]
+    compression: Compression,
+    #[arg(long, default_value_t = Shape::default().acks, allow_negative_numbers = true)]
+    acks: i16,
+    #[arg(long, default_value_t = 1)]
+    replicas: i16,
 }
 
-/// Reads the broker's CPU time, if `--pid` was given.
-struct Cpu(Option<u32>);
-
-impl Cpu {
-    fn from_args(line: &mut CommandLine) -> Result<Self> {
-        let pid = line.number("pid", 0)?;
-        Ok(Self((pid > 0).then_some(pid)))
+impl Writes {
+    /// Creates the topic unless it exists.
+    fn prepare(&self) -> Result<Shape> {
+        let Self { record_bytes, batch_bytes, batches_per_request, compression, acks, .. } = *self;
+        let (topic, partitions) = (TopicName::from(&*self.target.topic), self.target.partitions);
+        let layout = TopicLayout { partitions, replicas: self.replicas };
+        create_topic(self.target.bootstrap, &topic, layout, &[])?;
+        let payload = if compression == Compression::None { Payload::Noise } else { Payload::Json };
+        let partitions = 0..partitions;
+        Ok(Shape {
+            topic,
+            partitions,
+            payload,
+            record_bytes,
+            batch_bytes,
+            batches_per_request,
+            compression,
+            acks,
+        })
     }
+}
 
-    fn used(&self) -> Result<Option<Duration>> {
-        self.0.map(usage::cpu).transpose()
+#[derive(Debug, clap::Args)]
+pub(crate) struct Produce {
+    #[command(flatten)]
+    writes: Writes,
+    #[arg(long, default_value_t = 2)]
+    connections: usize,
+    #[arg(long, default_value_t = DEPTH)]
+    depth: usize,
+    #[arg(long, default_value_t = 2000)]
+    megabytes: u64,
+}
+
+impl Produce {
+    pub(crate) fn run(&self) -> Result<()> {
+        let (target, requests) = (&self.writes.target, self.writes.prepare()?.requests());
+        let (before, bytes) = (target.cpu()?, self.megabytes * 1_000_000);
+        let volume = saturate(target.bootstrap, &requests, self.connections, self.depth, bytes)?;
+        report(&volume, target.cpu()?.zip(before));
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Paced {
+    #[command(flatten)]
+    writes: Writes,
+    #[arg(long, default_value_t = 1000)]
+    rate: u64,
+    #[arg(long, default_value_t = 5)]
+    seconds: u64,
+}
+
+impl Paced {
+    pub(crate) fn run(&self) -> Result<()> {
+        let (target, requests) = (&self.writes.target, self.writes.prepare()?.requests());
+        let schedule = Schedule::steady(self.rate, Duration::from_secs(self.seconds));
+        let before = target.cpu()?;
+        let latencies = paced(target.bootstrap, requests, &schedule, Instant::now())?;
+        print_latencies(&latencies[0]);
+        if let Some((after, before)) = target.cpu()?.zip(before) {
+            let per_request = (after - before).as_secs_f64() * 1e6 / latencies[0].count() as f64;
+            println!("{per_request:.1} us of broker CPU per request");
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Fetch {
+    #[command(flatten)]
+    target: Target,
+    #[arg(long, default_value_t = 1)]
+    consumers: usize,
+}
+
+impl Fetch {
+    pub(crate) fn run(&self) -> Result<()> {
+        let (target, before) = (&self.target, self.target.cpu()?);
+        let total = total_in_parallel(0..self.consumers, |_| {
+            let topic = TopicName::from(&*target.topic);
+            read_all(&mut Fetcher::open(target.bootstrap, topic, 0..target.partitions)?)
+        })?;
+        report(&total, target.cpu()?.zip(before));
+        Ok(())
     }
 }
 
@@ -106,33 +165,8 @@ fn print_latencies(latencies: &Latencies) {
     );
 }
 
-fn bootstrap(line: &mut CommandLine) -> Result<SocketAddr> {
-    let text = line.required("bootstrap")?;
-    let mut addresses = text.to_socket_addrs().with_context(|| format!("--bootstrap {text}"))?;
-    addresses.find(SocketAddr::is_ipv4).with_context(|| format!("{text} has no IPv4 address"))
-}
-
-fn shape(line: &mut CommandLine) -> Result<Shape> {
-    let default = Shape::default();
-    let compression = compression(&line.optional("compression").unwrap_or_default())?;
-    Ok(Shape {
-        topic: line.optional("topic").map_or(default.topic, TopicName::from),
-        partitions: 0..line.number("partitions", default.partitions.end)?,
-        payload: match compression {
-            Compression::None => Payload::Noise,
-            _ => Payload::Json,
-        },
-        record_bytes: line.number("record-bytes", default.record_bytes)?,
-        batch_bytes: line.number("batch-bytes", default.batch_bytes)?,
-        batches_per_request: line.number("batches-per-request", default.batches_per_request)?,
-        compression,
-        acks: line.number("acks", default.acks)?,
-    })
-}
-
-/// The layout with which the topic is created if it does not exist.
-fn layout(line: &mut CommandLine, shape: &Shape) -> Result<TopicLayout> {
-    Ok(TopicLayout { partitions: shape.partitions.end, replicas: line.number("replicas", 1)? })
+fn resolve(text: &str) -> Result<SocketAddr> {
+    text.to_socket_addrs()?.find(SocketAddr::is_ipv4).context("it has no IPv4 address")
 }
 
 fn compression(name: &str) -> Result<Compression> {

@@ -1,12 +1,13 @@
 //! Faults of a node's disk: slow, stalled and full disks, damaged files and power losses.
 
 use super::{During, Effect, Nemesis, node_id};
+use crate::cluster::NODES;
 use crate::jepsen::cluster::RESERVE_BYTES;
 use crate::jepsen::damage::damage;
 use crate::jepsen::power_loss::{self, Loss};
 use crate::jepsen::preload::{Counter, Setting};
-use crate::jepsen::random::Random;
 use anyhow::{Context, Result, bail};
+use testkit::Random;
 
 impl Nemesis<'_> {
     pub(super) fn slow_disk(&mut self, node: u16, ms: u64, during: During<'_>) -> Result<Effect> {
@@ -80,7 +81,7 @@ impl Nemesis<'_> {
                 nemesis.cluster.start(id)?;
             }
             let metadata = nemesis.cluster.metadata(id).context("it does not respond")?;
-            metadata.degradation().map_or(Ok(()), |reason| bail!(reason))
+            metadata.degradation(NODES.into()).map_or(Ok(()), |reason| bail!(reason))
         })?;
         self.cluster.node(id).may_exit = false;
         if has_exited {

@@ -3,10 +3,9 @@
 
 use super::{During, Effect, Nemesis, node_id};
 use crate::cluster::NODES;
-use crate::jepsen::cluster::directory_id;
-use crate::jepsen::random::Random;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use testkit::Random;
 
 /// The replicas of each partition of a topic.
 type Assignment = Vec<(i32, Vec<u16>)>;
@@ -63,7 +62,7 @@ impl Nemesis<'_> {
 
     /// Makes a voter an observer, and then a voter again.
     pub(super) fn remove_voter(&mut self, node: u16, during: During<'_>) -> Result<Effect> {
-        let (id, directory) = (node.to_string(), directory_id(node));
+        let (id, directory) = (node.to_string(), self.cluster.node(node).directory_id.clone());
         let address = self.cluster.controller(node).to_string();
         self.change_voters(node, false, &["remove", &id, "--directory-id", &directory])?;
         during(self)?;

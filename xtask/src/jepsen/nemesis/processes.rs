@@ -2,13 +2,13 @@
 
 use super::{During, Effect, Nemesis};
 use crate::cluster::NODES;
-use crate::jepsen::metadata::Partition;
 use crate::jepsen::network::Network;
 use crate::jepsen::preload::{Counter, Setting};
 use crate::jepsen::schedule::others;
 use anyhow::{Context, Result, ensure};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
+use testkit::{Partition, Signal};
 
 /// How long a leader runs ahead of its followers. A longer pause of the followers would fence them.
 const REPLICATION_GAP: Duration = Duration::from_secs(1);
@@ -91,12 +91,12 @@ impl Nemesis<'_> {
     }
 
     pub(super) fn pause(&mut self, nodes: &[u16], during: During<'_>) -> Result<Effect> {
-        self.cluster.signal(nodes, "STOP")?;
+        self.cluster.signal(nodes, Signal::STOP)?;
         let is_proven = self.wait_for(SIGNAL_TIMEOUT, |nemesis| {
             nodes.iter().all(|node| nemesis.cluster.pid(*node).is_some_and(is_stopped))
         })?;
         during(self)?;
-        self.cluster.signal(nodes, "CONT")?;
+        self.cluster.signal(nodes, Signal::CONT)?;
         let evidence = if is_proven { "in the state T (stopped)" } else { "not stopped" };
         Ok(Effect { is_proven, evidence: evidence.to_owned() })
     }
@@ -112,7 +112,7 @@ impl Nemesis<'_> {
 
     /// Sends SIGTERM, and fails unless the node exits cleanly.
     pub(super) fn shut_down(&mut self, node: u16) -> Result<()> {
-        self.cluster.signal(&[node], "TERM")?;
+        self.cluster.signal(&[node], Signal::TERM)?;
         self.cluster.node(node).may_exit = true;
         let status = self.retry(&format!("node {node} has not stopped"), |nemesis| {
             nemesis.cluster.reap(node)?.context("it got SIGTERM")

@@ -2,10 +2,10 @@
 
 use super::{Counter, Preload, Setting, build_library};
 use crate::jepsen::power_loss;
-use crate::jepsen::random::Random;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use testkit::Random;
 
 struct Machine {
     root: PathBuf,

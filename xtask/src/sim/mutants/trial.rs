@@ -6,7 +6,6 @@
 use super::build::TestProgram;
 use super::sites::Mutant;
 use crate::sim::corpus::{Kind, Run};
-use crate::step_log::wait;
 use anyhow::{Context, Result, ensure};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,8 +171,7 @@ fn failure_of(command: &mut Command, log: &Path, limit: Duration) -> Result<Opti
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output);
-    let status =
-        wait(&mut command.spawn().with_context(|| format!("starting {command:?}"))?, limit)?;
+    let status = testkit::Process::spawn(command)?.wait_or_kill(limit)?;
     if status.is_some_and(|status| status.success()) {
         return Ok(None);
     }

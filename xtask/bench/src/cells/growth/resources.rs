@@ -81,7 +81,7 @@ fn idle(bench: &Bench, target: &mut Target) -> Result<Workload> {
     Ok(Box::new(move |target| {
         // A clock tick of 10 ms would be half of the aim.
         let read = || -> Result<Vec<_>> {
-            target.cluster.nodes().iter().map(|node| thread_cpu(node.pid(), |_| true)).collect()
+            target.cluster.nodes().iter().map(|node| thread_cpu(node.pid()?, |_| true)).collect()
         };
         let (before, started_at) = (read()?, Instant::now());
         thread::sleep(duration);

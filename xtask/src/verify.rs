@@ -4,15 +4,16 @@
 use crate::go;
 use crate::project::Missing;
 use crate::step::StepContext;
-use crate::step_log::wait;
-use anyhow::{Context, Result, bail};
+use crate::step_log::StepLog;
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use testkit::{Cli, Process, wait};
 
 /// The timeout for the topics to be created, and for the first acknowledgement.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
@@ -20,8 +21,14 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
 /// The timeout for the final reads and the checks.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1800);
 
+/// The timeout for more records to be acknowledged.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A load that a failed step leaves behind ends by itself.
+const LOAD_LIMITS: &str = "--time 3600 --operations 1500000";
+
 /// Builds the franz-go client. Fails with `Missing` without Go.
-pub(super) fn build_client(context: &mut StepContext<'_>) -> Result<PathBuf> {
+pub(crate) fn build_client(context: &mut StepContext<'_>) -> Result<PathBuf> {
     let program = context.project.target.join("go/verify-client");
     let module = context.project.clients().join("verify");
     let mut build = go::command(context.project, &module, "build")?;
@@ -60,12 +67,30 @@ impl Progress {
 /// The process is killed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Verify {
-    child: Child,
+    process: Process,
+    input: ChildStdin,
     progress: Arc<Mutex<Progress>>,
-    reader: Option<JoinHandle<()>>,
+    reader: JoinHandle<()>,
 }
 
 impl Verify {
+    /// Starts workloads that run while a step follows a procedure. Their files go to `directory`.
+    pub(crate) fn load(cli: &Cli, flags: &str, directory: &Path, log: &StepLog) -> Result<Self> {
+        Self::load_with_client(cli, flags, directory, log, None)
+    }
+
+    pub(crate) fn load_with_client(
+        cli: &Cli,
+        flags: &str,
+        directory: &Path,
+        log: &StepLog,
+        client: Option<&Path>,
+    ) -> Result<Self> {
+        let mut command = cli.command(&format!("verify {LOAD_LIMITS} {flags}"));
+        command.stderr(log.output()?);
+        Self::start(command, directory, client)
+    }
+
     /// Starts `command`, which is `ottla verify` with its cluster and time, and waits until the
     /// workloads run. Without a `client` program they use Ottla's client.
     pub(crate) fn start(
@@ -78,9 +103,8 @@ impl Verify {
             // The value is a shell command, so the path goes into a variable.
             command.env("VERIFY_CLIENT", client).args(["--client", r#"exec "$VERIFY_CLIENT""#]);
         }
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child = child.context("starting ottla verify")?;
-        let output = child.stdout.take().context("ottla verify has no stdout")?;
+        let mut process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+        let (input, output) = (process.stdin(), process.stdout());
         let progress = Arc::new(Mutex::new(Progress::default()));
         let shared = Arc::clone(&progress);
         // The thread ends with the process.
@@ -90,15 +114,10 @@ impl Verify {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).update(event);
             }
         });
-        let mut verify = Self { child, progress, reader: Some(reader) };
-        let deadline = Instant::now() + STARTUP_TIMEOUT;
-        while verify.progress().topics.is_none() {
-            verify.ensure_running()?;
-            if Instant::now() > deadline {
-                bail!("the workloads did not start within {STARTUP_TIMEOUT:?}");
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let mut verify = Self { process, input, progress, reader };
+        wait::until("the workloads run", STARTUP_TIMEOUT, || {
+            verify.ensure_running().map(|()| verify.progress().topics.is_some())
+        })?;
         Ok(verify)
     }
 
@@ -116,54 +135,70 @@ impl Verify {
     }
 
     /// The longest time without an acknowledgement on a partition since the previous call.
-    pub(super) fn take_longest_gap(&self) -> Duration {
+    pub(crate) fn take_longest_gap(&self) -> Duration {
         Duration::from_millis(std::mem::take(&mut self.progress().longest_gap_ms))
     }
 
     pub(crate) fn ensure_running(&mut self) -> Result<()> {
-        match self.child.try_wait().context("polling ottla verify")? {
-            Some(status) => bail!("ottla verify ended early, with {status}"),
-            None => Ok(()),
-        }
+        self.process.ensure_running()
+    }
+
+    /// Waits until so many further records are acknowledged.
+    pub(crate) fn await_progress(&mut self, records: u64) -> Result<()> {
+        let goal = self.acknowledged() + records;
+        wait::until(
+            format_args!("{records} more records are acknowledged"),
+            PROGRESS_TIMEOUT,
+            || self.ensure_running().map(|()| self.acknowledged() >= goal),
+        )
     }
 
     /// Records the `start` or `stop` of a fault in the history.
     pub(crate) fn record(&mut self, change: &str, fault: &str, text: &str) -> Result<()> {
         let line = json!({"type": change, "fault": fault, "text": text});
-        let input = self.child.stdin.as_mut().context("ottla verify has no stdin")?;
-        input.write_all(format!("{line}\n").as_bytes()).context("writing to ottla verify")
+        self.input.write_all(format!("{line}\n").as_bytes()).context("writing to ottla verify")
     }
 
     /// Ends the workloads, and waits for the final reads and the checks. Returns the last event, with
     /// the fields `verdict`, `anomalies` and `acknowledged`.
-    pub(crate) fn finish(mut self) -> Result<Value> {
-        drop(self.child.stdin.take());
-        let status = wait(&mut self.child, EXIT_TIMEOUT)?;
-        let status = status.with_context(|| format!("no verdict within {EXIT_TIMEOUT:?}"))?;
-        if let Some(reader) = self.reader.take() {
-            reader.join().ok().context("reading the output of ottla verify")?;
-        }
-        let verdict = self.progress().verdict.take();
+    pub(crate) fn finish(self) -> Result<Value> {
+        let Self { mut process, input, progress, reader } = self;
+        drop(input);
+        let status = process.wait(EXIT_TIMEOUT)?;
+        reader.join().ok().context("reading the output of ottla verify")?;
+        let verdict = progress.lock().unwrap_or_else(PoisonError::into_inner).verdict.take();
         let is_verdict = |verdict: &Value| status.code() == Some(exit_code(verdict).into());
         verdict.filter(is_verdict).with_context(|| format!("ottla verify failed, with {status}"))
+    }
+
+    /// Like [`Self::finish`], and the history must be valid.
+    pub(crate) fn finish_valid(self) -> Result<Value> {
+        let verdict = self.finish()?;
+        let Value::String(validity) = &verdict["verdict"] else { unreachable!("it has a code") };
+        let (anomalies, reasons) = (&verdict["anomalies"], &verdict["reasons"]);
+        ensure!(validity == "valid", "the history is {validity}: {anomalies} {reasons}");
+        Ok(verdict)
+    }
+
+    /// Like [`Self::finish_valid`], and every write must have been acknowledged. Returns their number.
+    pub(crate) fn finish_without_failures(self) -> Result<u64> {
+        let verdict = self.finish_valid()?;
+        for (name, counts) in verdict["workloads"].as_object().context("no workload ran")? {
+            let writes = &counts["writes"];
+            let are_all_ok = writes["failed"] == 0 && writes["indeterminate"] == 0;
+            ensure!(are_all_ok, "not all writes of the workload {name} succeeded: {writes}");
+        }
+        verdict["acknowledged"].as_u64().context("the verdict has no count")
     }
 }
 
 /// The exit code of `ottla verify` for a verdict.
-pub(super) fn exit_code(verdict: &Value) -> u8 {
+pub(crate) fn exit_code(verdict: &Value) -> u8 {
     match verdict["verdict"].as_str() {
         Some("valid") => 0,
         Some("invalid") => 4,
         Some("inconclusive") => 5,
         _ => 1,
-    }
-}
-
-impl Drop for Verify {
-    fn drop(&mut self) {
-        // It may have exited already. Its client exits when its stdin closes.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
