@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub(crate) const PYTEST: &str = "pytest==9.2.0";
 const CONFLUENT_KAFKA: &str = "confluent-kafka==2.16.1";
-const INSTALL_FILE: &str = "org.apache.maven.plugins:maven-install-plugin:3.2.0:install-file";
+const INSTALL_FILE: &str = "org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file";
 
 /// It includes the first download of the example's dependencies.
 const TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -74,11 +74,7 @@ pub(crate) fn pytest(context: &mut StepContext<'_>) -> Result<Outcome> {
         context.build(
             install.args(["-m", "pip", "install", "--no-index", "--force-reinstall"]).args(wheel),
         )?;
-        example.test(
-            context,
-            Command::new(python).args(["-m", "pytest", "-Werror"]),
-            "4 passed, 1 xfailed",
-        )
+        example.test(context, Command::new(python).args(["-m", "pytest", "-Werror"]), "3 passed")
     })
 }
 
@@ -92,7 +88,7 @@ pub(crate) fn junit(context: &mut StepContext<'_>) -> Result<Outcome> {
         let version = format!("-Dottla.version={VERSION}");
         context.build(install.args([&version, INSTALL_FILE]))?;
         test.args([&version, "test"]).env("PATH", example.path()?);
-        example.test(context, &mut test, "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0")
+        example.test(context, &mut test, "Tests run: 4, Failures: 0, Errors: 0, Skipped: 0")
     })
 }
 

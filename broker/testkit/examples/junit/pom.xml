@@ -35,18 +35,18 @@
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.16.0</version>
+        <version>3.13.0</version>
         <configuration>
           <compilerArgument>-Xlint:all,-classfile</compilerArgument>
         </configuration>
       </plugin>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.5.0</version>
+        <version>3.3.1</version>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.7.0</version>
+        <version>3.5.2</version>
       </plugin>
     </plugins>
   </build>
