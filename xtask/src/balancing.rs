@@ -63,7 +63,7 @@ fn broker_is_added_and_another_removed(site: &mut Site) -> Result<()> {
     site.add_broker(4, &[])?;
 
     let mut slow = site.cli.command("cluster rebalance --yes --throttle=1kB --concurrency=2");
-    let mut slow = Process::spawn(slow.stdout(Stdio::null()))?;
+    let mut slow = Process::spawn(slow.stdout(Stdio::null()).stderr(Stdio::null()))?;
     wait::until("moves are in progress", WAIT_MAX, || Ok(site.replicas()?.contains_key(&4)))?;
     slow.signal(Signal::INT)?;
     ensure!(slow.wait(WAIT_MAX)?.code() == Some(INTERRUPTED), "the rebalance was not interrupted");

@@ -1,6 +1,11 @@
 //! The steps that check the Dockerfile, the compose file and the Helm chart without a container
 //! engine. The checks are in `clients/containers`.
 
+mod site;
+mod wiped_volumes;
+
+pub(crate) use wiped_volumes::wiped_volumes;
+
 use crate::clients::ottla;
 use crate::project::{Missing, require};
 use crate::step::{Outcome, StepContext};
@@ -26,15 +31,6 @@ pub(crate) fn processes(context: &mut StepContext<'_>) -> Result<Outcome> {
     let program =
         require_namespaces().and_then(|()| with_tools(context, "containers/processes.py"));
     program.and_then(|program| run_with_binary(context, program)).or_else(Outcome::skip_if_missing)
-}
-
-/// Restarts nodes with empty directories, in every combination that automatic formatting allows.
-pub(crate) fn wiped_volumes(context: &mut StepContext<'_>) -> Result<Outcome> {
-    if let Err(error) = require(&["python3"]) {
-        return Outcome::skip_if_missing(error);
-    }
-    let clients = context.project.clients();
-    run_with_binary(context, python::program("python3".as_ref(), &clients, "containers/wiped.py"))
 }
 
 fn require_namespaces() -> Result<()> {

@@ -14,7 +14,8 @@ use testkit::{Cli, Listener};
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Gauges whose names, which are those of Kafka's JMX exporter, break Prometheus' convention.
-const GAUGES_NAMED_COUNT: [&str; 2] = [
+const GAUGES_NAMED_COUNT: [&str; 3] = [
+    "kafka_server_client_metrics_instance_count",
     "kafka_log_logcleanermanager_uncleanable_partitions_count",
     "kafka_server_socket_server_metrics_connection_count",
 ];
