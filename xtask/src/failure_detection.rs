@@ -45,10 +45,11 @@ pub(crate) struct Options {
     /// The length of a fault.
     #[arg(long, default_value_t = 6)]
     seconds: u64,
+    /// The time between faults. A slow disk stays marked for 30 s, and then no other is.
     #[arg(long, default_value_t = 12)]
     recovery_seconds: u64,
     /// The delay of each sync, for slow-disk.
-    #[arg(long, default_value_t = 500)]
+    #[arg(long, default_value_t = 100)]
     sync_delay_ms: i64,
     #[arg(long, num_args = 1.., default_value = "ottla")]
     clients: Vec<Client>,

@@ -34,7 +34,9 @@ pub(crate) fn lost_writes(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn lost_writes_of_kafka(context: &mut StepContext<'_>) -> Result<Outcome> {
-    demonstrate(context, "kafka", "--kafka")
+    // Kafka makes a new partition's directory durable only when it next writes a checkpoint. Without
+    // frequent ones, the result with `--flush` would depend on the moment of the first power loss.
+    demonstrate(context, "kafka", "--kafka --set replica.high.watermark.checkpoint.interval.ms=500")
 }
 
 /// Runs every demonstration that this machine allows. The step is skipped if any is left out.
