@@ -23,7 +23,7 @@ use std::{fmt, future, io, process::ExitCode};
 
 use clap::{Parser, Subcommand};
 use client::env::{Entropy as _, SystemEntropy};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::runtime::Handle;
 
 use crate::config::broker_keys;
@@ -163,8 +163,17 @@ impl Cli {
         }
     }
 
+    /// Behind a `dyn`, the commands are compiled here, and not in the binary after each commit.
+    #[inline(never)]
+    fn dispatch(
+        self,
+        process: Process,
+    ) -> LocalBoxFuture<'static, Result<Result<(), tools::Error>, Error>> {
+        Box::pin(self.run_command(process))
+    }
+
     /// The inner result is that of a client command.
-    async fn dispatch(self, mut process: Process) -> Result<Result<(), tools::Error>, Error> {
+    async fn run_command(self, mut process: Process) -> Result<Result<(), tools::Error>, Error> {
         if !matches!(self.command, Command::Dev(_)) {
             process.stop_at_once = Box::pin(future::pending());
         }

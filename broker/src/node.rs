@@ -18,6 +18,7 @@ mod usage_reporter;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use controller::Controller;
+use futures_util::future::BoxFuture;
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -73,6 +74,17 @@ impl Node {
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
+        Self::start_boxed(config, env).await
+    }
+
+    /// A crate compiles every future that it polls, and this one reaches almost the whole broker.
+    /// Behind a `dyn`, it is compiled once, here, instead of in each binary and test.
+    #[inline(never)]
+    fn start_boxed(config: BrokerConfig, env: Env) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::start_with_admin_port(config, env))
+    }
+
+    async fn start_with_admin_port(config: BrokerConfig, env: Env) -> Result<Self, Error> {
         let audit = Arc::<Audit>::default();
         let tls = NodeTls::load(&config, &audit).await?;
         // The admin port comes next, so that the probes respond during every step of startup.
