@@ -114,8 +114,12 @@ async fn controller_joins_by_itself_but_one_of_another_quorum_is_refused() {
     wait_for_voters(&node, &[1, 2]).await;
 
     let (admin, foreign) = (admin(&node).await, foreign.host());
-    let added = admin.add_raft_voter(BrokerId(3), directory_id(foreign), listeners(foreign)).await;
-    let refused = added.unwrap_err();
+    // The voters show node 2 before its addition has committed.
+    let refused = wait_for("no other change is in progress", async || {
+        let added = admin.add_raft_voter(BrokerId(3), directory_id(foreign), listeners(foreign));
+        Some(added.await.unwrap_err()).filter(|it| it.code() != Some(ErrorCode::RequestTimedOut))
+    })
+    .await;
     assert_eq!(refused.code(), Some(ErrorCode::InconsistentVoterSet), "{refused}");
     assert!(refused.to_string().contains("--no-initial-controllers"), "{refused}");
 }

@@ -82,7 +82,7 @@ struct Shared {
 impl Comparisons {
     pub(crate) fn new(seconds: Option<u64>, warm_up: Option<u64>, quick: bool) -> Self {
         let or = |given: Option<u64>, default| {
-            Duration::from_secs(given.unwrap_or(default * u64::from(!quick)))
+            Duration::from_secs(given.unwrap_or(if quick { 0 } else { default }))
         };
         let (cell_time, warm_up_allowance) =
             (or(seconds, CELL_SECONDS), or(warm_up, WARM_UP_SECONDS));

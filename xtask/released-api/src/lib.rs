@@ -4,6 +4,9 @@
 //! old name as a `#[deprecated]` alias. `cargo xtask test "released API"` runs the check, and
 //! `cargo xtask api-snapshot` adds a directory to `generated/` after a release.
 //!
+//! This file has the release 69bfdfb. Each later one is a target of its own, because only a crate's
+//! root can load macros.
+//!
 //! The generated code
 //!
 //! - names every item at each of its public paths;
@@ -19,41 +22,18 @@
 #![cfg(feature = "check")]
 #![allow(warnings, clippy::all, clippy::restriction, reason = "only compile errors matter here")]
 
-/// Stands for a value of any type.
-fn any<T>() -> T {
-    unreachable!("this crate is never run")
-}
+#[macro_use]
+mod support;
 
-/// Requires that the struct or variant has these fields, of exactly these types.
-macro_rules! fields {
-    ($value:ident, $path:path { $($field:tt: $type:ty),* }) => {$(
-        if let $path { $field: field, .. } = &*$value {
-            // Unlike a reference, a pointer is not coerced through `Deref`.
-            let pointer = &raw const *field;
-            let _: *const $type = pointer;
-        }
-    )*};
-}
+use support::any;
 
-/// Includes the generated code of one release.
-macro_rules! release {
-    ($name:ident, $commit:literal) => {
-        mod $name {
-            use super::any;
-
-            #[cfg(not(madsim))]
-            include!(concat!("generated/", $commit, "/broker.rs"));
-            #[cfg(not(madsim))]
-            include!(concat!("generated/", $commit, "/client.rs"));
-            #[cfg(not(madsim))]
-            include!(concat!("generated/", $commit, "/jepsen.rs"));
-            #[cfg(not(madsim))]
-            include!(concat!("generated/", $commit, "/protocol.rs"));
-            #[cfg(madsim)]
-            include!(concat!("generated/", $commit, "/sim.rs"));
-        }
-    };
-}
-
-release!(commit_69bfdfb, "69bfdfb");
-release!(version_0_1_0, "1e89685");
+#[cfg(not(madsim))]
+include!("generated/69bfdfb/broker.rs");
+#[cfg(not(madsim))]
+include!("generated/69bfdfb/client.rs");
+#[cfg(not(madsim))]
+include!("generated/69bfdfb/jepsen.rs");
+#[cfg(not(madsim))]
+include!("generated/69bfdfb/protocol.rs");
+#[cfg(madsim)]
+include!("generated/69bfdfb/sim.rs");

@@ -30,16 +30,18 @@ const PRELUDE: &[&str] = &[
     "vec::Vec",
 ];
 
-/// For third-party crates: a prefix of the defining path, and the module that exports those items.
+/// For crates that are not released: a prefix of the defining path, and the module that exports those items.
 const EXPORTING_MODULES: &[(&str, &str)] = &[
     ("bytes::", "bytes"),
     ("clap_builder::", "clap"),
     ("core::sync::atomic::", "std::sync::atomic"),
     ("futures_core::future::", "futures_util::future"),
     ("madsim::sim::runtime::", "madsim::runtime"),
+    ("rand_core::", "madsim::rand"),
     ("serde_core::de::", "serde::de"),
     ("serde_core::ser::", "serde::ser"),
     ("tokio::sync::mpsc::", "tokio::sync::mpsc"),
+    ("tools::error::", "tools"),
     ("tracing_core::", "tracing"),
 ];
 

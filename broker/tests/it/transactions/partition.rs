@@ -123,7 +123,7 @@ async fn compaction_drops_aborted_records_and_keeps_the_committed_value() {
     let topic = client.create_topic("t", 1, &configs).await;
     let mut producer = Producer::init(&node, "app", V2).await;
     // All records have the same key.
-    for (value, committed) in [("old", true), ("new", true), (&"x".repeat(LARGE_BYTES), false)] {
+    for (value, committed) in [("old", true), ("new", true), (&"a".repeat(LARGE_BYTES), false)] {
         producer.send(&node, &topic, value).await;
         producer.end(committed).await;
     }
@@ -135,7 +135,9 @@ async fn compaction_drops_aborted_records_and_keeps_the_committed_value() {
     })
     .await;
     assert_eq!(aborted_first_offsets(&data), [0; 0]);
-    assert_eq!(stable_values(&node, &topic).await, ["new"]);
+    // The second value is that of the batch that rolled the segment.
+    let values = stable_values(&node, &topic).await;
+    assert_eq!(Vec::from_iter(values.iter().map(|value| &value[..3])), ["new", "xxx"]);
 }
 
 #[tokio::test]

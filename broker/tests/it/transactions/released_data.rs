@@ -42,6 +42,8 @@ async fn transactions_of_0_1_0_are_read_back_and_completed() {
         host.set("broker.heartbeat.interval.ms=200");
         // The committed values would otherwise replace the compacted ones during the test.
         host.set("log.cleaner.backoff.ms=3600000");
+        // New records have today's time, and the nodes' clock resumes at the data set's.
+        host.set(&format!("log.message.timestamp.after.max.ms={}", i64::MAX));
     }
     ResumedClock::install(&mut hosts, KILLED_AT_MS);
     let nodes = start(hosts).await;

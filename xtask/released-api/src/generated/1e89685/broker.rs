@@ -88,7 +88,7 @@ const _: () = {
   fn tip<'this>(a: &'this broker::cli::Error) -> Option<&'this str> { <broker::cli::Error>::tip(a) }
   fn exit<'this>(a: &'this broker::cli::Error) -> broker::cli::Exit { <broker::cli::Error>::exit(a) }
 };
-const _: () = { fn implements() where broker::cli::Error: From<broker::config::ConfigError> + From<client::Error> + From<std::io::Error> + From<tools::error::Error> + Send + Sync + std::error::Error + std::fmt::Debug + std::fmt::Display {} };
+const _: () = { fn implements() where broker::cli::Error: From<broker::config::ConfigError> + From<client::Error> + From<std::io::Error> + From<tools::Error> + Send + Sync + std::error::Error + std::fmt::Debug + std::fmt::Display {} };
 const _: () = { fn shape(v: &mut broker::cli::Exit) { *v = broker::cli::Exit::Done;
     *v = broker::cli::Exit::Fault;
     *v = broker::cli::Exit::Usage;

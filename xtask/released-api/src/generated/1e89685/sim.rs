@@ -140,7 +140,7 @@ const _: () = {
 const _: () = { fn implements() where sim::door::SkewedClock: Send + Sync + client::door::Clock + std::fmt::Debug {} };
 use sim::entity::Rng as _;
 const _: () = { fn shape(v: &mut sim::entity::TaskRng) {  } };
-const _: () = { fn implements() where sim::entity::TaskRng: Clone + Copy + Send + Sync + rand_core::RngCore + std::fmt::Debug {} };
+const _: () = { fn implements() where sim::entity::TaskRng: Clone + Copy + Send + Sync + madsim::rand::RngCore + std::fmt::Debug {} };
 use sim::entity::seq as _;
 const _: () = { fn task_rng() -> sim::entity::TaskRng { sim::entity::task_rng() } };
 const _: () = { fn same(v: *mut sim::env::SeededEntropy) -> *mut sim::door::SeededEntropy { v } };
