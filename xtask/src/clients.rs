@@ -254,7 +254,7 @@ fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
         let mut build = context.cargo(BuildMode::Real, "build");
         // Cargo resolves the features of `cargo test` only for the same packages and with a test
         // among the targets. Any other selection compiles most crates a second time.
-        build.args(["--quiet", "--workspace", "--exclude", "sim", "--test", "cli"]);
+        build.args(BuildMode::Real.packages()).args(["--quiet", "--test", "cli"]);
         context.build(build.args(["--bin", "ottla", "--bin", OTTLA_ADAPTER]))?;
         IS_BUILT.get_or_init(|| ());
     }

@@ -114,9 +114,13 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
     std::fs::remove_dir_all(&staging).context("removing the staging directory")?;
 
     let mut fixtures = Vec::new();
-    for build in [fixtures::rust_crate, fixtures::wheel, fixtures::jar] {
-        match build(project, &release.binary, directory) {
-            Ok(files) => fixtures.extend(files),
+    for built in [
+        fixtures::rust_crate(project, directory),
+        fixtures::wheel(project, &release.binary, directory),
+        fixtures::jar(project, directory),
+    ] {
+        match built {
+            Ok(file) => fixtures.push(file),
             Err(error) => eprintln!("a test fixture is left out: {}", error.downcast::<Missing>()?),
         }
     }

@@ -72,7 +72,7 @@ pub(crate) fn pytest(context: &mut StepContext<'_>) -> Result<Outcome> {
         let python = python::environment(context.project, "pytest", &requirements)?;
         let mut install = Command::new(&python);
         context.build(
-            install.args(["-m", "pip", "install", "--no-index", "--force-reinstall"]).args(wheel),
+            install.args(["-m", "pip", "install", "--no-index", "--force-reinstall"]).arg(wheel),
         )?;
         example.test(context, Command::new(python).args(["-m", "pytest", "-Werror"]), "3 passed")
     })
@@ -82,9 +82,8 @@ pub(crate) fn junit(context: &mut StepContext<'_>) -> Result<Outcome> {
     with_example(context, "junit", |context, example| {
         let maven = || packages::maven(context.project, example.directory());
         let [mut install, mut test] = [maven()?, maven()?];
-        for jar in packages::jar(context.project, &example.ottla, example.directory())? {
-            install.arg(format!("-Dfile={}", jar.display()));
-        }
+        let jar = packages::jar(context.project, example.directory())?;
+        install.arg(format!("-Dfile={}", jar.display()));
         let version = format!("-Dottla.version={VERSION}");
         context.build(install.args([&version, INSTALL_FILE]))?;
         test.args([&version, "test"]).env("PATH", example.path()?);
@@ -95,8 +94,8 @@ pub(crate) fn junit(context: &mut StepContext<'_>) -> Result<Outcome> {
 pub(crate) fn rust(context: &mut StepContext<'_>) -> Result<Outcome> {
     with_example(context, "rust", |context, example| {
         let (project, directory) = (context.project, example.directory());
-        let package = packages::rust_crate(project, &example.ottla, directory)?;
-        context.build(Command::new("tar").current_dir(directory).arg("-xf").args(package))?;
+        let package = packages::rust_crate(project, directory)?;
+        context.build(Command::new("tar").current_dir(directory).arg("-xf").arg(package))?;
         let manifest = format!(
             "[package]\nname = \"failover\"\nedition = \"2024\"\n\
              [[test]]\nname = \"failover\"\npath = \"failover.rs\"\n\

@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use crate::{Process, program::unconfigured};
+use crate::{Process, program::unconfigured, wait};
 
 /// The limit of one command. Its own `--timeout` normally ends it much sooner.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(600);
@@ -54,6 +54,11 @@ impl Cli {
 
     pub fn run_with_input(&self, line: &str, input: &str) -> Result<String> {
         Process::run(&mut self.command(line), input.as_bytes(), COMMAND_TIMEOUT)
+    }
+
+    /// Repeats a command until it succeeds, and returns its output.
+    pub fn retry(&self, line: &str, limit: Duration) -> Result<String> {
+        wait::retry(format_args!("`ottla {line}` succeeds"), limit, || self.run(line))
     }
 
     /// Like [`Self::run`], with JSON output.

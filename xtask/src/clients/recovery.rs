@@ -83,7 +83,7 @@ fn restore(site: &mut Site) -> Result<()> {
         site.spawn(node)?;
     }
     site.wait_for_leaders(2)?;
-    site.retry("cluster recovery adopt later")?;
+    site.cli.retry("cluster recovery adopt later", STEP_TIMEOUT)?;
     site.complete()?;
     let read = site.cli.run("consume later --from-beginning --exit")?;
     ensure!(read == "kept\n", "the adopted topic has {read:?}");
@@ -125,12 +125,8 @@ impl Site {
         self.wait_until_in_sync()?;
         let quorum = self.cli.json("cluster quorum")?;
         for node in (1..=NODES).filter(|node| quorum["leader"] != *node) {
-            self.retry(&format!("cluster quorum add {node}"))?;
+            self.cli.retry(&format!("cluster quorum add {node}"), STEP_TIMEOUT)?;
         }
         self.cli.run("cluster recovery finish").map(drop)
-    }
-
-    fn retry(&self, line: &str) -> Result<String> {
-        wait::retry("the command succeeds", STEP_TIMEOUT, || self.cli.run(line))
     }
 }

@@ -162,13 +162,8 @@ impl Site {
         })
     }
 
-    /// Repeats a command until it succeeds.
-    pub(super) fn retry(&self, line: &str) -> Result<()> {
-        wait::retry(format_args!("`{line}` succeeds"), WAIT_MAX, || self.cli.run(line)).map(drop)
-    }
-
     pub(super) fn await_health(&self) -> Result<()> {
-        self.retry("cluster status --check")
+        self.cli.retry("cluster status --check", WAIT_MAX).map(drop)
     }
 
     pub(super) fn produce(&mut self) -> Result<()> {
@@ -208,7 +203,7 @@ impl Site {
     /// Kills a voter, and the cluster must go on with the other two.
     pub(super) fn expect_majority_without(&mut self, id: u16) -> Result<()> {
         self.kill(&[id])?;
-        self.retry("topic create after -r 1")?;
+        self.cli.retry("topic create after -r 1", WAIT_MAX)?;
         self.produce()?;
         self.expect_acknowledged()
     }

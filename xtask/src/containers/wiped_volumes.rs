@@ -96,7 +96,7 @@ fn voter_is_wiped_during_the_first_bootstrap(site: &mut Site) -> Result<()> {
 fn wiped_voter_does_not_elect_a_voter_that_lacks_entries(site: &mut Site) -> Result<()> {
     site.fill(2)?;
     site.kill(&[3])?;
-    site.retry("topic create late -r 1")?;
+    site.cli.retry("topic create late -r 1", WAIT_MAX)?;
     site.kill(&[1])?;
     site.wipe(&[2])?;
     site.start(&[2, 3])?;

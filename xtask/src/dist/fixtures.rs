@@ -1,5 +1,5 @@
 //! The packages of the test fixtures, from `broker/testkit/fixtures`. Each function writes to
-//! `directory` and returns its files, or fails with `Missing` without its language.
+//! `directory` and returns its file, or fails with `Missing` without its language.
 
 use super::files::{copy, read, write};
 use super::{notices, output};
@@ -18,18 +18,18 @@ fn sources(project: &Project, language: &str) -> PathBuf {
     project.root.join("broker/testkit/fixtures").join(language)
 }
 
-pub(crate) fn rust_crate(project: &Project, _: &Path, directory: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn rust_crate(project: &Project, directory: &Path) -> Result<PathBuf> {
     let Scratch(target) = &Scratch::create()?;
     let mut package = Command::new(env!("CARGO"));
     package.current_dir(sources(project, "rust")).env("CARGO_TARGET_DIR", target);
     output(package.args(["package", "--allow-dirty", "--no-verify", "--exclude-lockfile"]))?;
     let name = format!("ottla-fixture-{VERSION}.crate");
     copy(&target.join("package").join(&name), &directory.join(&name))?;
-    Ok(vec![directory.join(name)])
+    Ok(directory.join(name))
 }
 
 /// The Python package, with `binary` in it.
-pub(crate) fn wheel(project: &Project, binary: &Path, directory: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn wheel(project: &Project, binary: &Path, directory: &Path) -> Result<PathBuf> {
     let python = python::environment(project, "wheel", WHEEL)?;
     let (Scratch(root), sources) = (&Scratch::create()?, sources(project, "python"));
     for file in ["__init__.py", "pytest_plugin.py", "py.typed"].map(|it| format!("ottla/{it}")) {
@@ -51,7 +51,7 @@ pub(crate) fn wheel(project: &Project, binary: &Path, directory: &Path) -> Resul
     output(
         Command::new(python).args(["-m", "wheel", "pack", "--dest-dir"]).arg(directory).arg(root),
     )?;
-    Ok(vec![directory.join(format!("ottla-{version}-py3-none-linux_{architecture}.whl"))])
+    Ok(directory.join(format!("ottla-{version}-py3-none-linux_{architecture}.whl")))
 }
 
 /// The normal form of a version in Python's packaging.
@@ -61,7 +61,7 @@ fn python_version(version: &str) -> String {
 }
 
 /// The JUnit extension. The jar contains its POM.
-pub(crate) fn jar(project: &Project, _: &Path, directory: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn jar(project: &Project, directory: &Path) -> Result<PathBuf> {
     let (Scratch(root), sources) = (&Scratch::create()?, sources(project, "junit"));
     copy(&sources.join("src"), &root.join("src"))?;
     write(&root.join("pom.xml"), read(&sources.join("pom.xml"))?.replace("@VERSION@", VERSION))?;
@@ -69,7 +69,7 @@ pub(crate) fn jar(project: &Project, _: &Path, directory: &Path) -> Result<Vec<P
         .context("building the JUnit extension")?;
     let name = format!("ottla-junit-{VERSION}.jar");
     copy(&root.join("target").join(&name), &directory.join(&name))?;
-    Ok(vec![directory.join(name)])
+    Ok(directory.join(name))
 }
 
 /// Maven, with a repository under the target directory instead of the user's.

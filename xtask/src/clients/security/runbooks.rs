@@ -52,7 +52,7 @@ fn new_cluster_serves_its_user(site: &mut Site, _: &StepContext<'_>) -> Result<(
     let alice = site.client(9092, "alice", &application)?;
     for bootstrap in alice.bootstrap.split(',').map(str::to_owned) {
         let single = Cli { bootstrap, ..alice.clone() };
-        wait::retry("alice has access", WAIT_MAX, || single.run("topic describe orders"))?;
+        single.retry("topic describe orders", WAIT_MAX)?;
     }
     produce_and_consume_orders(&alice)?;
     expect_denial(&alice, "produce payroll")?;
@@ -97,7 +97,7 @@ fn running_cluster_is_secured(site: &mut Site, context: &StepContext<'_>) -> Res
     expect_denial(&stranger, "produce without-acl")?;
     produce_and_consume_orders(&shop)?;
     load.finish_without_failures()?;
-    wait::retry("nothing is degraded", WAIT_MAX, || admin.run("cluster status --check")).map(drop)
+    admin.retry("cluster status --check", WAIT_MAX).map(drop)
 }
 
 /// Uses the rights that the page gives to an application.
