@@ -82,6 +82,7 @@ mod push_telemetry;
 mod quorum;
 mod recovery;
 mod refused_batches;
+mod repair;
 mod report_disk_usage;
 mod request_context;
 mod sasl_authenticate;

@@ -1,6 +1,7 @@
 //! This node's view of the cluster: the metadata cache and the connections to other nodes.
 
 mod active_controller;
+mod applied_position;
 mod broker_channel;
 mod clock_check;
 mod controller_channel;
@@ -14,11 +15,13 @@ mod peer_nets;
 mod producer_ids;
 mod quorum_generation;
 mod read_barrier;
+mod refused_voters;
 mod view;
 mod voter_addresses;
 
 pub(crate) use active_controller::ActiveController;
-pub(crate) use broker_channel::BrokerChannel;
+pub(crate) use applied_position::STALE_CONTROLLER;
+pub(crate) use broker_channel::{BrokerChannel, BrokerChannelError};
 pub(crate) use controller_channel::{
     ChannelError, ChannelTimeouts, ControllerChannel, ControllerChannels,
 };

@@ -32,6 +32,7 @@ mod reserve;
 mod roles;
 mod rules;
 mod sasl;
+mod scrub;
 mod sources;
 mod system;
 mod tls;
@@ -49,8 +50,11 @@ use coordinator::GroupConfig;
 use metadata::config::Overrides;
 use protocol::BrokerId;
 
-pub use self::sasl::SaslSettings;
-pub use self::tls::TlsSettings;
+pub use self::{sasl::SaslSettings, tls::TlsSettings};
+pub(crate) use self::{
+    sasl::{JwksSource, OAuthSettings, SaslListener},
+    tls::TlsListener,
+};
 pub use authorizer::AuthorizerSettings;
 pub use cluster_id::ClusterId;
 pub use console::{ConsoleSettings, RecordsAccess};
@@ -58,24 +62,23 @@ pub use delegation_tokens::DelegationTokenSettings;
 pub use describe::{describe_broker, describe_cluster_default};
 pub use error::{ConfigError, Origin};
 pub use groups::OffsetsTopic;
+pub(crate) use groups::group_layers;
+pub(crate) use initial_users::InitialPassword;
 pub use initial_users::InitialUser;
+#[cfg(feature = "cli")]
+pub(crate) use keys::all as broker_keys;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};
 pub use peers::PeerSettings;
+pub(crate) use peers::{NodeLogin, PeerListener};
 pub use quorum::{Quorum, Voter};
 pub use quotas::{QuotaSettings, QuotaWindow};
 pub use replica_selector::ReplicaSelector;
 pub use roles::Roles;
+pub use scrub::ScrubConfig;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
-pub(crate) use self::sasl::{JwksSource, OAuthSettings, SaslListener};
-pub(crate) use self::tls::TlsListener;
-pub(crate) use groups::group_layers;
-pub(crate) use initial_users::InitialPassword;
-#[cfg(feature = "cli")]
-pub(crate) use keys::all as broker_keys;
-pub(crate) use peers::{NodeLogin, PeerListener};
 pub(crate) use reserve::Reserve;
 pub(crate) use system::read_text;
 
@@ -194,6 +197,8 @@ pub struct BrokerConfig {
     pub fetch_verifies_every_read: bool,
     /// The size from which a partition's batches are sent with `sendfile`.
     pub fetch_zero_copy_bytes_min: usize,
+    /// The background scrub; `None` if it is off.
+    pub scrub: Option<ScrubConfig>,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
     /// The windows of client quotas.
@@ -411,6 +416,7 @@ impl BrokerConfig {
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
+            scrub: ScrubConfig::from_settings(settings)?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             quotas: QuotaSettings::from_settings(settings),
             described_partitions_max: settings.count("max.request.partition.size.limit")?,

@@ -42,6 +42,12 @@ pub(crate) struct Metrics {
     pub(crate) telemetry: telemetry::Telemetry,
     /// Compactions that have ended without a failure.
     pub(crate) compactions: Counter,
+    /// The damaged ranges that logs were found to have, and those that were repaired.
+    pub(crate) damage_found: Counter,
+    pub(crate) repairs: Counter,
+    /// The damaged indexes, snapshots and checkpoints that checks have rebuilt.
+    pub(crate) rebuilt_files: Counter,
+    pub(crate) scrubbed_bytes: Counter,
     /// The result of the last complete check for hanging transactions.
     pub(crate) hanging_transactions: AtomicU64,
     /// Logs whose compaction has failed. They grow until the next restart.

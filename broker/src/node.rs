@@ -21,14 +21,14 @@ use controller::Controller;
 use futures_util::future::BoxFuture;
 use tokio::{
     task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tracing::{error, info, warn};
 
 use crate::{
     admin::{AdminPort, NodePhase, Phase},
     api::Broker,
-    cluster::{KnownVoters, MetadataFollower, PeerNets},
+    cluster::{KnownVoters, MetadataFollower, PeerNets, STALE_CONTROLLER},
     config::{BrokerConfig, topic_config},
     error::Error,
     metrics::Metrics,
@@ -214,7 +214,9 @@ impl Node {
         let broker = &self.broker;
         let incarnation_id = broker.env.entropy.uuid();
         let paths = broker.replicas.log_dirs.all().iter().map(|dir| dir.path().to_owned());
-        broker.cluster.generation.load(Arc::clone(&broker.env.disk), paths.collect()).await?;
+        let paths: Vec<_> = paths.collect();
+        broker.cluster.position.load(Arc::clone(&broker.env.disk), paths.clone()).await;
+        broker.cluster.generation.load(Arc::clone(&broker.env.disk), paths).await?;
         let log_dirs = broker.replicas.log_dirs.all().iter().map(|dir| dir.path());
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
@@ -263,8 +265,18 @@ impl Node {
 
         self.phase.set(Phase::Starting("catching up with the metadata, and recovering its logs"));
         let start_time_max = broker.config.startup_time_max;
-        if timeout(start_time_max, unfenced.notified()).await.is_err() {
-            return Err(Error::NotInService(start_time_max));
+        let mut deadline = Instant::now() + start_time_max;
+        while timeout(FAILURE_CHECK_INTERVAL.min(start_time_max), unfenced.notified())
+            .await
+            .is_err()
+        {
+            if broker.cluster.position.is_controller_stale() {
+                // Only the operator can end this, and a restart would not.
+                self.phase.set(Phase::Starting(STALE_CONTROLLER));
+                deadline = Instant::now() + start_time_max;
+            } else if Instant::now() >= deadline {
+                return Err(Error::NotInService(start_time_max));
+            }
         }
         // The heartbeat response reported the unfencing. Wait until the local image and replicas
         // reflect it.
@@ -335,6 +347,10 @@ impl Node {
         {
             error!("the lifecycle task panicked");
         }
+        if let Some(controller) = self.controller.clone() {
+            let handing_over = async move { controller.hand_over().await };
+            let _panicked = self.broker.env.quorum_runtime.spawn(handing_over).await;
+        }
         self.broker.shutdown.draining.request();
         let stop_controller = async {
             join_acceptors(self.acceptors.controller_listeners).await;
@@ -380,9 +396,8 @@ async fn controller_failure(controller: Option<Arc<Controller>>) -> Error {
 pub(crate) mod tests {
     use client::{Admin, Cluster, ClusterOptions, Endpoint, NewTopic};
 
-    use crate::{config::Sources, coordinators::group::OFFSETS_TOPIC};
-
     use super::*;
+    use crate::{config::Sources, coordinators::group::OFFSETS_TOPIC};
 
     /// Starts a single-node cluster on ephemeral ports. The first address is for clients.
     pub(crate) async fn single_node(directory: &std::path::Path) -> Node {

@@ -1,5 +1,5 @@
-//! The replicas on this broker: partitions, log directories, the log cleaner, replica fetchers and
-//! fetch sessions.
+//! The replicas on this broker: partitions, log directories, the log cleaner, the scrub and repairs,
+//! replica fetchers and fetch sessions.
 //!
 //! This layer performs the I/O. The `replica` crate decides what may be appended, acknowledged or
 //! proposed to the controller, and the `storage` crate holds the logs.
@@ -12,10 +12,14 @@ pub(crate) mod fetch_session;
 mod kept_logs;
 mod log_cleaner;
 pub(crate) mod log_dirs;
+mod log_report;
 pub(crate) mod partition;
 mod partitions;
+mod repairer;
 mod replica_fetcher;
+mod scrubber;
 pub(crate) mod served_by;
+mod signals;
 mod storage_error;
 pub(crate) mod throttle;
 
@@ -25,7 +29,7 @@ use protocol::{PartitionIndex, TopicId};
 use tokio::task::JoinHandle;
 
 use crate::{
-    cluster::ClusterView,
+    cluster::{BrokerChannel, ClusterView},
     config::{BrokerConfig, dynamic::DynamicConfig},
     metrics::Metrics,
     runtime::{Env, Shutdown, Supervisor},
@@ -38,6 +42,7 @@ use log_dirs::LogManager;
 use partition::BatchValidator;
 pub(crate) use partitions::Partitions;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
+pub(crate) use signals::ReplicaSignals;
 use throttle::Throttles;
 
 /// A partition, identified by its topic's id.
@@ -55,6 +60,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) batch_validator: BatchValidator,
     pub(crate) throttles: Arc<Throttles>,
     fetchers: Arc<ReplicaFetcherManager>,
+    repairer: Arc<repairer::Repairer>,
     directory_assignments: Arc<DirectoryAssignments>,
     fetch_sessions: Mutex<FetchSessionCache>,
 }
@@ -75,8 +81,23 @@ impl ReplicaManager {
             clock: Arc::clone(&env.clock),
             throttles: Arc::clone(&throttles),
         };
+        let partitions = Arc::<Partitions>::default();
+        let repairer = repairer::Repairer {
+            cluster: Arc::clone(&cluster),
+            partitions: Arc::clone(&partitions),
+            signals: Arc::clone(&log_dirs.signals),
+            channel: BrokerChannel::new(
+                &config,
+                Arc::clone(&cluster),
+                Arc::clone(&env.net),
+                "repair",
+            ),
+            clock: Arc::clone(&env.clock),
+            metrics: Arc::clone(&log_dirs.metrics),
+        };
         Self {
-            partitions: Arc::default(),
+            partitions,
+            repairer: Arc::new(repairer),
             log_dirs: Arc::new(log_dirs),
             alter_partition: Arc::default(),
             batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
@@ -90,7 +111,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Starts the log cleaners and the mover, which end with `shutdown`, and the tasks that talk to the controller,
+    /// Starts the log cleaners and the mover, which end with `shutdown`, and the other tasks,
     /// which the supervisor ends. The logs may be closed once all returned handles have completed.
     pub(crate) fn start(
         &self,
@@ -107,6 +128,15 @@ impl ReplicaManager {
             self.directory_assignments.start(supervisor, cluster),
             tokio::spawn(log_dirs::LogMover::new(self, shutdown).run()),
         ]);
+        let repairer = Arc::clone(&self.repairer);
+        tasks.push(supervisor.spawn("log repairer", move || Arc::clone(&repairer).run()));
+        for (dir, config) in self.log_dirs.all().iter().filter_map(|dir| Some((dir, config.scrub?)))
+        {
+            let (dir, partitions, clock) =
+                (Arc::clone(dir), Arc::clone(partitions), Arc::clone(&env.clock));
+            let scrubber = scrubber::Scrubber { config, dir, partitions, clock };
+            tasks.push(supervisor.spawn("scrubber", move || scrubber.clone().run()));
+        }
         tasks
     }
 
@@ -114,14 +144,9 @@ impl ReplicaManager {
         self.fetch_sessions.lock().expect("the fetch session cache does not panic")
     }
 
-    /// Writes the high watermark checkpoint of every log directory. Blocks.
-    pub(crate) fn checkpoint_high_watermarks(&self) {
-        self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
-    }
-
     /// Syncs and closes all logs, and writes the clean shutdown markers.
     pub(crate) async fn close(&self) {
-        self.checkpoint_high_watermarks();
+        self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
         self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()).await;
     }
 }

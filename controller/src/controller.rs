@@ -9,6 +9,8 @@ mod balancing;
 mod client_quotas;
 mod credentials;
 mod generation;
+mod heartbeat;
+mod log_reports;
 mod operations;
 mod reassignments;
 mod voters;
@@ -23,6 +25,7 @@ use std::{
 use client::{
     env::{Clock, Entropy},
     net::Net,
+    warnings::Warnings,
 };
 use metadata::{ClusterImage, DecideContext, Decision, Settings, generation::LogReports};
 use protocol::{
@@ -31,7 +34,6 @@ use protocol::{
         allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse},
         alter_partition::{AlterPartitionRequest, AlterPartitionResponse},
         assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse},
-        broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
         broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse},
     },
 };
@@ -186,8 +188,10 @@ pub struct Controller {
     voter_changes: Arc<VoterChanges>,
     broker_reports: Arc<Mutex<BrokerReports>>,
     generation_guard: Arc<GenerationGuard>,
-    /// The logs that brokers have reported since a disaster recovery.
+    /// The logs that brokers have reported for elections and for a disaster recovery.
     log_reports: Mutex<LogReports>,
+    election_waits: Mutex<log_reports::ElectionWaits>,
+    position_warnings: Mutex<Warnings>,
     /// Reports broken heartbeat connections to the prober.
     disconnects: mpsc::Sender<BrokerIncarnation>,
     sessions: Arc<Mutex<Sessions>>,
@@ -264,6 +268,7 @@ impl Controller {
             cluster_id: cluster_id.clone(),
             settings: settings.clone(),
             bootstrap,
+            history_term: None,
         };
         let sessions = Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout)));
         let fencer = BrokerFencer {
@@ -409,6 +414,8 @@ impl Controller {
             broker_reports,
             generation_guard,
             log_reports: Mutex::default(),
+            election_waits: Mutex::default(),
+            position_warnings: Mutex::default(),
             published,
             events,
             decision_counter,
@@ -432,6 +439,12 @@ impl Controller {
             let _ = controller.decide(|_, _| Decision::unchanged(())).await;
         }
         Ok(controller)
+    }
+
+    /// Passes the quorum's leadership to another voter, if this node has it, and never leads again. Call
+    /// it before a clean stop, while the controller listener is still open.
+    pub async fn hand_over(&self) {
+        self.quorum.hand_over().await;
     }
 
     /// Stops all tasks and closes the store. Pending requests fail with NOT_CONTROLLER.
@@ -554,57 +567,6 @@ impl Controller {
         .await
     }
 
-    /// Handles BrokerHeartbeat.
-    ///
-    /// Only a heartbeat that changes metadata waits for the quorum loop, so that a slow controller
-    /// disk cannot make brokers look dead.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER.
-    pub async fn broker_heartbeat(
-        &self,
-        request: BrokerHeartbeatRequest,
-    ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
-        let image = self.image();
-        let term = self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
-        let (id, epoch) = (request.broker_id, request.broker_epoch);
-        if let Some(broker) = image.brokers().get(id).filter(|broker| broker.epoch == epoch) {
-            let now = Instant::now();
-            let mut sessions = locked(&self.sessions);
-            sessions.update_term(Some(term), &image, now);
-            sessions.touch(id, epoch, now);
-            sessions.slow_disks.record_report(broker, &request.log_dir_latencies, now);
-            sessions.record_progress(id, request.current_metadata_offset.0, self.applied_index());
-            sessions.set_full_log_dirs(id, &request.full_log_dirs);
-        }
-        self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;
-        let image = self.image();
-        let is_full = !request.full_log_dirs.is_empty();
-        let decision = image.heartbeat(&request, &self.settings);
-        let response = match decision.records.is_empty() {
-            true => decision.response,
-            false => {
-                self.decide(move |image, context| image.heartbeat(&request, context.settings))
-                    .await?
-            }
-        };
-        if is_full {
-            self.move_leaders_off_full_dirs(id).await?;
-        }
-        Ok(response)
-    }
-
-    /// Moves leadership off the broker's full log directories.
-    async fn move_leaders_off_full_dirs(&self, id: BrokerId) -> Result<(), ErrorCode> {
-        let full = locked(&self.sessions).full_log_dirs().clone();
-        if self.image().move_leaders_off_full_dirs(id, &full).response > 0 {
-            let partitions =
-                self.decide(move |image, _| image.move_leaders_off_full_dirs(id, &full)).await?;
-            tracing::warn!(broker = %id, partitions, "moving leadership off the broker: disk almost full");
-        }
-        Ok(())
-    }
-
     /// Reports that a broker's heartbeat connection broke, which triggers a probe.
     pub fn broker_disconnected(&self, id: BrokerId, epoch: BrokerEpoch) {
         // If the queue is full, the broker is probed later for its missed heartbeats.
@@ -682,6 +644,13 @@ impl Controller {
             && locked(&self.sessions).liveness.may_renew_lease(request.broker_id);
         let leader_info = self.leader_info();
         let mut response = self.polls.respond(&request);
+        if is_active && response.lacks_position && locked(&self.position_warnings).are_due() {
+            tracing::error!(
+                broker = %request.broker_id,
+                "a broker has applied metadata that this controller lacks; if the controller's disk \
+                 was restored from a snapshot, stop it and run `ottla recover`"
+            );
+        }
         response.voters = voters;
         if self.quorum.have_members_changed() {
             response.current_voters = self.quorum.voter_members();

@@ -27,9 +27,11 @@ pub struct DecisionCounts {
 impl Default for DecisionCounts {
     /// Starts every kind and reason at zero, so that none is missing from the metrics.
     fn default() -> Self {
-        use ElectionKind::{Eligible, InSync, LastKnownLeader, Unclean};
+        use ElectionKind::{
+            BestAvailable, Eligible, InSync, LastKnownLeader, MostComplete, Unclean,
+        };
         use FenceReason::{Gone, ShutDown, Silent, Unknown, Unresponsive, Wish};
-        let elections = [InSync, Eligible, LastKnownLeader, Unclean];
+        let elections = [InSync, Eligible, MostComplete, BestAvailable, LastKnownLeader, Unclean];
         let fencings = [Unknown, Silent, Gone, Wish, ShutDown, Unresponsive];
         Self {
             elections: elections.map(|kind| (kind, 0)).into(),
@@ -65,6 +67,7 @@ impl DecisionCounter {
             | Event::ControlledShutdown(_)
             | Event::LostDirectories(..)
             | Event::Reassignment(_)
+            | Event::Damage(_)
             | Event::Unregistered(_) => {}
         }
     }

@@ -17,6 +17,15 @@ pub(crate) fn log_elections(events: &[Event]) {
         }
     }
     for event in events {
+        match event {
+            Event::Damage(it) if it.is_over => {
+                info!(broker = %it.damage.broker, replica = %it, "replica is no longer damaged")
+            }
+            Event::Damage(it) => {
+                warn!(broker = %it.damage.broker, replica = %it, "replica is damaged")
+            }
+            _ => {}
+        }
         let Event::LeaderChanged(change) = event else { continue };
         let LeaderChange { topic, partition, from, to, leader_epoch, partition_epoch } = change;
         let previous = from.map_or(-1, |leader| leader.0);

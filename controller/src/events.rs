@@ -13,7 +13,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use metadata::{Event, LeaderChange, ReassignmentStage};
+use metadata::{DamageEvent, Event, LeaderChange, ReassignmentStage, record::DamageKind};
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName};
 
 use crate::{
@@ -82,10 +82,11 @@ impl ClusterEventsRequest {
 }
 
 impl ClusterEvent {
-    /// The topic that the event names, if any. A reassignment names it only in its `reason`.
+    /// The topic that the event names, if any. That of a reassignment or a replica is only in its
+    /// `reason`.
     #[must_use]
     pub fn named_topic(&self) -> Option<TopicName> {
-        if !self.kind.starts_with("reassignment-") {
+        if !self.kind.starts_with("reassignment-") && !self.kind.starts_with("replica-") {
             return self.topic.clone();
         }
         let partition = self.reason.as_deref()?.split(' ').next()?;
@@ -136,6 +137,8 @@ impl EventLog {
             } else if matches!(event, Event::Reassignment(_)) {
                 None
             } else {
+                // Damage can cause only the leader change that follows it.
+                causes.pop_if(|last| matches!(last, Event::Damage(_)));
                 causes.push(event);
                 None
             };
@@ -208,6 +211,14 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
             };
             broker_event(kind, &BrokerId::default(), Some(reassignment.to_string()))
         }
+        Event::Damage(event) => {
+            let kind = match (event.is_over, event.damage.kind) {
+                (false, _) => "replica-damaged",
+                (true, DamageKind::NoCopy) => "replica-damage-discarded",
+                (true, _) => "replica-repaired",
+            };
+            broker_event(kind, &event.damage.broker, Some(event.to_string()))
+        }
         Event::LeaderChanged(LeaderChange { topic, partition, from, to, leader_epoch, .. }) => {
             let kind = if to.is_some() { "leader-changed" } else { "partition-offline" };
             ClusterEvent {
@@ -239,6 +250,12 @@ fn cause(event: &Event, change: &LeaderChange) -> Option<String> {
         }
         Event::SlowDirectories { broker, after: 1.., .. } if was_leader(broker) => {
             Some(format!("a log directory of broker {broker} is slow"))
+        }
+        Event::Damage(DamageEvent { topic, partition, damage, is_over: false })
+            if was_leader(&damage.broker)
+                && (topic, partition) == (&change.topic, &change.partition) =>
+        {
+            Some(format!("the replica on broker {} is damaged", damage.broker))
         }
         Event::Registered(broker) if was_leader(broker) => {
             Some(format!("broker {broker} restarted"))

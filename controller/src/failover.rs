@@ -32,6 +32,15 @@ pub(crate) use unresponsive_task::UnresponsiveBrokerDetector;
 /// disagree about it.
 pub const LEADERSHIP_LEASE: Duration = Duration::from_secs(1);
 
+/// A log directory counts as stalled while a small synced write has taken this long.
+pub const STALLED_AFTER: Duration = Duration::from_secs(1);
+
+/// It counts as hung from this long, and its replicas then leave their ISRs.
+pub const HUNG_AFTER: Duration = Duration::from_secs(5);
+
+/// A broker's metadata lags if it lacks a change for this long.
+pub const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
+
 /// The shortest probe. The margin over the lease is for clock drift and messages in flight.
 const PROBE_TIMEOUT_MIN: Duration = Duration::from_millis(1100);
 const _: () = assert!(PROBE_TIMEOUT_MIN.as_millis() > LEADERSHIP_LEASE.as_millis());

@@ -29,9 +29,9 @@ mod exchange {
     }
 }
 
-/// ReportLogs: a broker reports the logs that a recovery needs to know.
+/// ReportLogs: a broker reports its damaged logs, and those that an election or a recovery compares.
 mod report {
-    use metadata::generation::ReportedLog;
+    use metadata::{DamagedLog, generation::ReportedLog};
     use protocol::{BrokerEpoch, BrokerId, ErrorCode};
 
     protocol::api! {
@@ -41,8 +41,10 @@ mod report {
         request ReportLogsRequest {
             broker_id: BrokerId { 0.. },
             broker_epoch: BrokerEpoch { 0.. },
-            /// The replicas of partitions that await reports, and then the kept logs.
+            /// The replicas of partitions without a leader, and then the kept logs.
             logs: Vec<ReportedLog> { 0.. },
+            /// All damaged replicas of the broker.
+            damaged_logs: Vec<DamagedLog> { 0.., tag 0 },
         }
 
         response ReportLogsResponse {

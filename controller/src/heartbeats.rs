@@ -9,7 +9,7 @@ use metadata::{ClusterImage, FullLogDirs, record::FenceReason};
 use protocol::{BrokerEpoch, BrokerId, DirectoryId};
 use tokio::time::Instant;
 
-use crate::failover::{Liveness, SlowDisks};
+use crate::failover::{Liveness, METADATA_LAG_MAX, SlowDisks};
 
 /// The number of other brokers that must be silent before the controller suspects its own network.
 /// A single one may just be paused.
@@ -50,11 +50,14 @@ pub(crate) struct Progress {
     pub applied_index: i64,
     /// When the broker was last caught up with this controller.
     pub caught_up_at: Option<Instant>,
+    /// An index of this controller that the broker has not reached, and the time of the heartbeat that
+    /// first lacked it.
+    behind: Option<(i64, Instant)>,
 }
 
 impl Default for Progress {
     fn default() -> Self {
-        Self { applied_index: -1, caught_up_at: None }
+        Self { applied_index: -1, caught_up_at: None, behind: None }
     }
 }
 
@@ -135,6 +138,17 @@ impl Sessions {
         if applied_index >= own_index {
             session.progress.caught_up_at = session.last_heartbeat;
         }
+        let behind = session.progress.behind.filter(|(index, _)| applied_index < *index);
+        let latest = session.last_heartbeat.filter(|_| applied_index < own_index);
+        session.progress.behind = behind.or_else(|| Some((own_index, latest?)));
+    }
+
+    /// Whether the broker's last heartbeat lacked metadata that is older than [`METADATA_LAG_MAX`].
+    pub(crate) fn has_lagging_metadata(&self, id: BrokerId) -> bool {
+        let session = self.by_broker.get(&id);
+        let behind =
+            session.and_then(|session| session.progress.behind.zip(session.last_heartbeat));
+        behind.is_some_and(|((_, since), heartbeat)| heartbeat - since >= METADATA_LAG_MAX)
     }
 
     /// Records the log directories that a broker reports as too full for produce requests.
@@ -346,7 +360,8 @@ mod tests {
         let later = start + TIMEOUT / 2;
         sessions.touch(BROKER, EPOCH, later);
         sessions.record_progress(BROKER, 8, 9);
-        let progress = Progress { applied_index: 8, caught_up_at: Some(start) };
+        let progress =
+            Progress { applied_index: 8, caught_up_at: Some(start), behind: Some((9, later)) };
         assert_eq!(sessions.heartbeats().collect::<Vec<_>>(), [(BROKER, later, progress)]);
     }
 

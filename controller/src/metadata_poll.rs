@@ -12,7 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use client::env::Clock;
-use metadata::{RecordBatch, record::QuorumGeneration};
+use metadata::{HistoryPosition, RecordBatch, record::QuorumGeneration};
 use protocol::{BrokerId, ErrorCode, Secret, Stored, Timestamp};
 use tokio::{sync::Semaphore, time::sleep};
 
@@ -47,6 +47,9 @@ protocol::api! {
         /// The initial voters of the quorum that the broker's logs belong to; empty if it has never
         /// reached one. Null if the sender makes no statement.
         known_voters: Option<Vec<VoterKey>> { 0.., tag 0 },
+        /// The latest metadata that the broker has applied in this quorum generation, also before its
+        /// last restart.
+        position: Option<HistoryPosition> { 0.., tag 1 },
     }
 
     /// The metadata that the broker lacks. Empty if the wait timed out.
@@ -77,6 +80,8 @@ protocol::api! {
         current_voters: Vec<Member> { 0.., tag 10140 },
         /// The quorum generation of the responder's log.
         generation: QuorumGeneration { 0.., tag 10150 },
+        /// Whether the responder lacks metadata up to the request's `position`. It then sends none.
+        lacks_position: bool { 0.., tag 10410 },
     }
 
     struct MetadataPollEntry {
@@ -119,8 +124,11 @@ impl MetadataPolls {
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX);
         let wall_clock = self.clock.now();
         let mut response = MetadataPollResponse { index, wall_clock, ..Default::default() };
-        let update =
-            (bytes_max > 0).then(|| self.published.update_after(index, bytes_max)).flatten();
+        let current = self.published.current();
+        response.lacks_position =
+            request.position.is_some_and(|it| !current.image.includes(current.index(), &it));
+        let sends_update = bytes_max > 0 && !response.lacks_position;
+        let update = sends_update.then(|| self.published.update_after(index, bytes_max)).flatten();
         match update {
             None => {}
             Some(Update::Snapshot(applied)) => {

@@ -16,7 +16,7 @@ use metadata::{
     ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
     Settings,
 };
-use protocol::{BrokerId, ErrorCode, bug, sometimes};
+use protocol::{BrokerId, ErrorCode, Uuid, bug, sometimes};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
@@ -124,6 +124,8 @@ pub(crate) struct QuorumLoop {
     pub settings: Arc<Settings>,
     /// The records of a new cluster's first entry.
     pub bootstrap: Vec<MetadataRecord>,
+    /// The last term in which this node has started an epoch of the history.
+    pub history_term: Option<u64>,
 }
 
 type Queue = mpsc::Receiver<Box<dyn Pending>>;
@@ -182,6 +184,8 @@ struct DecidedBatch {
     events: Vec<Event>,
     /// The applied index at the time of the decision; `None` if there are no records.
     after: Option<i64>,
+    /// Whether the entry starts an epoch of the history.
+    has_epoch: bool,
 }
 
 /// Creates the request queue.
@@ -192,8 +196,9 @@ pub(crate) fn queue() -> (Proposer, Queue) {
 
 impl QuorumLoop {
     /// Runs until every [`Proposer`] is dropped.
-    pub(crate) async fn run(self, mut queue: Queue) {
-        let _panic_guard = self.quorum.panic_guard("the quorum loop");
+    pub(crate) async fn run(mut self, mut queue: Queue) {
+        let quorum = Arc::clone(&self.quorum);
+        let _panic_guard = quorum.panic_guard("the quorum loop");
         let mut drained = Vec::new();
         while queue.recv_many(&mut drained, REQUESTS_PER_PROPOSAL_MAX).await > 0 {
             let mut requests: Requests = drained.drain(..).collect();
@@ -204,16 +209,20 @@ impl QuorumLoop {
     }
 
     /// Decides as many requests as fit in one entry, proposes the entry and responds.
-    async fn process_batch(&self, requests: &mut Requests) {
-        if self.quorum.leading_term().is_none() {
+    async fn process_batch(&mut self, requests: &mut Requests) {
+        let Some(term) = self.quorum.leading_term() else {
             return respond_all(std::mem::take(requests), Err(ErrorCode::NotController));
-        }
-        let DecidedBatch { requests: mut decided, proposal, events, after } = self.decide(requests);
+        };
+        let DecidedBatch { requests: mut decided, proposal, events, after, has_epoch } =
+            self.decide(requests, term);
         if bug!(PublishUncommittedMetadata) {
             self.acknowledge(std::mem::take(&mut decided), after);
         }
         if let Err(error) = self.propose(proposal).await {
             return respond_all(decided, Err(error));
+        }
+        if has_epoch {
+            self.history_term = Some(term);
         }
         for event in &events {
             self.decision_counter.count(event);
@@ -229,7 +238,7 @@ impl QuorumLoop {
         respond_all(requests, Ok(()));
     }
 
-    fn decide(&self, requests: &mut Requests) -> DecidedBatch {
+    fn decide(&self, requests: &mut Requests, term: u64) -> DecidedBatch {
         let applied = self.published.current();
         let mut draft = Draft::new(ClusterImage::clone(&applied.image));
         if draft.scratch.features().level(MetadataVersion::FEATURE) == 0 {
@@ -258,11 +267,27 @@ impl QuorumLoop {
                 Err(error) => request.respond(Err(error)),
             }
         }
+        // An upgrade of `metadata.version` may start the history within a term.
+        let is_started =
+            self.history_term == Some(term) && draft.scratch.position(0).epoch != Uuid::ZERO;
+        let epoch = (!is_started && !draft.batch.records.is_empty())
+            .then(|| {
+                draft.scratch.start_history_epoch(
+                    self.entropy.uuid(),
+                    &applied.image,
+                    applied.index(),
+                )
+            })
+            .flatten();
+        let has_epoch = epoch.is_some();
+        draft
+            .add(epoch.map(MetadataRecord::from).as_slice())
+            .expect("the history is below the size limit");
         let Draft { batch, events, .. } = draft;
         let stamp = Stamp { at: self.clock.now(), by: self.node };
         let after = (!batch.records.is_empty()).then(|| applied.index());
         let proposal = Proposal { base: applied.changed, batch, stamp };
-        DecidedBatch { requests: decided, proposal, events, after }
+        DecidedBatch { requests: decided, proposal, events, after, has_epoch }
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(), ErrorCode> {

@@ -5,6 +5,7 @@
 
 mod election;
 mod fault_handler;
+mod hand_over;
 mod handlers;
 mod incoming;
 pub mod inspection;
@@ -138,6 +139,8 @@ pub(crate) struct Quorum {
     ballot_lock: RwLock<()>,
     /// Whether this leader is resigning, so that another voter can be elected.
     is_resigning: AtomicBool,
+    /// Set for good once this node has begun a clean stop.
+    is_stopping: AtomicBool,
 }
 
 /// Why a proposal failed.
@@ -265,6 +268,7 @@ impl Quorum {
             latencies,
             ballot_lock: RwLock::new(()),
             is_resigning: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
         };
         if let Err(error) = quorum.join().await {
             quorum.shut_down().await;

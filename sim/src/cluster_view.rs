@@ -4,6 +4,7 @@
 //! records events and forwards them to the observer, which checks them.
 
 mod progress;
+mod quorum_outages;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,6 +22,7 @@ use crate::{
     trace::now,
 };
 use progress::{Progress, Replica};
+use quorum_outages::QuorumOutages;
 
 /// The current state of the cluster, for scenarios and faults that target a role. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +53,7 @@ struct ViewState {
     voters: (u64, BTreeSet<BrokerId>),
     /// The voters of the last membership entry that each controller has appended.
     voters_in_log: BTreeMap<BrokerId, BTreeSet<BrokerId>>,
+    quorum_outages: QuorumOutages,
 }
 
 impl ClusterView {

@@ -643,6 +643,7 @@ impl Machine {
 
     fn record(&self, state: ProcessState) {
         journal::record(Change::Process { node: self.id(), state });
+        self.shared.cast.process_changed(self.id(), state);
     }
 
     /// Whether the process runs on this node of madsim.

@@ -6,6 +6,7 @@ pub mod budget;
 pub mod clock;
 pub mod double_failover;
 pub mod election;
+pub(crate) mod file_damage;
 pub mod full_disk;
 pub mod io_error;
 pub mod kill;
@@ -41,7 +42,6 @@ use crate::{
 
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis::*;
-
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis_storm as storm;
 
@@ -93,7 +93,8 @@ pub enum FaultKind {
     LateDuplicates,
     /// A wall clock jumps.
     ClockJump,
-    /// A bit of a log is flipped, and the disk is later replaced.
+    /// A file of a replica is deleted, cut, changed or rolled back, and the broker repairs it. Or a bit
+    /// of a log is flipped, and the disk is later replaced.
     BitRot,
     /// A disk operation fails with an I/O error.
     IoError,
@@ -202,6 +203,9 @@ impl FaultKind {
             Self::Slowness => slow_link::inject(world, target).await,
             Self::LateDuplicates => late_duplicate::inject(world).await,
             Self::ClockJump => clock::inject(target),
+            Self::BitRot if !target.is_alone() && task_rng().gen_bool(0.75) => {
+                file_damage::inject(world, target).await?;
+            }
             Self::BitRot => bit_rot::inject(target).await?,
             Self::IoError => io_error::inject(target).await,
             Self::FullDisk => full_disk::inject(target).await,
@@ -322,10 +326,11 @@ pub(crate) fn event_times(duration: Duration, mut gap: impl FnMut() -> Duration)
     times.skip(1).take_while(|at| *at < duration).collect()
 }
 
-/// Clears all faults, restarts stopped nodes, and waits until all nodes serve.
+/// Clears all faults, restarts stopped nodes, and waits until all nodes serve and have repaired their
+/// damaged files.
 ///
 /// # Errors
-/// A node fails to start.
+/// A node fails to start, or to repair a log.
 pub async fn heal(world: &World) -> Result<()> {
     world.trace.note("heal");
     world.network.heal();
@@ -343,7 +348,8 @@ pub async fn heal(world: &World) -> Result<()> {
     // need the other nodes to be running.
     let stopping = world.machines().iter().filter(|machine| machine.is_stopping());
     join_all(stopping.map(restart_stopping)).await;
-    world.wait_until_all_serve().await
+    world.wait_until_all_serve().await?;
+    file_damage::expect_repaired(world).await
 }
 
 async fn restart_stopping(machine: &Machine) {

@@ -143,6 +143,20 @@ impl Observer {
         self.model().disk_damaged(broker);
     }
 
+    /// Records whether a broker has injected damage that it has yet to repair.
+    pub(crate) fn set_under_repair(&self, broker: BrokerId, is_under_repair: bool) {
+        self.model().set_under_repair(broker, is_under_repair);
+    }
+
+    pub(crate) fn is_under_repair(&self, broker: BrokerId) -> bool {
+        self.model().is_under_repair(broker)
+    }
+
+    /// Whether each replicated partition has all its committed records on a broker outside `excluded`.
+    pub(crate) fn has_intact_copies_without(&self, excluded: &[BrokerId]) -> bool {
+        self.model().has_intact_copies_without(excluded)
+    }
+
     /// Records that an operator is about to request unclean elections for a topic.
     pub fn unclean_election_requested(&self, topic: &TopicName) {
         self.model().unclean_election_requested(topic);

@@ -191,6 +191,10 @@ planted_bugs! {
     evicted_pages_stay_verified,
     truncation_changes_sent_bytes,
     offset_fetch_trusts_lease,
+    election_ignores_logs,
+    short_log_stays_eligible,
+    transaction_index_not_verified,
+    hung_replica_stays_in_isr,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -28,6 +28,10 @@ properties! {
     ONE_LEADER_PER_EPOCH: "one-leader-per-epoch" = "L3",
     /// The leader, and every replica that may become leader, has all committed records.
     LEADER_COMPLETENESS: "leader-completeness" = "L4",
+    /// An election that compares the logs of all replicas keeps every committed record that one has.
+    BEST_COPY_LEADS: "best-copy-leads" = "best-copy-leads",
+    /// A damaged or missing file is rebuilt or replaced from another replica, once faults have ended.
+    DAMAGE_REPAIRED: "damage-repaired" = "damage-repaired",
     /// Consumers receive only committed records.
     NO_UNCOMMITTED_READ: "no-uncommitted-read" = "L5",
     /// A leader waits for every replica that the controller may elect.

@@ -9,6 +9,7 @@ mod compaction;
 mod conformance;
 mod coordinators;
 mod credentials;
+mod damage;
 mod damaged_store;
 mod deleted_records;
 mod divergence;
@@ -62,11 +63,10 @@ use self::conformance::{
     classic_groups, consumer_groups, controller, group_migration, group_offsets, leader, log,
     log_reports, transaction_coordinator,
 };
-pub use crate::run::Scenario;
-use crate::{cluster_spec::ClusterSpec, deprecated};
-
 #[allow(deprecated)]
 pub use crate::deprecated::scenario::*;
+pub use crate::run::Scenario;
+use crate::{cluster_spec::ClusterSpec, deprecated};
 
 macro_rules! scenarios {
     ($($group:ident on ($shape:expr) { $($module:ident::$name:ident,)+ })+) => {
@@ -119,6 +119,17 @@ scenarios! {
     }
     IDLE_FOLLOWERS on (idle_followers::three_brokers_with_long_lag) {
         idle_followers::idle_followers_stay_in_sync_and_confirm_their_leader,
+    }
+    DAMAGE on (damage::three_brokers_with_long_lag) {
+        damage::most_complete_log_leads_after_power_loss,
+        damage::late_replica_sets_its_extra_records_aside,
+        damage::shortened_log_does_not_lead_after_a_clean_stop,
+        damage::damaged_records_are_served_and_repaired_from_other_replicas,
+        damage::only_replica_leads_without_its_damaged_end,
+        damage::hung_file_system_costs_its_isr_places_within_10_s,
+    }
+    DAMAGE_SWARMS on (ClusterSpec::random) {
+        damage::damage_swarm,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
@@ -187,6 +198,7 @@ scenarios! {
         coordinators::queued_fetches_do_not_renew_a_paused_coordinators_lease,
         coordinators::moved_coordinator_serves_no_stale_offsets,
         coordinators::new_coordinator_loads_before_serving,
+        coordinators::coordinator_serves_reads_while_the_quorum_refuses_connections,
         coordinators::offset_fetch_returns_the_last_acknowledged_commit,
         rebalances::groups_in_every_state_survive_coordinator_failover,
         reassignment::committed_offsets_move_with_their_partition,
@@ -334,6 +346,7 @@ scenarios! {
         late_requests::late_end_txn_tears_a_transaction_only_in_protocol_1,
         transaction_failover::epoch_overflow_survives_coordinator_failover,
         transaction_failover::pending_offset_waits_for_its_marker,
+        damage::damaged_transaction_index_reveals_no_aborted_record,
     }
     BALANCING on (balancing::four_brokers) {
         balancing::balancer_fills_new_broker_and_then_rests,
@@ -405,6 +418,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     ONE_SPARE_CONTROLLER,
     TWO_SPARE_CONTROLLERS,
     RECOVERY,
+    DAMAGE,
 ];
 
 /// Three combined nodes that shrink the ISR quickly.
@@ -461,7 +475,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
     RECOVERY_CONFORMANCE,
 ];
 
-/// Returns the named scenario. Without a name the seed picks one, and half of the seeds pick
+/// Returns the named scenario. Without a name the seed picks one, and four in ten seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
 /// with `operations` a swarm with operations, with `security` one on a secured cluster, and with
 /// `conformance` a conformance scenario.
@@ -471,6 +485,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let (round, slot) = (seed / 10, seed % 10);
     let name = match (name, slot) {
+        (None, 4) => return Ok(&DAMAGE_SWARMS[0]),
         (None, 5) => return in_rotation(OPERATION_SWARMS, round),
         (None, 6) => return Ok(&GROUP_SWARMS[0]),
         (None, 7) => return in_rotation(&[SINGLE_SWARMS], round),

@@ -192,10 +192,12 @@ fn open_staging(
         (formats::RECOVERY_POINTS, checkpoint(|it| Some(it.end_offset))),
         (formats::HIGH_WATERMARKS, checkpoint(|it| Some(it.end_offset))),
         (formats::CLEANER_OFFSETS, checkpoint(cleaner_offset)),
-        (formats::CLEAN_SHUTDOWN, String::new()),
     ] {
+        let (copy_path, copy) = formats::checkpoint_copy(&path.join(name), &text);
         write_file(&path.join(name), text.as_bytes())?;
+        write_file(&copy_path, copy.as_bytes())?;
     }
+    write_file(&path.join(formats::CLEAN_SHUTDOWN), &[])?;
     Ok(LogDir::open(Arc::new(CachedDisk::new(Arc::new(OsDisk), OPEN_FILES_MAX)), path)?)
 }
 

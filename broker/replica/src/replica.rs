@@ -209,6 +209,14 @@ impl Replica {
         &self.producers
     }
 
+    /// Replaces the producer state with one that was replayed from the same log, after its repair.
+    pub fn producers_replayed(&mut self, producers: ProducerStates) -> Option<Advance> {
+        let before = self.visible_offsets();
+        self.producers = producers;
+        self.producers.on_high_watermark_updated(self.high_watermark);
+        self.maybe_increment_high_watermark(before)
+    }
+
     /// Removes producers idle for longer than `producer.id.expiration.ms`, except those that wrote
     /// at or after `active_from`. Also drops abandoned verifications.
     pub fn expire_producers(&mut self, now: Timestamp, expiration_ms: i64, active_from: Offset) {

@@ -217,6 +217,17 @@ metrics! {
         COMPACTIONS: Counter = "ottla_log_cleaner_runs";
         /// Replicas whose compaction has failed. Their logs grow until the next restart.
         UNCLEANABLE: Gauge = "kafka_log_logcleanermanager_uncleanable_partitions_count";
+        /// Replicas on this broker that lack records and are not repaired yet. `copy` is `possible`, or
+        /// `none` if no replica has the records.
+        DAMAGED_REPLICAS: Gauge = "ottla_damaged_replicas" { copy };
+        /// Damaged or missing ranges that were found in this broker's logs.
+        DAMAGE_FOUND: Counter = "ottla_log_damage_found";
+        /// Damaged or missing ranges that were replaced from another replica.
+        REPAIRS: Counter = "ottla_log_repairs";
+        /// Damaged indexes, snapshots and checkpoints that were rebuilt while the broker ran.
+        REBUILT_FILES: Counter = "ottla_log_files_rebuilt";
+        /// Bytes of segments that scrubs have verified.
+        SCRUBBED_BYTES: Counter = "ottla_scrubbed_bytes";
     }
 
     "Brokers: metadata" {
@@ -299,7 +310,8 @@ metrics! {
         /// Unclean leader elections by this controller. Each may have lost acknowledged records.
         UNCLEAN_ELECTIONS: Counter = "kafka_controller_controllerstats_uncleanleaderelections";
         /// Partition leaders elected by this controller. `kind` is `in_sync` (from the ISR),
-        /// `eligible` (from the ELR), `last_known_leader` or `unclean`.
+        /// `eligible` (from the ELR), `most_complete` (by the logs of all replicas), or one that may
+        /// lose records: `best_available`, `last_known_leader` or `unclean`.
         LEADER_ELECTIONS: Counter = "ottla_leader_elections" { kind };
         /// Times that a partition lost its leader and this controller could elect no other.
         LEADERLESS_PARTITIONS: Counter = "ottla_leaderless_partitions";

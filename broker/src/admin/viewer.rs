@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn every_label_is_filtered_or_known_to_be_public() {
         let filtered = "topic consumergroup";
-        let public = "clientid commit error follower kind listener mechanism node_id outcome \
+        let public = "clientid commit copy error follower kind listener mechanism node_id outcome \
                       partition path phase quota reason request role side state subject throttle \
                       version";
         for metric in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {

@@ -108,7 +108,11 @@ async fn find(
     let found = match find().await {
         // A newer leader may have a matching record. Confirm leadership before reporting none.
         Ok(None) if at != OffsetSpec::Tiered && !bug!(DeposedLeaderReportsOutOfRange) => {
-            time_suspensions(pin!(broker.read_barrier.wait(started_at)), &mut waits.remote).await?;
+            time_suspensions(
+                pin!(broker.read_barrier.wait_unless_quorum_is_down(started_at)),
+                &mut waits.remote,
+            )
+            .await?;
             find().await
         }
         found => found,

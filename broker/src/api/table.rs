@@ -146,6 +146,9 @@ static APIS: &[Api] = &[
     api!(recovery::manage, Both).forwardable(),
     api!(describe_balancer::handle, Both).forwardable(),
     api!(explain_authorization::handle, Brokers),
+    api!(repair::read, Brokers).waiting_locally(),
+    api!(repair::scrub, Brokers).releasing_memory().long_polling(),
+    api!(repair::discard, Brokers),
 ];
 
 impl Api {

@@ -14,6 +14,8 @@ use std::{
 use protocol::BrokerId;
 use tokio::{sync::Notify, time::Instant};
 
+use super::refused_voters::RefusedVoters;
+
 /// A host and a port.
 pub(crate) type Address = (String, u16);
 
@@ -23,6 +25,7 @@ pub(crate) struct ActiveController {
     changed: Notify,
     caught_up: Notify,
     catch_up_requested: Notify,
+    refused_voters: RefusedVoters,
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +58,10 @@ impl ActiveController {
 
     pub(crate) fn set_voters(&self, voters: Vec<Address>) {
         self.state().voters = voters;
+    }
+
+    pub(crate) fn refused_voters(&self) -> &RefusedVoters {
+        &self.refused_voters
     }
 
     /// The node id of the leader in the latest hint.

@@ -274,6 +274,14 @@ impl ControllerChannel {
             opened = self.connect(host, *port) => opened,
             () = self.active.wait_for_move_from(&address, generation) => return Box::pin(self.connection()).await,
         };
+        let is_refused = matches!(
+            &opened,
+            Err(client::Error::Connect { source, .. }) if source.kind() == std::io::ErrorKind::ConnectionRefused
+        );
+        // After a change of the voters, a configured address may be that of a removed one.
+        let voters = self.active.voters();
+        let is_voter = voters.is_empty() || voters.contains(&address);
+        self.active.refused_voters().record(&address, is_refused && is_voter);
         match opened {
             Ok((connection, quorum)) => {
                 let mut state = self.state();

@@ -3,13 +3,14 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicI64, Ordering},
     },
     time::Duration,
 };
 
 use arc_swap::{ArcSwap, Guard};
+use controller::failover::METADATA_LAG_MAX;
 use metadata::ClusterImage;
 use tokio::{
     sync::Notify,
@@ -27,6 +28,8 @@ pub(crate) struct MetadataCache {
     index: AtomicI64,
     changed: Notify,
     controller_index: AtomicI64,
+    /// Since when the next image is being applied.
+    applying_since: Mutex<Option<Instant>>,
     /// The overall limit of [`Self::wait_until`].
     request_timeout: Duration,
 }
@@ -38,6 +41,7 @@ impl MetadataCache {
             index: AtomicI64::new(-1),
             changed: Notify::new(),
             controller_index: AtomicI64::new(0),
+            applying_since: Mutex::default(),
             request_timeout,
         }
     }
@@ -66,8 +70,23 @@ impl MetadataCache {
         self.controller_index.store(index, Ordering::Relaxed);
     }
 
+    /// Records that the broker has begun to apply the next image.
+    pub(super) fn begin_applying(&self) {
+        *self.applying_since() = Some(Instant::now());
+    }
+
+    /// Whether the next image has been waiting for longer than [`METADATA_LAG_MAX`].
+    pub(crate) fn is_lagging(&self) -> bool {
+        self.applying_since().is_some_and(|since| since.elapsed() >= METADATA_LAG_MAX)
+    }
+
+    fn applying_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.applying_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Makes an image visible to requests. The broker's replicas must already reflect it.
     pub(crate) fn publish(&self, image: Arc<ClusterImage>, index: i64) {
+        *self.applying_since() = None;
         self.image.store(image);
         self.index.store(index, Ordering::SeqCst);
         self.changed.notify_waiters();

@@ -8,7 +8,8 @@
 //! No image is applied or published until it contains this process's own registration. Earlier
 //! images describe a previous incarnation, whose leaderships this process must not assume.
 //!
-//! A new quorum generation has another metadata log, so the follower starts again from a snapshot.
+//! A new quorum generation has another metadata log, so the follower starts again from a snapshot. Within
+//! a generation, it takes nothing from a controller that lacks metadata which it has applied.
 
 use std::{sync::Arc, time::Duration};
 
@@ -141,7 +142,23 @@ impl MetadataFollower {
                 self.known_voters.check(&response.voters).await?;
             }
             self.known_voters.addresses.update(&response, &self.cluster.active_controller).await;
+            self.cluster.active_controller.refused_voters().set_count(
+                match response.current_voters.len() {
+                    0 => response.voters.len(),
+                    changed => changed,
+                },
+            );
             let (is_active, latest) = (response.is_active, response.controller_index);
+            // An older build does not check the position. Its index shows the loss until it has outgrown it.
+            let position = self.cluster.position.get(generation);
+            let is_behind = response.lacks_position || position.is_some_and(|it| it.index > latest);
+            if is_active {
+                self.cluster.position.set_controller_stale(is_behind);
+            }
+            if is_behind {
+                sleep(if is_active { POLL_WAIT_MAX } else { RETRY_BACKOFF }).await;
+                continue;
+            }
             let has_changes = response.index != self.index;
             if has_changes {
                 self.apply(response, publisher).await.map_err(Error::UnreadableMetadata)?;
@@ -163,14 +180,15 @@ impl MetadataFollower {
     }
 
     async fn poll(&self) -> Result<MetadataPollResponse, String> {
-        let is_recovered = self.cluster.generation.accepted().is_recovered();
+        let generation = self.cluster.generation.accepted();
         let request = MetadataPollRequest {
             cluster_id: self.cluster.cluster_id.clone(),
             broker_id: self.cluster.node_id,
             applied_index: self.index,
             max_wait_ms: i32::try_from(POLL_WAIT_MAX.as_millis())
                 .expect("a few seconds fit in an i32"),
-            known_voters: (!is_recovered).then(|| self.known_voters.voters()),
+            known_voters: (!generation.is_recovered()).then(|| self.known_voters.voters()),
+            position: self.cluster.position.get(generation),
             ..MetadataPollRequest::default()
         };
         let result = async {
@@ -213,6 +231,8 @@ impl MetadataFollower {
         if registration
             .is_some_and(|registration| registration.incarnation_id == self.incarnation_id)
         {
+            self.cluster.position.advance(self.image.generation(), self.image.position(self.index));
+            self.cluster.metadata.begin_applying();
             publisher.publish(Arc::new(self.image.clone()), self.index).await;
         }
         Ok(())

@@ -40,6 +40,21 @@ impl ReadBarrier {
         caught_up.map_err(|_| ErrorCode::NotLeaderOrFollower)
     }
 
+    /// Like [`ReadBarrier::wait`], but passes while the quorum is down. The read may then be stale.
+    ///
+    /// # Errors
+    /// As [`ReadBarrier::wait`].
+    pub(crate) async fn wait_unless_quorum_is_down(
+        &self,
+        instant: Instant,
+    ) -> Result<(), ErrorCode> {
+        let is_down = || self.cluster.active_controller.refused_voters().is_quorum_down();
+        if is_down() {
+            return Ok(());
+        }
+        self.wait(instant).await.or_else(|error| if is_down() { Ok(()) } else { Err(error) })
+    }
+
     /// Queries the controller on behalf of the waiters, once for all of them. Never returns.
     pub(crate) async fn run(self) {
         let cluster = &self.cluster;

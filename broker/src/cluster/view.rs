@@ -11,6 +11,7 @@ use protocol::{BrokerEpoch, BrokerId};
 
 use super::{
     ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
+    applied_position::AppliedPosition,
 };
 use crate::config::BrokerConfig;
 
@@ -23,6 +24,7 @@ pub(crate) struct ClusterView {
     pub(crate) metadata: MetadataCache,
     pub(crate) active_controller: Arc<ActiveController>,
     pub(crate) generation: Arc<GenerationGate>,
+    pub(crate) position: Arc<AppliedPosition>,
     /// Opens a dedicated channel, for requests that may wait long.
     pub(crate) channels: ControllerChannels,
     /// The shared channel, for requests that get a prompt response.
@@ -42,6 +44,7 @@ impl ClusterView {
             metadata: MetadataCache::new(config.request_timeout),
             active_controller,
             generation,
+            position: Arc::default(),
             channel: channels.open(config.request_timeout),
             channels,
         }

@@ -59,6 +59,7 @@ impl GroupCoordinator {
             clock: Arc::clone(&env.clock),
             active_controller,
             broker_session_timeout: config.broker_session_timeout,
+            serves_without_quorum: true,
             commit_timeout: config.offsets_commit_timeout,
         };
         Self {

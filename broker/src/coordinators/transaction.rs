@@ -95,6 +95,7 @@ impl TransactionCoordinator {
             clock: Arc::clone(&env.clock),
             active_controller: Arc::clone(&cluster.active_controller),
             broker_session_timeout: config.broker_session_timeout,
+            serves_without_quorum: false,
             commit_timeout: COMMIT_TIMEOUT,
         };
         Self {

@@ -51,14 +51,7 @@ pub(super) fn start(
     };
     let mut tasks = vec![
         every(broker, REOPEN_INTERVAL, reopen),
-        every(broker, config.recovery_point_checkpoint_interval, blocking(checkpoint)),
-        every(
-            broker,
-            config.high_watermark_checkpoint_interval,
-            blocking(checkpoint_high_watermarks),
-        ),
         every(broker, sync_interval.min(SYNC_CHECK_INTERVAL), blocking(sync_overdue)),
-        every(broker, FREE_SPACE_CHECK_INTERVAL, blocking(check_free_space)),
         every(broker, BUFFER_RELEASE_INTERVAL, blocking(|_| storage::release_idle_buffers())),
         every(broker, config.producer_id_expiration_check_interval, blocking(expire_producers)),
     ];
@@ -90,7 +83,22 @@ pub(super) fn start(
             let (dir, config, cluster) = probed.clone();
             dir.probe_latency(config, cluster)
         }));
-        // One task per directory, so that a stalled disk holds up no retention on the others.
+        // One task per directory, so that a stalled disk holds up none of the others.
+        let on_dir = |interval, task: fn(&Broker, &LogDirHandle)| {
+            let dir = Arc::clone(dir);
+            every(broker, interval, blocking(move |broker| task(broker, &dir)))
+        };
+        tasks.extend([
+            on_dir(config.recovery_point_checkpoint_interval, |_, dir| dir.checkpoint()),
+            on_dir(config.high_watermark_checkpoint_interval, checkpoint_high_watermarks),
+            on_dir(FREE_SPACE_CHECK_INTERVAL, |_, dir| dir.check_disk_space()),
+        ]);
+        let (position, path) = (Arc::clone(&broker.cluster.position), dir.path().to_owned());
+        tasks.push(tokio::spawn(position.store_in(
+            Arc::clone(&env.disk),
+            path,
+            shutdown.closing.clone(),
+        )));
         let dir = Arc::clone(dir);
         let retention = move |broker| delete_old_segments(broker, Arc::clone(&dir));
         tasks.push(every(broker, config.log_retention_check_interval, retention));
@@ -117,8 +125,11 @@ where
 }
 
 /// Wraps a task that does disk I/O, so that each run happens on the blocking pool.
-fn blocking(task: fn(&Broker)) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()> {
+fn blocking(
+    task: impl Fn(&Broker) + Clone + Send + 'static,
+) -> impl Fn(Arc<Broker>) -> BoxFuture<'static, ()> {
     move |broker| {
+        let task = task.clone();
         Box::pin(async move {
             if blocking::spawn(move || task(&broker)).await.is_err() {
                 error!("periodic task panicked; it runs again at its next interval");
@@ -135,14 +146,13 @@ async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
     }
 }
 
-fn checkpoint(broker: &Broker) {
-    for dir in broker.replicas.log_dirs.all() {
-        dir.checkpoint();
-    }
-}
-
-fn checkpoint_high_watermarks(broker: &Broker) {
-    broker.replicas.checkpoint_high_watermarks();
+fn checkpoint_high_watermarks(broker: &Broker, dir: &LogDirHandle) {
+    let hosted = broker.replicas.partitions.all();
+    hosted
+        .iter()
+        .filter(|it| it.log_dir().id() == dir.id())
+        .for_each(|it| it.stage_high_watermark());
+    dir.checkpoint_high_watermarks();
 }
 
 fn sync_overdue(broker: &Broker) {
@@ -152,10 +162,6 @@ fn sync_overdue(broker: &Broker) {
             partition.log_dir().request_sync(Arc::clone(&partition));
         }
     }
-}
-
-fn check_free_space(broker: &Broker) {
-    broker.replicas.log_dirs.all().iter().for_each(|dir| dir.check_disk_space());
 }
 
 fn expire_producers(broker: &Broker) {

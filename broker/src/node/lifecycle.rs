@@ -1,7 +1,7 @@
 //! Broker registration, heartbeats and controlled shutdown, like Kafka's `BrokerLifecycleManager`.
 //!
 //! The task runs on the quorum runtime and does no disk I/O, so a stalled disk does not get the
-//! broker fenced.
+//! broker fenced. It asks to be fenced if a file system blocks the appends, and with them all requests.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ use crate::{
     cluster::{ChannelError, ChannelTimeouts, ClusterView, ControllerChannel},
     config::BrokerConfig,
     error::Error,
-    replica_manager::log_dirs::LogManager,
+    replica_manager::log_dirs::{AppendWatch, LogManager},
     runtime::Shutdown,
 };
 
@@ -84,6 +84,9 @@ pub(crate) struct Lifecycle {
     heartbeat_warnings: Warnings,
     /// Why the last registration attempt failed.
     last_failure: Option<String>,
+    /// One for each log directory.
+    append_watches: Vec<AppendWatch>,
+    was_blocked: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +122,8 @@ impl Lifecycle {
             request: config.broker_session_timeout / 2,
         });
         Self {
+            append_watches: vec![AppendWatch::default(); log_dirs.all().len()],
+            was_blocked: false,
             config,
             cluster,
             log_dirs,
@@ -275,17 +280,45 @@ impl Lifecycle {
         if hands_over { self.config.controlled_shutdown_time_max } else { Duration::ZERO }
     }
 
+    /// Whether a file system blocks the appends, and another broker could take over.
+    fn are_appends_blocked(&mut self) -> bool {
+        let (now, mut blocked) = (Instant::now(), None);
+        for (dir, watch) in self.log_dirs.all().iter().zip(&mut self.append_watches) {
+            if watch.is_blocked(&dir.appends, now) {
+                blocked = Some(dir.path().display());
+            }
+        }
+        let image = self.cluster.metadata.image();
+        let has_peer = image.brokers().unfenced().any(|broker| broker.id != self.cluster.node_id);
+        let blocked = blocked.filter(|_| has_peer);
+        match (std::mem::replace(&mut self.was_blocked, blocked.is_some()), blocked) {
+            (false, Some(path)) => {
+                warn!(%path, "the file system blocks appends; asking to be fenced")
+            }
+            (true, None) => info!("appends are no longer blocked"),
+            _ => {}
+        }
+        self.was_blocked
+    }
+
     async fn heartbeat(&mut self) -> HeartbeatResult {
+        // Read first: the logs of this index are open, so their losses are known.
+        let current_metadata_offset = Offset(self.cluster.metadata.index());
+        // An unfenced broker could be elected for a log that has lost records.
+        let must_report = self.state == State::Starting
+            && !self.was_unfenced
+            && self.log_dirs.signals.has_unreported_loss();
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
-            current_metadata_offset: Offset(self.cluster.metadata.index()),
-            want_fence: false,
+            current_metadata_offset,
+            want_fence: self.are_appends_blocked() || must_report,
             want_shut_down: self.state == State::ShuttingDown,
             offline_log_dirs: self.log_dirs.offline(),
             cordoned_log_dirs: self.log_dirs.cordoned(),
             full_log_dirs: self.log_dirs.full(),
             log_dir_latencies: self.log_dirs.latencies(),
+            loading_partitions: self.log_dirs.signals.loading_views(),
         };
         let result = self.channel.call(&request, |response| response.error_code).await;
         let response = match result {

@@ -30,6 +30,9 @@ impl BrokerMetadataPublisher {
         let mut last = None;
         loop {
             let _changing = self.changing.lock().await;
+            if replicas.finish_pending_opens().await {
+                self.update_coordinators();
+            }
             last = replicas.retry_failed_opens(last).await;
             if last.is_none() {
                 replicas.retry_failed_deletions().await;

@@ -1,7 +1,7 @@
 //! Applies a metadata delta to the replicas: opens and deletes logs, makes replicas leaders or
 //! followers, and updates their configuration.
 //!
-//! The caller runs one `apply_delta`, `retry_failed_deletions` or `retry_failed_opens` at a time.
+//! The caller runs one `apply_delta`, retry or `finish_pending_opens` at a time.
 
 use std::{cell::LazyCell, collections::BTreeMap, ops::Bound, sync::Arc};
 
@@ -15,7 +15,7 @@ use tracing::info;
 
 use super::{
     Key, ReplicaManager, assignment_log,
-    log_dirs::{OpenRequest, Retry},
+    log_dirs::{OpenRequest, Opened, Retry},
     partition::Partition,
     replica_fetcher::LeaderAndEpoch,
 };
@@ -86,7 +86,7 @@ impl ReplicaManager {
         let mut keys = Vec::new();
         for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
             if let Some(partition) = hosted.get(&key) {
-                partition.assign(&assignment(newer), &newer.elr, None, &active);
+                partition.assign(&assignment(newer), newer, image.compares_logs(), None, &active);
             }
             if !bug!(RemovedReplicaKeepsLog) {
                 keys.push(key);
@@ -101,7 +101,7 @@ impl ReplicaManager {
         delta: &Delta,
         hosted: &mut BTreeMap<Key, Arc<Partition>>,
     ) {
-        let mut requests = Vec::new();
+        let (mut requests, is_first) = (Vec::new(), self.cluster.metadata.index() < 0);
         for (id, topic) in &delta.topics {
             let name = &topic.topic.name;
             let missing = topic.partitions.iter().filter(|(index, partition)| {
@@ -119,7 +119,13 @@ impl ReplicaManager {
                 let assigned_dir = partition.newer.directory(self.cluster.node_id);
                 let is_lost = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
                 let is_unavailable = is_lost && !self.log_dirs.has_log(&name);
-                let request = OpenRequest { name, topic_id: *id, config: Arc::clone(&config) };
+                let request = OpenRequest {
+                    name,
+                    topic_id: *id,
+                    config: Arc::clone(&config),
+                    is_expected: is_first && partition.newer.elr.contains(&self.cluster.node_id),
+                    has_peers: partition.newer.replicas.len() > 1,
+                };
                 if is_unavailable {
                     // The log returns with its directory. In another directory it would restart
                     // empty.
@@ -140,8 +146,13 @@ impl ReplicaManager {
         if requests.is_empty() {
             return;
         }
-        let count = requests.len();
-        for (request, opened) in self.log_dirs.open_all(requests).await {
+        let opened = self.log_dirs.open_all(requests).await;
+        self.host(opened, hosted);
+    }
+
+    fn host(&self, opened: Opened, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
+        let count = opened.len();
+        for (request, opened) in opened {
             let key = (request.topic_id, request.name.partition);
             match opened {
                 Ok(partition) => {
@@ -170,13 +181,25 @@ impl ReplicaManager {
             let (id, index) = partition.key();
             let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));
             if let Some(registration) = registration {
-                self.report_directory(partition, registration.directory(self.cluster.node_id));
+                self.report_directory(
+                    &image,
+                    partition,
+                    registration.directory(self.cluster.node_id),
+                );
             }
         }
     }
 
-    fn report_directory(&self, partition: &Partition, assigned_dir: Option<DirectoryId>) {
-        if partition.is_offline_in_healthy_dir() {
+    fn report_directory(
+        &self,
+        image: &ClusterImage,
+        partition: &Partition,
+        assigned_dir: Option<DirectoryId>,
+    ) {
+        // Without damage reports, a lost directory is how a replica leaves the ISR and the ELR.
+        if partition.is_offline_in_healthy_dir()
+            || (!image.compares_logs() && partition.has_unreported_loss())
+        {
             self.directory_assignments.report_lost(partition.key(), assigned_dir);
         } else {
             self.directory_assignments.maybe_report(partition, assigned_dir);
@@ -212,10 +235,44 @@ impl ReplicaManager {
         let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
         let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
         self.open_all(requests, &mut hosted).await;
+        self.publish_late(hosted);
+        Some(last)
+    }
+
+    /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the metadata
+    /// has removed since. Returns whether there were any.
+    pub(crate) async fn finish_pending_opens(&self) -> bool {
+        let is_awaited = |(request, _): &(OpenRequest, _)| {
+            self.partitions.pending_dir(&(request.topic_id, request.name.partition)).is_some()
+        };
+        let (opened, removed): (Opened, Opened) =
+            self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
+        self.log_dirs
+            .delete_all(removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect())
+            .await;
+        if opened.is_empty() {
+            return false;
+        }
+        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        let image = self.cluster.metadata.owned_image();
+        for partition in opened.iter().flat_map(|(_, partition)| partition) {
+            // The configuration may have changed since the open began.
+            partition.configure(Arc::new(topic_config::resolve(
+                &self.config,
+                &image,
+                partition.topic().as_str(),
+            )));
+        }
+        self.host(opened, &mut hosted);
+        self.publish_late(hosted);
+        true
+    }
+
+    /// Publishes partitions that were opened after their metadata was applied.
+    fn publish_late(&self, hosted: BTreeMap<Key, Arc<Partition>>) {
         self.partitions.hosted.store(Arc::new(hosted));
         let (empty, image) = (ClusterImage::default(), self.cluster.metadata.owned_image());
         self.apply_assignments(&image, &empty.delta(&image));
-        Some(last)
     }
 
     /// Applies the controller's decisions, in order: the active brokers, each replica's role, and
@@ -239,17 +296,31 @@ impl ReplicaManager {
                     let has_failed = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
                     if self.partitions.has_open_failed_permanently(&(*id, *index)) && !has_failed {
                         self.directory_assignments.report_lost((*id, *index), assigned_dir);
+                    } else if let Some(dir) = self.partitions.pending_dir(&(*id, *index)) {
+                        // The controller has to know that the replica is on the directory that hangs.
+                        self.directory_assignments.report((*id, *index), dir, assigned_dir);
                     }
                     continue;
                 };
                 if change.newer.replicas.contains(&node_id) {
-                    self.report_directory(partition, change.newer.directory(node_id));
                     let config = configs.get(partition);
-                    let (assignment, elr) = (assignment(&change.newer), &change.newer.elr);
-                    if partition.assign(&assignment, elr, config.as_ref(), &active) {
+                    let (assignment, compares_logs) =
+                        (assignment(&change.newer), image.compares_logs());
+                    if partition.assign(
+                        &assignment,
+                        &change.newer,
+                        compares_logs,
+                        config.as_ref(),
+                        &active,
+                    ) {
                         self.alter_partition.schedule_isr_check(partition);
                     }
-                    let leader = change.newer.leader.filter(|leader| *leader != node_id);
+                    self.report_directory(image, partition, change.newer.directory(node_id));
+                    // An idle fetcher would not notice when the replica takes its role later.
+                    let leader = change
+                        .newer
+                        .leader
+                        .filter(|leader| *leader != node_id && !partition.has_unreported_loss());
                     let epoch = change.newer.leader_epoch;
                     let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
                     following.push((Arc::clone(partition), followed));

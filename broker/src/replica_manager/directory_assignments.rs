@@ -53,10 +53,15 @@ impl DirectoryAssignments {
             Some(DirectoryId::LOST) if partition.is_new() => DirectoryId::ZERO,
             _ => partition.log_dir().id(),
         };
+        self.report(partition.key(), dir_id, assigned_dir);
+    }
+
+    /// Queues a report unless `dir_id` is the directory in the image.
+    pub(crate) fn report(&self, key: Key, dir_id: DirectoryId, assigned_dir: Option<DirectoryId>) {
         if assigned_dir == Some(dir_id) {
-            self.pending().remove(&partition.key());
+            self.pending().remove(&key);
         } else {
-            self.pending().insert(partition.key(), dir_id);
+            self.pending().insert(key, dir_id);
             self.wake.notify_one();
         }
     }

@@ -90,38 +90,27 @@ impl ReplicaManager {
         let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
         let removed: Vec<_> = hosted.extract_if(.., |_, partition| select(partition)).collect();
         self.partitions.hosted.store(Arc::new(hosted));
-        removed.iter().for_each(|(key, _)| self.fetchers.remove_partition(*key));
+        for (key, _) in &removed {
+            self.fetchers.remove_partition(*key);
+            self.log_dirs.signals.forget(*key);
+        }
         removed.into_iter().map(|(_, partition)| partition).collect()
     }
+}
 
-    /// The logs for a ReportLogs request. The replicas must reflect `image`.
-    pub(crate) fn log_report(&self, kept: &KeptLogs, image: &ClusterImage) -> Vec<ReportedLog> {
-        let (hosted, mut logs) = (self.partitions.hosted.load(), Vec::new());
-        for topic in image.topics().iter() {
-            for (index, state) in topic.partitions().filter(|(_, it)| image.awaits_log_reports(it))
-            {
-                let Some(assigned_dir) = state.directory(self.cluster.node_id) else { continue };
-                let replica = hosted.get(&(topic.id, index));
-                logs.push(ReportedLog {
-                    topic: topic.name.clone(),
-                    topic_id: topic.id,
-                    partition: index,
-                    directory: replica.map_or(assigned_dir, |replica| replica.log_dir().id()),
-                    is_kept: false,
-                    position: replica.and_then(|replica| replica.extent()).map(position),
-                });
-            }
-        }
-        let identified = kept.logs.iter().filter(|kept| kept.log.topic_id != TopicId::ZERO);
-        logs.extend(identified.map(|Kept { dir, log }| ReportedLog {
+impl KeptLogs {
+    /// The kept logs for a ReportLogs request.
+    pub(super) fn report(&self) -> impl Iterator<Item = ReportedLog> {
+        let identified = self.logs.iter().filter(|kept| kept.log.topic_id != TopicId::ZERO);
+        identified.map(|Kept { dir, log }| ReportedLog {
             topic: log.partition.topic.clone(),
             topic_id: log.topic_id,
             partition: log.partition.partition,
             directory: dir.id(),
             is_kept: true,
             position: log.extent.filter(|_| !dir.is_offline()).map(position),
-        }));
-        logs
+            ..ReportedLog::default()
+        })
     }
 }
 
@@ -148,7 +137,7 @@ fn is_adopted(image: &ClusterImage, kept: &Kept, broker: BrokerId) -> bool {
     })
 }
 
-fn position(extent: LogExtent) -> LogPosition {
+pub(super) fn position(extent: LogExtent) -> LogPosition {
     let LogExtent { last_epoch, last_epoch_start, log_end_offset, high_watermark, .. } = extent;
     LogPosition { last_epoch, last_epoch_start, log_end_offset, high_watermark }
 }

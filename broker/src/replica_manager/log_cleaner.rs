@@ -50,7 +50,7 @@ pub(super) fn start(
         metrics: Arc::clone(metrics),
         shutdown: shutdown.clone(),
         claimed: Arc::default(),
-        out_of_space: Vec::new(),
+        postponed: Vec::new(),
     };
     tokio::spawn(async move {
         let mut cleaners = Vec::new();
@@ -86,9 +86,9 @@ struct LogCleaner {
     /// The logs that no cleaner may pick: those being cleaned, and those that are uncleanable until
     /// a restart.
     claimed: Arc<Mutex<BTreeSet<Key>>>,
-    /// The logs that this cleaner lacked the disk space for. They stay claimed until its next
+    /// The logs that are damaged, or lacked disk space. They stay claimed until its next
     /// backoff ends, so that other logs are cleaned first.
-    out_of_space: Vec<Key>,
+    postponed: Vec<Key>,
 }
 
 impl LogCleaner {
@@ -101,7 +101,7 @@ impl LogCleaner {
                 continue;
             }
             self.sleep(|settings| settings.backoff.max(BACKOFF_MIN)).await;
-            for key in std::mem::take(&mut self.out_of_space) {
+            for key in std::mem::take(&mut self.postponed) {
                 self.with_claimed(|claimed| claimed.remove(&key));
             }
         }
@@ -111,7 +111,9 @@ impl LogCleaner {
     async fn claim_dirtiest_log(&self) -> Option<(Arc<Partition>, LogToClean)> {
         let mut dirtiest: Option<(Arc<Partition>, LogToClean)> = None;
         for partition in self.partitions.all() {
-            if self.with_claimed(|claimed| claimed.contains(&partition.key())) {
+            if self.with_claimed(|claimed| claimed.contains(&partition.key()))
+                || partition.log_dir().is_stalled()
+            {
                 continue;
             }
             let Some(log) = partition.log_to_clean(self.clock.now()).await else {
@@ -132,6 +134,7 @@ impl LogCleaner {
         let mut hash_key = [0; 16];
         self.entropy.fill(&mut hash_key);
         let memory_bytes = settings.dedupe_buffer_size / settings.threads.max(1);
+        let _rewrite = partition.lock_rewrite().await;
         let mut cleaning = partition.begin_cleaning(log, memory_bytes, hash_key).await;
         while let CleaningStep::InProgress(cleaner, bytes) = cleaning {
             self.sleep(|settings| throttle_time(settings, bytes)).await;
@@ -156,10 +159,12 @@ impl LogCleaner {
                     partition = %partition.name(),
                     "not enough disk space to compact the log; will retry"
                 );
-                self.out_of_space.push(partition.key());
+                self.postponed.push(partition.key());
                 return;
             }
+            CleaningStep::Damaged => return self.postponed.push(partition.key()),
             _ => {
+                partition.write_checksums().await;
                 self.metrics.compactions.increment();
                 info!(partition = %partition.name(), dirty_ratio = ratio, "log compacted");
             }

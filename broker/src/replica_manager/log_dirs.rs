@@ -1,6 +1,7 @@
 //! The log manager: places partitions in this broker's log directories, and opens, moves, deletes
 //! and closes their logs. Kafka's `LogManager`.
 
+mod append_watch;
 mod copy_throttle;
 mod cordons;
 mod current;
@@ -14,14 +15,14 @@ mod locations;
 mod move_requests;
 mod mover;
 mod moves;
+mod opening;
 mod removed_replicas;
 
 use std::{
     collections::BTreeSet,
     mem,
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -29,36 +30,33 @@ use std::{
 use futures_util::{StreamExt as _, stream};
 use metadata::{ClusterImage, config::TopicConfig};
 use protocol::{
-    BrokerEpoch, DirectoryId, Offset, ProducerStateEntry, TopicId, TopicPartition, bug,
+    BrokerEpoch, DirectoryId, ProducerStateEntry, TopicId, TopicPartition,
     records::{BatchHeader, EndTransactionMarker},
 };
-use replica::{ProducerStates, Replica};
-use storage::{AbortedTxn, FoundLogs, Log, LogDir, MoveDir, Removal, Replay};
-use tokio::{sync::Semaphore, task::JoinHandle};
+use replica::ProducerStates;
+use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Removal, Replay};
+use tokio::task::JoinHandle;
 use tracing::{error, warn};
 
+use super::ReplicaSignals;
 use crate::{
     config::BrokerConfig,
     metrics::Metrics,
     replica_manager::{
         Key,
-        partition::{self, Partition, PartitionState, ReplicaObserver},
+        partition::{self, Partition},
     },
-    runtime::{Env, blocking, observer::ReplicaId},
+    runtime::{Env, blocking},
 };
 
+pub(crate) use append_watch::AppendWatch;
 pub(crate) use current::CurrentLogDir;
 pub(crate) use disk_space::DiskSpaceState;
 pub(crate) use handle::LogDirHandle;
 pub(crate) use keeping::Kept;
 use locations::Locations;
 pub(super) use mover::LogMover;
-
-/// The most logs that one job on the blocking pool opens.
-const LOGS_PER_JOB_MAX: usize = 32;
-
-/// Each thread's share of the existing logs is split into at least this many jobs.
-const JOBS_PER_THREAD_MIN: usize = 8;
+pub(super) use opening::Opened;
 
 /// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
@@ -70,6 +68,10 @@ pub(crate) struct OpenRequest {
     pub(crate) name: TopicPartition,
     pub(crate) topic_id: TopicId,
     pub(crate) config: Arc<TopicConfig>,
+    /// Whether the controller counts on this replica's records, so that a missing log is a loss.
+    pub(crate) is_expected: bool,
+    /// Whether the partition has other replicas.
+    pub(crate) has_peers: bool,
 }
 
 /// Whether a failed open is retried.
@@ -79,6 +81,8 @@ pub(crate) enum Retry {
     Later,
     /// Not before a restart: corruption, an offline directory or a panic.
     Never,
+    /// The open is still running, in this directory, which has stalled.
+    Pending(DirectoryId),
 }
 
 /// The log directories of this broker, and the location of every log in them.
@@ -86,7 +90,8 @@ pub(crate) enum Retry {
 pub(crate) struct LogManager {
     config: Arc<BrokerConfig>,
     env: Env,
-    metrics: Arc<Metrics>,
+    pub(super) metrics: Arc<Metrics>,
+    pub(crate) signals: Arc<ReplicaSignals>,
     dirs: Vec<Arc<LogDirHandle>>,
     /// Whether any directory in `log.dirs` could not be opened at startup.
     has_unopened_dirs: bool,
@@ -97,6 +102,10 @@ pub(crate) struct LogManager {
     /// Second logs of partitions that also have one in another directory. They arise when a
     /// directory was missing for a while.
     duplicates: Mutex<Vec<(TopicPartition, usize)>>,
+    /// The names of the logs that are being opened or deleted. On a stalled directory, that outlasts the
+    /// metadata change.
+    busy: Mutex<BTreeSet<TopicPartition>>,
+    pending_opens: Mutex<Vec<JoinHandle<Opened>>>,
     pub(crate) moves: moves::Moves,
     /// The directories of the moves that the previous process has left unfinished.
     interrupted: Vec<MoveDir>,
@@ -138,12 +147,12 @@ impl LogManager {
                 "a moved log is missing from its new directory; kept its former copy as stray"
             );
         }
-        let mut handles = Vec::new();
+        let (mut handles, signals) = (Vec::new(), Arc::<ReplicaSignals>::default());
         for (dir, id) in dirs {
             for error in dir.checkpoint_errors() {
                 warn!(error = %error, "ignoring an unreadable checkpoint file");
             }
-            let handle = LogDirHandle::new(dir, id, config.log_dir_reserve());
+            let handle = LogDirHandle::new(dir, id, config.log_dir_reserve(), Arc::clone(&signals));
             handle.check_disk_space();
             handles.push(Arc::new(handle));
         }
@@ -152,6 +161,9 @@ impl LogManager {
             config,
             env,
             metrics,
+            signals,
+            busy: Mutex::default(),
+            pending_opens: Mutex::default(),
             dirs: handles,
             has_unopened_dirs,
             locations: Mutex::new(locations),
@@ -216,186 +228,6 @@ impl LogManager {
         }
     }
 
-    /// Opens or creates logs in parallel on the blocking pool. Failures are logged.
-    pub(crate) async fn open_all(
-        self: &Arc<Self>,
-        requests: Vec<OpenRequest>,
-    ) -> Vec<(OpenRequest, Result<Arc<Partition>, Retry>)> {
-        let are_new = {
-            let locations = self.locations();
-            requests.iter().all(|request| !locations.contains_key(&request.name))
-        };
-        // Opening a clean log is faster than dispatching a job, so each job opens several. A log
-        // that needs recovery delays the rest of its job, so each thread's share is split into
-        // several jobs.
-        let (threads, jobs_per_thread) = if are_new {
-            (SYNCING_THREADS, 1)
-        } else {
-            let per_dir = self.recovery_threads.load(Ordering::Relaxed);
-            (per_dir * self.dirs.len().max(1), JOBS_PER_THREAD_MIN)
-        };
-        let permits = Arc::new(Semaphore::new(threads));
-        let logs_per_job = (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX);
-        let mut jobs = Vec::new();
-        for requests in requests.chunks(logs_per_job).map(<[OpenRequest]>::to_vec) {
-            let permit =
-                Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
-            let log_dirs = Arc::clone(self);
-            jobs.push(blocking::spawn(move || {
-                let opened = log_dirs.open_sequentially(requests);
-                drop(permit);
-                opened
-            }));
-        }
-        let mut opened = Vec::with_capacity(requests.len());
-        for job in jobs {
-            opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
-        }
-        // Checkpoint the recovery points, so that this recovery is not repeated. Skip the other
-        // directories, whose disks may hang.
-        let in_use: Vec<_> = opened.iter().flat_map(|(_, partition)| partition).collect();
-        for dir in &self.dirs {
-            let in_dir = in_use.iter().filter(|partition| Arc::ptr_eq(partition.log_dir(), dir));
-            let in_dir: Vec<_> = in_dir.map(|partition| Arc::downgrade(partition)).collect();
-            if in_dir.is_empty() {
-                continue;
-            }
-            dir.checkpoint_on_pool().await;
-            if !are_new {
-                tokio::spawn(sync_recovered(in_dir));
-            }
-        }
-        opened
-    }
-
-    /// Opens or creates logs sequentially. Blocks.
-    fn open_sequentially(
-        &self,
-        requests: Vec<OpenRequest>,
-    ) -> Vec<(OpenRequest, Result<Arc<Partition>, Retry>)> {
-        let mut created = BTreeSet::new();
-        let mut opened = Vec::with_capacity(requests.len());
-        for request in requests {
-            // A log that is not yet open shares no state, so a panic affects only that log.
-            let open = AssertUnwindSafe(|| self.open_partition(&request, &mut created));
-            let partition = match catch_unwind(open) {
-                Ok(Ok(partition)) => Ok(partition),
-                Ok(Err(error)) => {
-                    error!(partition = %request.name, error = %error, "failed to open the log");
-                    let is_transient = matches!(error, storage::Error::Io { .. });
-                    Err(if is_transient { Retry::Later } else { Retry::Never })
-                }
-                Err(_panic) => {
-                    error!(
-                        partition = %request.name,
-                        "panic while opening the log; the replica is offline until the broker \
-                         restarts"
-                    );
-                    Err(Retry::Never)
-                }
-            };
-            opened.push((request, partition));
-        }
-        // One sync per directory makes the new logs durable, before any of them is written to.
-        for dir_index in created {
-            self.dirs[dir_index].sync_entries();
-        }
-        opened
-    }
-
-    /// Opens a partition's log, or creates it in the directory with the fewest logs. Adds that
-    /// directory to `created`, for the caller to sync.
-    fn open_partition(
-        &self,
-        request: &OpenRequest,
-        created: &mut BTreeSet<usize>,
-    ) -> Result<Arc<Partition>, storage::Error> {
-        let now = self.env.clock.now();
-        let key = (request.topic_id, request.name.partition);
-        if self.in_doubt.contains(&key) {
-            let is_open =
-                |path: &&std::path::PathBuf| self.dirs.iter().any(|it| it.path() == *path);
-            let path = self.config.log_dirs.iter().find(|path| !is_open(path));
-            let reason = "it may hold this log, which was moving between directories".to_owned();
-            let path = path.cloned().unwrap_or_default();
-            return Err(storage::Error::LogDirOffline { path, reason });
-        }
-        let (dir_index, mut exists) =
-            self.locate_or_assign(&request.name, self.moves.preferred(key));
-        let handle = &self.dirs[dir_index];
-        handle.begin_writing().inspect_err(|_| {
-            // No log was created, so a retry may choose another directory.
-            if !exists {
-                self.locations().remove(&request.name);
-            }
-        })?;
-        let topic_id = if exists { handle.dir.topic_id(&request.name)? } else { None };
-        let topic_id =
-            if bug!(LogOpenedByTopicName) { topic_id.map(|_| request.topic_id) } else { topic_id };
-        if topic_id.is_some_and(|id| id != request.topic_id) {
-            // The log belongs to a deleted topic with the same name (KAFKA-14616).
-            handle.mark_stray(&request.name, self.env.entropy.uuid())?;
-            exists = false;
-        }
-        let jitter_seed = self.env.entropy.number();
-        let config = partition::log_config(&request.config, jitter_seed);
-        let mut producers = ProducerStateReplay::default();
-        let log = if exists {
-            let (name, replay) = (&request.name, &mut producers);
-            // The flush settings limit the unsynced records, and the age of these is unknown.
-            let TopicConfig { flush_messages, flush_interval, .. } = &*request.config;
-            let mut log = match flush_messages.is_some() || flush_interval.is_some() {
-                true => handle.dir.open_log(name, topic_id, config, now, replay)?,
-                false => handle.dir.open_log_unsynced(name, topic_id, config, now, replay)?,
-            };
-            log.assign_topic_id(request.topic_id)?;
-            log
-        } else {
-            let (name, topic_id) = (&request.name, Some(request.topic_id));
-            let log = handle.dir.create_log_unsynced(name, topic_id, config, now);
-            if log.is_ok() || matches!(handle.dir.has_log(&request.name), Ok(true)) {
-                created.insert(dir_index);
-            } else {
-                // No log was created, so a retry may choose another directory.
-                self.locations().remove(&request.name);
-            }
-            log?
-        };
-        let replica = self.open_replica(handle, request, &log, producers.states);
-        let observer = ReplicaObserver::new(
-            Arc::clone(&self.env.witness),
-            ReplicaId {
-                topic: request.topic_id,
-                partition: request.name.partition,
-                broker: self.config.node_id,
-            },
-        );
-        // An empty log counts as new: an earlier process may have created it and stopped before it
-        // reported that to the controller.
-        let is_new = !exists || log.log_end_offset() == Offset(0);
-        let state =
-            PartitionState::new(replica, log, Arc::clone(&request.config), jitter_seed, observer);
-        let metrics = Arc::clone(&self.metrics);
-        let name = request.name.clone();
-        self.moves.forget_preferred(key);
-        Ok(Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new))
-    }
-
-    fn open_replica(
-        &self,
-        handle: &LogDirHandle,
-        request: &OpenRequest,
-        log: &Log,
-        producers: ProducerStates,
-    ) -> Replica {
-        let offsets = partition::log_offsets(log);
-        let producers =
-            if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
-        let high_watermark = handle.dir.high_watermark(&request.name).unwrap_or(Offset(0));
-        let config = partition::replica_config(&request.config);
-        Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
-    }
-
     /// Renames as stray the logs that the image does not assign to this broker, because their
     /// topics were deleted while it was down. Blocks.
     pub(crate) fn mark_stray_logs(&self, image: &ClusterImage) {
@@ -444,36 +276,31 @@ impl LogManager {
         }
     }
 
-    /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
-    /// a new log: the `preferred` one of AlterReplicaLogDirs, or else that with the fewest logs.
-    fn locate_or_assign(
-        &self,
-        partition: &TopicPartition,
-        preferred: Option<usize>,
-    ) -> (usize, bool) {
-        let mut locations = self.locations();
-        if let Some(dir_index) = locations.get(partition) {
-            return (*dir_index, true);
+    /// Deletes the logs of partitions in parallel. Their files are removed in the background.
+    pub(crate) async fn delete_all(self: &Arc<Self>, partitions: Vec<Arc<Partition>>) {
+        self.busy().extend(partitions.iter().map(|partition| partition.name().clone()));
+        let mut by_dir: Vec<_> = self.dirs.iter().map(|dir| (dir, Vec::new())).collect();
+        for partition in partitions {
+            self.signals.forget(partition.key());
+            let dir = partition.log_dir().id();
+            by_dir
+                .iter_mut()
+                .filter(|(it, _)| it.id() == dir)
+                .for_each(|(_, logs)| logs.push(Arc::clone(&partition)));
         }
-        let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
-        // A directory that refuses produce requests is a late choice. A cordoned one is the last: the
-        // controller may have placed the replica before it learned of the cordon.
-        let is_full = |index: usize| self.dirs[index].disk_space_state() < DiskSpaceState::Normal;
-        let dir_index = online.min_by_key(|&index| {
-            (
-                self.dirs[index].is_cordoned(),
-                is_full(index),
-                preferred != Some(index),
-                locations.count_in(index),
-            )
-        });
-        let dir_index = dir_index.unwrap_or(0);
-        locations.insert(partition.clone(), dir_index);
-        (dir_index, false)
+        let start = |(dir, partitions): (_, Vec<_>)| {
+            let manager = Arc::clone(self);
+            (dir, tokio::spawn(async move { manager.delete_in_dir(partitions).await }))
+        };
+        let tasks: Vec<_> =
+            by_dir.into_iter().filter(|(_, logs)| !logs.is_empty()).map(start).collect();
+        for (dir, task) in tasks {
+            // The deletions on a stalled directory go on by themselves.
+            let _stalled = dir.unless_stalled(task).await;
+        }
     }
 
-    /// Deletes the logs of partitions in parallel. Their files are removed in the background.
-    pub(crate) async fn delete_all(&self, partitions: Vec<Arc<Partition>>) {
+    async fn delete_in_dir(&self, partitions: Vec<Arc<Partition>>) {
         let deletions = partitions.into_iter().map(|partition| async move {
             self.moves.redirect(partition.key(), None);
             partition.log_dir().cancel_sync(partition.name());
@@ -487,6 +314,7 @@ impl LogManager {
             if removal.is_some() || partition.log_dir().is_offline() {
                 self.locations().remove(partition.name());
             }
+            self.busy().remove(partition.name());
             if let Some(removal) = removal {
                 self.remove_files(removal);
             }
@@ -498,6 +326,9 @@ impl LogManager {
     pub(crate) async fn delete_unopened(&self, logs: Vec<OpenRequest>) {
         for OpenRequest { name, topic_id, .. } in logs {
             let Some(dir_index) = self.locations().get(&name).copied() else { continue };
+            if self.busy().contains(&name) || self.dirs[dir_index].is_stalled() {
+                continue;
+            }
             let (dir, suffix) = (Arc::clone(&self.dirs[dir_index]), self.env.entropy.uuid());
             let partition = name.clone();
             let deleted =
@@ -586,20 +417,13 @@ impl LogManager {
         }
     }
 
+    fn busy(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.busy.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn locations(&self) -> MutexGuard<'_, Locations> {
         self.locations.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Syncs the recovered logs of one directory while the broker serves them, so that few appends have to
-/// wait for that, and the next recovery does not read the same records.
-async fn sync_recovered(partitions: Vec<Weak<Partition>>) {
-    let sync = |partition: Weak<Partition>| async move {
-        if let Some(partition) = partition.upgrade() {
-            partition.sync_if_recovered().await;
-        }
-    };
-    stream::iter(partitions).for_each_concurrent(SYNCING_THREADS, sync).await;
 }
 
 /// Rebuilds the producer state from a log's snapshot and batches.
@@ -620,6 +444,10 @@ impl Replay for ProducerStateReplay {
     fn marker(&mut self, header: &BatchHeader, marker: EndTransactionMarker) -> Option<AbortedTxn> {
         let completed = self.states.replay(header, Some(marker))?;
         partition::index_entry(&self.states, &completed)
+    }
+
+    fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
+        Some(self.states.entries().collect())
     }
 }
 

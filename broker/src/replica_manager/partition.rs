@@ -9,8 +9,10 @@
 
 mod ack_queue;
 mod changed_partitions;
+mod checking;
 mod cleaning;
 mod committed;
+mod damage;
 mod description;
 mod extent;
 mod fetch_waiter;
@@ -24,6 +26,7 @@ mod produced_batch;
 mod queued_appends;
 mod read;
 mod records;
+mod repairing;
 mod retention;
 mod rolling;
 mod session_watch;
@@ -46,11 +49,12 @@ use bytes::BytesMut;
 pub(crate) use extent::log_extent;
 use metadata::config::TopicConfig;
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName,
-    TopicPartition, TransactionProtocol, bug,
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+    TransactionProtocol, bug,
     records::{set_base_offset, set_partition_leader_epoch},
     sometimes,
 };
+pub(crate) use repairing::Compaction;
 pub(crate) use replica::{
     Acks, ActiveBrokers, ActiveProducer, Assignment, TransactionMarker, VerificationGuard,
 };
@@ -101,6 +105,8 @@ pub(crate) struct Partition {
     maintenance_lock: Arc<tokio::sync::Mutex<()>>,
     /// Held while appends must wait: during a roll, a truncation, a switch, closing and deletion.
     roll_lock: tokio::sync::Mutex<()>,
+    /// Held during a whole cleaning round or repair, and taken before the other two.
+    rewrite_lock: Arc<tokio::sync::Mutex<()>>,
     /// Whether a task waits for `maintenance_lock` in order to sync.
     is_sync_waiting: AtomicBool,
     traffic: Traffic,
@@ -174,13 +180,14 @@ impl Partition {
             state: Mutex::new(state),
             maintenance_lock: Arc::default(),
             roll_lock: tokio::sync::Mutex::default(),
+            rewrite_lock: Arc::default(),
             is_sync_waiting: AtomicBool::new(false),
             traffic: Traffic::default(),
             metrics,
         })
     }
 
-    /// Whether the log was missing or empty when this process opened it.
+    /// Whether the log was missing or empty when this process opened it, or had lost its end.
     pub(crate) fn is_new(&self) -> bool {
         self.is_new
     }
@@ -305,7 +312,7 @@ impl Partition {
                 }
                 set_base_offset(bytes, base_offset);
                 set_partition_leader_epoch(bytes, leader_epoch);
-                self.log_dir.consume_space(bytes.len());
+                let _watched = self.log_dir.begin_append(bytes.len());
                 state
                     .append_as_leader(bytes, &header, batch.marker, now)
                     .map_err(|error| self.handle_storage_error(state, &error))?;
@@ -330,19 +337,24 @@ impl Partition {
         Ok(Some(AppendResult { appended, wait }))
     }
 
-    /// Applies an assignment from the controller, together with the ELR and the active brokers of
+    /// Applies an assignment from the controller, together with the ELR, damage and active brokers of
     /// the same image, and the topic configuration if it changed. Returns whether a follower may
     /// now join the ISR.
     pub(crate) fn assign(
         self: &Arc<Self>,
         assignment: &Assignment,
-        elr: &[BrokerId],
+        registration: &metadata::Partition,
+        compares_logs: bool,
         config: Option<&TopicConfig>,
         active: &Arc<ActiveBrokers>,
     ) -> bool {
         let mut state = self.state();
-        state.electable = [&assignment.isr, elr].concat();
-        let advance = state.replica.update_active_brokers(Arc::clone(active));
+        state.electable = [&registration.isr[..], &registration.elr].concat();
+        if !self.apply_listed_damage(&mut state, registration, compares_logs) {
+            return false;
+        }
+        let eligible = state.eligible(active);
+        let advance = state.replica.update_active_brokers(eligible);
         state.on_external_advance(advance);
         if let Some(config) = config {
             // Apply the configuration and the assignment atomically. With a new ISR and a stale
@@ -423,6 +435,17 @@ impl Partition {
         if self.has_moved_from(state, error) {
             // The client retries, and then reads from the new directory.
             return ErrorCode::NotLeaderOrFollower;
+        }
+        if !self.log_dir.is_offline()
+            && let Some(code) = self.handle_damage(state, error)
+        {
+            // The check that follows logs the damage once.
+            sometimes!(
+                "a read finds a corrupt batch",
+                matches!(error, storage::Error::Corrupt { .. })
+            );
+            tracing::debug!(partition = %self.name, error = %error, "a file of the log is damaged");
+            return code;
         }
         error!(partition = %self.name, error = %error, "storage failed");
         if self.log_dir.is_offline() {

@@ -71,7 +71,15 @@ impl Partitions {
     }
 
     pub(super) fn is_open_retriable(&self, key: &Key) -> bool {
-        self.missing().get(key).is_some_and(|(_, retry)| *retry == Retry::Later)
+        self.missing().get(key).is_some_and(|(_, retry)| *retry != Retry::Never)
+    }
+
+    /// The stalled directory in which a partition's log is being opened.
+    pub(super) fn pending_dir(&self, key: &Key) -> Option<protocol::DirectoryId> {
+        match self.missing().get(key)? {
+            (_, Retry::Pending(dir)) => Some(*dir),
+            _ => None,
+        }
     }
 
     pub(super) fn has_open_failed_permanently(&self, key: &Key) -> bool {

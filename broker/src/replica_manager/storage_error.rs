@@ -1,10 +1,9 @@
 //! The one mapping from storage errors to Kafka error codes.
 
-use protocol::{ErrorCode, sometimes};
+use protocol::ErrorCode;
 
 /// The error code that a client gets for a partition's storage error.
 pub(super) fn error_code_for(error: &storage::Error) -> ErrorCode {
-    sometimes!("a read finds a corrupt batch", matches!(error, storage::Error::Corrupt { .. }));
     match error {
         storage::Error::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         storage::Error::Corrupt { .. } => ErrorCode::CorruptMessage,

@@ -138,7 +138,9 @@ impl Cleaner {
         }
         let group = self.group.take().expect("a group is in progress");
         let is_last = !self.log.has_segment_before(self.round.mapped_end());
-        group.finish(is_last.then(|| self.round.mapped_end())).map(CleanerStep::Cleaned)
+        group
+            .finish(is_last.then(|| self.round.mapped_end()), &self.round)
+            .map(CleanerStep::Cleaned)
     }
 }
 

@@ -64,6 +64,15 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
         self.open(path, Mode::Write)
     }
 
+    /// Reads like [`File::read_at`], but from the device, and leaves the page cache as it is. The default
+    /// is an ordinary read: a disk that wraps another must forward this.
+    ///
+    /// # Errors
+    /// `NotFound`, or another I/O error.
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.open(path, Mode::Read)?.read_at(buffer, position)
+    }
+
     /// Renames a file or directory, atomically replacing any file at `to`.
     ///
     /// # Errors
@@ -277,6 +286,11 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
 /// sync either version may survive, so that failure is never reported as out of space.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_file_unsynced(disk, path, bytes)?;
+    sync_replaced(disk, path)
+}
+
+/// Syncs the directory of a file that was replaced. A failure is never reported as out of space.
+pub(crate) fn sync_replaced(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     disk.sync_dir(path.parent().expect("a file path has a parent")).map_err(|error| {
         match lacks_space(&error) {
             true => io::Error::other(format!("sync failed: {error}")),
@@ -291,14 +305,24 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()
 /// # Errors
 /// Any I/O error.
 pub fn replace_file_unsynced(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (temporary, file) = write_temporary(disk, path, bytes)?;
+    file.sync_data()?;
+    disk.rename(&temporary, path)
+}
+
+/// Writes the temporary file that will replace `path`, without syncing it.
+pub(crate) fn write_temporary(
+    disk: &dyn Disk,
+    path: &Path,
+    bytes: &[u8],
+) -> io::Result<(PathBuf, Arc<dyn File>)> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(TEMPORARY_SUFFIX);
     let temporary = PathBuf::from(temporary);
     let file = disk.open(&temporary, Mode::Write)?;
     file.truncate(0)?;
     file.write_all_at(bytes, 0)?;
-    file.sync_data()?;
-    disk.rename(&temporary, path)
+    Ok((temporary, file))
 }
 
 /// The suffix of the temporary file of [`replace_file`]. Such a file found at startup is left over

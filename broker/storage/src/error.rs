@@ -69,6 +69,12 @@ impl Error {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
+    /// Whether a read has met a gap after a segment, which may turn out to be no damage.
+    #[must_use]
+    pub fn is_gap(&self) -> bool {
+        matches!(self, Self::Corrupt { reason, .. } if reason.ends_with(crate::walk::MISSING))
+    }
+
     /// Whether the call failed only for lack of disk space or file descriptors, and can be retried.
     #[must_use]
     pub fn is_resource_exhausted(&self) -> bool {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use protocol::{Offset, ProducerStateEntry, TopicId, TopicPartition};
 
+pub use crate::log_dir::checkpoint::checkpoint_copy;
 use crate::{
     EpochEntry, Error, clean_shutdown,
     leader_epoch_cache::{self, LeaderEpochCache},

@@ -158,6 +158,18 @@ impl LeaderEpochCache {
         }
     }
 
+    /// This cache, with the epochs of `offsets` taken from `other`.
+    pub(crate) fn spliced(&self, other: &Self, offsets: &std::ops::Range<Offset>) -> Self {
+        let before = self.iter().filter(|entry| entry.start_offset < offsets.start);
+        let after = self.iter().filter(|entry| entry.start_offset >= offsets.end);
+        let mut spliced = Self::default();
+        before
+            .chain(other.iter())
+            .chain(after)
+            .for_each(|it| spliced.assign(it.epoch, it.start_offset));
+        spliced
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries = Arc::default();
     }

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod checksums;
 mod clean_shutdown;
 mod cleaner;
 mod config;
@@ -27,6 +28,7 @@ mod segment_file;
 mod sparse_index;
 mod time_index;
 mod txn_index;
+mod walk;
 
 pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
 pub use config::LogConfig;
@@ -35,9 +37,9 @@ pub use error::Error;
 pub use file_range::FileRange;
 pub use leader_epoch_cache::EpochEntry;
 pub use log::{
-    AgeLookup, CleanerBacklog, CopyProgress, CopySource, DeletionJob, Fetched, FirstBatch, Log,
-    LogCopy, RollJob, Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch,
-    ZeroCopy,
+    AgeLookup, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource, DeletionJob,
+    Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob, SegmentCheck,
+    Slice, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir,
@@ -48,3 +50,4 @@ pub use properties;
 pub use read_buffer::release_idle_buffers;
 pub use replay::{Replay, read_marker};
 pub use txn_index::{AbortedLookup, AbortedTxn};
+pub use walk::Hole;

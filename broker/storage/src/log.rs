@@ -5,17 +5,25 @@
 //! jobs.
 
 mod append;
+mod check;
+mod checksum_job;
 mod cleaning;
 mod copy;
+mod damage;
+mod epoch_check;
 mod offset_validator;
 mod producer_replay;
 mod read;
 mod recovery;
 mod recovery_sync;
+mod repair;
 mod retention;
 mod roll;
+mod salvage;
 mod segment_age;
+mod set_aside;
 mod swap;
+mod swap_job;
 mod sync;
 mod timestamp;
 mod transactions;
@@ -38,14 +46,18 @@ use crate::{
     segment_file::SegmentFile,
 };
 
-pub use cleaning::{CleanerBacklog, SwapJob};
+pub use check::{CheckOutcome, SegmentCheck};
+pub use checksum_job::ChecksumJob;
+pub use cleaning::CleanerBacklog;
 pub use copy::{CopyProgress, CopySource, LogCopy, SwitchFailure};
-pub(crate) use read::check_epoch;
 pub use read::{Fetched, FirstBatch, Slice};
+pub(crate) use read::{OVERLAP, check_epoch};
+pub use repair::{Repair, RepairPlan, RepairStep};
 pub use retention::DeletionJob;
 pub use roll::RollJob;
 pub use segment_age::AgeLookup;
 pub(crate) use swap::remove_cleaned;
+pub use swap_job::SwapJob;
 pub use sync::SyncJob;
 pub use timestamp::{TimestampOffset, TimestampSearch};
 pub(crate) use truncation::TruncationWatch;
@@ -71,7 +83,13 @@ pub struct Log {
     snapshots: BTreeSet<Offset>,
     /// Producer snapshots that are not synced yet.
     snapshots_unsynced: Vec<Arc<SegmentFile>>,
-    dir_changes: DirChanges,
+    dir_changes: Changes,
+    /// The changes that `partition.checksums` has to record.
+    checksum_changes: Changes,
+    damage: damage::Damage,
+    /// The offset after the last tombstone or transaction marker that compaction has removed, in this
+    /// log or in the one that it was copied from.
+    tombstones_removed_before: Offset,
     /// Whether the log was recovered after an unclean shutdown, and not synced since.
     needs_recovery_sync: bool,
     /// Incremented by each truncation, so that concurrent readers can detect it.
@@ -84,9 +102,9 @@ pub struct Log {
     is_truncating: bool,
 }
 
-/// Counts of the changes to the partition directory's entries: all of them, and the synced ones.
+/// Counts of changes, such as to the partition directory's entries: all of them, and the synced ones.
 #[derive(Clone, Copy, Debug, Default)]
-struct DirChanges {
+struct Changes {
     changed: u64,
     synced: u64,
 }
@@ -117,7 +135,10 @@ impl Log {
             checkpointed_epochs: Some(LeaderEpochCache::default()),
             snapshots: BTreeSet::new(),
             snapshots_unsynced: Vec::new(),
-            dir_changes: DirChanges::default(),
+            dir_changes: Changes::default(),
+            checksum_changes: Changes::default(),
+            damage: damage::Damage::default(),
+            tombstones_removed_before: Offset(0),
             needs_recovery_sync: false,
             truncation_count: Arc::default(),
             is_partially_truncated: false,
@@ -145,6 +166,7 @@ impl Log {
             snapshots: self.snapshots.clone(),
             snapshots_unsynced: self.snapshots_unsynced.clone(),
             truncation_count: Arc::clone(&self.truncation_count),
+            damage: self.damage.clone(),
             ..*self
         }
     }
@@ -324,6 +346,9 @@ impl Log {
     /// Writes a producer snapshot at the log end offset. It becomes durable with the next sync; its
     /// CRC detects a torn write.
     fn write_snapshot(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
+        if self.has_incomplete_producer_state() {
+            return Ok(());
+        }
         let offset = self.log_end_offset;
         let file = write_snapshot_file(&self.dir, self.snapshot_path(offset), producers)?;
         self.snapshots.insert(offset);

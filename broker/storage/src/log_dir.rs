@@ -4,7 +4,7 @@
 //! space or file descriptors, it serves no more reads or writes ([`Error::LogDirOffline`]). After a
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
-mod checkpoint;
+pub(crate) mod checkpoint;
 mod kept;
 mod latency_probe;
 mod moves;
@@ -96,7 +96,9 @@ impl LogDir {
 
         let mut checkpoint_errors = Vec::new();
         let mut checkpoint = |name| -> Result<Checkpoint, Error> {
-            let (checkpoint, damaged) = Checkpoint::open(&*disk, path.join(name))?;
+            // After a clean shutdown, a log can confirm its start offset by its leader epochs.
+            let needs_copy = name == LOG_START_OFFSETS && marker.is_some();
+            let (checkpoint, damaged) = Checkpoint::open(&*disk, path.join(name), needs_copy)?;
             checkpoint_errors.extend(damaged);
             Ok(checkpoint)
         };
@@ -259,8 +261,8 @@ impl LogDir {
     /// batches.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if data below the recovery point is damaged, [`Error::Malformed`],
-    /// [`Error::Io`], [`Error::LogDirOffline`].
+    /// [`Error::Io`], [`Error::LogDirOffline`]. Damage is no error: see [`Log::holes`] and
+    /// [`Log::lost_tail`].
     pub fn open_log(
         self: &Arc<Self>,
         partition: &TopicPartition,
@@ -316,6 +318,31 @@ impl LogDir {
         let path = self.log_path(partition).join(partition_metadata::FILE_NAME);
         let bytes = self.check(&path, read_file(self.disk(), &path))?;
         bytes.map(|bytes| partition_metadata::parse(&path, &bytes)).transpose()
+    }
+
+    /// Rewrites a damaged `partition.metadata`, if the log's checksums show that it had `topic_id`.
+    /// Returns whether they do.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn restore_topic_id(
+        &self,
+        partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<bool, Error> {
+        let path = self.log_path(partition);
+        if crate::checksums::Checksums::read(self, &path)?.is_none_or(|it| it.topic_id != topic_id)
+        {
+            return Ok(false);
+        }
+        self.before_write()?;
+        self.write_partition_metadata(&path, topic_id).map(|()| true)
+    }
+
+    /// The end of a log that the checkpoints of a clean shutdown list, although it has no directory.
+    #[must_use]
+    pub fn end_of_missing_log(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.recovery_point(partition).filter(|end| self.was_closed_cleanly() && *end > Offset(0))
     }
 
     /// Renames a log's directory with the `-stray` suffix, and returns the new path. A stray log
@@ -511,6 +538,13 @@ impl LogDir {
         self.log_start_offsets.get(partition)
     }
 
+    pub(crate) fn take_unconfirmed_log_start_offset(
+        &self,
+        partition: &TopicPartition,
+    ) -> Option<Offset> {
+        self.log_start_offsets.take_unconfirmed(partition)
+    }
+
     pub(crate) fn set_log_start_offset(&self, partition: &TopicPartition, offset: Offset) {
         self.log_start_offsets.set(partition, offset);
     }
@@ -695,7 +729,7 @@ pub(crate) fn parse_log_name(name: &str) -> Option<TopicPartition> {
 }
 
 /// Kafka's name for the directory of a deleted or stray log.
-fn unique_name(partition: &TopicPartition, unique: Uuid, ending: &str) -> String {
+pub(crate) fn unique_name(partition: &TopicPartition, unique: Uuid, ending: &str) -> String {
     let hex: String = unique.0.iter().map(|byte| format!("{byte:02x}")).collect();
     let suffix = format!("-{}.{hex}{ending}", partition.partition);
     let topic = partition.topic.as_str();

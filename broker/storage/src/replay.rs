@@ -6,7 +6,7 @@ use protocol::{
     records::{Batch, BatchError, BatchHeader, ControlRecord, EndTransactionMarker},
 };
 
-use crate::AbortedTxn;
+use crate::{AbortedTxn, Error, walk::Walk};
 
 /// The most that a control batch may decompress to. Brokers do not compress them.
 const CONTROL_BYTES_MAX: usize = 1 << 16;
@@ -25,12 +25,38 @@ pub trait Replay {
         self.batch(header);
         None
     }
+
+    /// The state so far, from which a check rebuilds a snapshot. `None` if it is not tracked.
+    fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
+        None
+    }
 }
 
 /// Ignores the producer state.
 impl Replay for () {
     fn snapshot(&mut self, _: Vec<ProducerStateEntry>) {}
     fn batch(&mut self, _: &BatchHeader) {}
+}
+
+/// Replays the batch that a walk has just returned. Returns the transaction that it aborts.
+pub(crate) fn replay_batch(
+    walk: &mut Walk,
+    position: u64,
+    header: &BatchHeader,
+    replay: &mut dyn Replay,
+) -> Result<Option<AbortedTxn>, Error> {
+    // The walk has verified the CRC, so a malformed marker was stored like that, and ends nothing.
+    let marker = match is_marker(header) {
+        true => read_marker(header, walk.bytes(position, header)?).ok().flatten(),
+        false => None,
+    };
+    Ok(match marker {
+        Some(marker) => replay.marker(header, marker),
+        None => {
+            replay.batch(header);
+            None
+        }
+    })
 }
 
 /// Whether a batch is a transaction marker, or what compaction has left of one.

@@ -15,6 +15,13 @@ use crate::{
 /// The default read size. One read covers many small batches, or the start of a large one.
 const READ_BYTES: usize = 64 * 1024;
 
+/// The positions of the length field and the CRC in a batch.
+const LENGTH_AT: usize = 8;
+const CRC_AT: usize = 17;
+
+/// The largest batch whose length field is corrected.
+const CORRECTED_BYTES_MAX: usize = 16 << 20;
+
 /// The result of one [`Scan::next`].
 #[derive(Debug)]
 pub(crate) enum Step {
@@ -72,6 +79,15 @@ impl Scan {
         self.position
     }
 
+    /// Continues at `position`, or at the limit if that is lower.
+    pub(crate) fn seek(&mut self, position: u64) {
+        self.position = position.min(self.limit);
+    }
+
+    pub(crate) fn set_limit(&mut self, limit: u64) {
+        self.limit = limit;
+    }
+
     pub(crate) fn next(&mut self) -> Result<Step, Error> {
         let position = self.position;
         if position >= self.limit {
@@ -95,6 +111,31 @@ impl Scan {
         }
         self.position = end;
         Ok(Step::Batch(position, header))
+    }
+
+    /// Moves past a batch that may be damaged anywhere, by its length field. One flipped bit in that field
+    /// is corrected, if the batch's CRC confirms it. Returns false at the limit. Only for a blocking scan.
+    pub(crate) fn skip_damaged(&mut self) -> Result<bool, Error> {
+        let (position, remaining) = (self.position, self.remaining(self.position));
+        let header = self.read(position, HEADER_SIZE)?.unwrap_or_default();
+        let field = |at: usize| Some(u32::from_be_bytes(*header.get(at..)?.first_chunk()?));
+        let (Some(length), Some(crc)) = (field(LENGTH_AT), field(CRC_AT)) else { return Ok(false) };
+        let size_of = |length: u32| (length as usize).saturating_add(LENGTH_AT + 4);
+        let mut size = size_of(length);
+        for other in (0..32).map(|bit| size_of(length ^ (1 << bit))) {
+            if (HEADER_SIZE..=remaining.min(CORRECTED_BYTES_MAX)).contains(&other)
+                && self
+                    .read(position, other)?
+                    .and_then(|it| it.get(CRC_AT + 4..))
+                    .map(records::crc32c)
+                    == Some(crc)
+            {
+                size = other;
+            }
+        }
+        let is_within = (HEADER_SIZE..remaining).contains(&size);
+        self.position = if is_within { position + size as u64 } else { self.limit };
+        Ok(is_within)
     }
 
     /// Returns the next step without advancing.

@@ -5,10 +5,13 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
 };
 
-use protocol::{Offset, Timestamp, bug, records::BatchHeader};
+use protocol::{
+    Offset, Timestamp, bug,
+    records::{BatchHeader, crc32c},
+};
 
 use crate::{
     Error, LogConfig, LogDir,
@@ -19,6 +22,7 @@ use crate::{
     sparse_index::{Floor, IndexEntry as _},
     time_index::{TimeEntry, TimeIndex},
     txn_index::{self, TxnIndex},
+    walk::EndGap,
 };
 
 pub(crate) const LOG: &str = "log";
@@ -77,6 +81,15 @@ pub(crate) struct Segment {
     /// When this process created or opened the segment.
     pub(crate) created: Timestamp,
     bytes_since_index_entry: u64,
+    /// The meaning of a gap after the last batch. It is `Accepted` once the segment is known to be
+    /// complete, because this process has written or checked it, or its checksums match.
+    pub(crate) end_gap: EndGap,
+    /// The CRC of a closed segment's offset index and time index, once it is known.
+    pub(crate) indexes_crc: Option<u32>,
+    /// Set if that CRC comes from an earlier process: whether the files were compared with it since.
+    pub(crate) are_indexes_compared: Option<Arc<AtomicBool>>,
+    /// When the batches were written or last verified; -1 if never.
+    pub(crate) verified_at: Timestamp,
 }
 
 impl Segment {
@@ -116,6 +129,10 @@ impl Segment {
             has_files: false,
             created,
             bytes_since_index_entry: 0,
+            end_gap: EndGap::Accepted,
+            indexes_crc: None,
+            are_indexes_compared: None,
+            verified_at: created,
         }
     }
 
@@ -142,6 +159,7 @@ impl Segment {
 
     /// Makes a closed segment the active one. Its indexes are reused without validation.
     pub(crate) fn activate(&mut self) -> Result<(), Error> {
+        self.forget_indexes_crc();
         self.log = self.log.reopened(Mode::Write);
         let offset_index = self.offset_index.file().reopened(Mode::Write);
         let time_index = self.time_index.file().reopened(Mode::Write);
@@ -190,6 +208,7 @@ impl Segment {
         now: Timestamp,
     ) -> Result<Scan, Error> {
         let base = self.base_offset;
+        self.forget_indexes_crc();
         self.log = self.log.reopened(Mode::Write);
         let index = self.offset_index.file().reopened(Mode::Write);
         let (size, durable) = (self.size, |offset: Offset| offset < recovery_point);
@@ -316,7 +335,13 @@ impl Segment {
         }
         if self.bytes_since_index_entry > u64::from(index_interval_bytes) {
             let position = u32::try_from(position).expect("a segment has at most 2^32 bytes");
-            self.offset_index.append(OffsetEntry { offset: header.last_offset(), position })?;
+            let entry = OffsetEntry { offset: header.last_offset(), position };
+            // After a truncation, the last entry comes from the file, and may be damaged.
+            if self.offset_index.last().is_none_or(|last| entry.follows(&last))
+                || bug!(IndexNotTruncated)
+            {
+                self.offset_index.append(entry)?;
+            }
             self.append_time_entry(max)?;
             self.bytes_since_index_entry = 0;
         }
@@ -423,17 +448,21 @@ impl Segment {
         if let Some(max) = self.max_timestamp.get() {
             return Ok(*max);
         }
-        let max = match self.time_index.view().last()? {
-            None => no_timestamp(self.base_offset),
-            Some(last) if self.has_matching_batch(last)? => last,
-            // The entry is corrupt. Trusting it could make retention delete recent records.
-            Some(_damaged) => self.max_timestamp_since(no_timestamp(self.base_offset))?,
-        };
+        let max = self.max_timestamp_after(self.time_index.view().last()?)?;
         Ok(*self.max_timestamp.get_or_init(|| max))
     }
 
-    /// Whether the last entry of each index matches a batch. Indexes have no checksum, so this is
-    /// the only way to detect corruption in them.
+    /// The largest timestamp, given the last entry of the time index. That entry may be damaged, and
+    /// later ones may be lost. Trusting it could make retention delete recent records.
+    fn max_timestamp_after(&self, last: Option<TimeEntry>) -> Result<TimeEntry, Error> {
+        match last {
+            Some(last) if self.has_matching_batch(last)? => self.max_timestamp_since(last),
+            _ => self.max_timestamp_since(no_timestamp(self.base_offset)),
+        }
+    }
+
+    /// Whether the last entry of each index matches a batch. The active segment's indexes
+    /// have no checksum.
     pub(crate) fn has_valid_indexes(&self) -> Result<bool, Error> {
         let last = self.offset_index.view().last()?;
         let is_found = last.is_none() || Self::checked_position(&self.log, self.size, last)? > 0;
@@ -444,7 +473,7 @@ impl Segment {
             })
     }
 
-    fn has_matching_batch(&self, entry: TimeEntry) -> Result<bool, Error> {
+    pub(crate) fn has_matching_batch(&self, entry: TimeEntry) -> Result<bool, Error> {
         let mut scan = self.scan_from(entry.offset)?;
         while let Step::Batch(_, header) = scan.next()? {
             if header.last_offset() >= entry.offset {
@@ -465,6 +494,30 @@ impl Segment {
             }
         }
         Ok(max)
+    }
+
+    /// Takes the largest timestamp from the checksums, or from a check of all batches.
+    pub(crate) fn set_max_timestamp(&mut self, max: TimeEntry) {
+        self.max_timestamp = OnceLock::from(max);
+    }
+
+    /// The CRC of the offset index and the time index as they are on disk. Blocks.
+    pub(crate) fn read_indexes_crc(&self) -> Result<u32, Error> {
+        Ok(indexes_crc(&self.offset_index.file().read_all()?, &self.time_index.file().read_all()?))
+    }
+
+    /// Switches a closed segment to index files that a check has verified or replaced.
+    pub(crate) fn adopt_rebuilt_indexes(&mut self, crc: Option<u32>, max: TimeEntry) {
+        self.offset_index =
+            OffsetIndex::closed(self.offset_index.file().reopened(Mode::Read), self.base_offset);
+        self.time_index =
+            TimeIndex::closed(self.time_index.file().reopened(Mode::Read), self.base_offset);
+        (self.indexes_crc, self.are_indexes_compared) = (crc, None);
+        self.set_max_timestamp(max);
+    }
+
+    fn forget_indexes_crc(&mut self) {
+        (self.indexes_crc, self.are_indexes_compared) = (None, None);
     }
 
     /// The largest timestamp, if it is cached.
@@ -538,9 +591,16 @@ impl Segment {
     /// Returns the end position and end offset of the last batch that lies entirely below `offset`.
     /// In a compacted log that may be far below `offset`, but recovery can only restore a log end
     /// offset that is the end of a batch.
-    pub(crate) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), Error> {
+    ///
+    /// `resume` is the position and the offset after the segment's last hole below `offset`.
+    pub(crate) fn truncation_point(
+        &self,
+        offset: Offset,
+        resume: Option<(u64, Offset)>,
+    ) -> Result<(u64, Offset), Error> {
         let mut scan = self.scan_from(offset.plus(-1))?;
-        let mut end = self.base_offset;
+        let (start, mut end) = resume.unwrap_or((0, self.base_offset));
+        scan.seek(scan.position().max(start));
         loop {
             let position = scan.position();
             match scan.next()? {
@@ -587,6 +647,7 @@ impl Segment {
     /// Rebuilds the indexes of a closed segment from its batches. Each is written to a temporary
     /// file, synced and renamed.
     pub(crate) fn rebuild_indexes(&mut self, index_interval_bytes: u32) -> Result<(), Error> {
+        self.forget_indexes_crc();
         let (index, time_index) = (self.offset_index.file(), self.time_index.file());
         let (index, time_index) = (Arc::clone(index), Arc::clone(time_index));
         self.offset_index = OffsetIndex::empty(index.temporary()?, self.base_offset);
@@ -610,8 +671,7 @@ impl Segment {
 
     /// Recomputes the largest timestamp from the last time index entry and the later batches.
     pub(crate) fn reload_max_timestamp(&mut self) -> Result<(), Error> {
-        let last = self.time_index.last().unwrap_or_else(|| no_timestamp(self.base_offset));
-        self.max_timestamp = OnceLock::from(self.max_timestamp_since(last)?);
+        self.max_timestamp = OnceLock::from(self.max_timestamp_after(self.time_index.last())?);
         Ok(())
     }
 
@@ -637,7 +697,12 @@ pub(crate) fn corrupt(file: &SegmentFile, position: u64, reason: &impl ToString)
     Error::Corrupt { path: file.path().to_owned(), position, reason: reason.to_string() }
 }
 
-fn no_timestamp(base_offset: Offset) -> TimeEntry {
+/// One CRC over the contents of a segment's offset index and time index.
+pub(crate) fn indexes_crc(offset_index: &[u8], time_index: &[u8]) -> u32 {
+    crc32c(offset_index) ^ crc32c(time_index).rotate_left(1)
+}
+
+pub(crate) fn no_timestamp(base_offset: Offset) -> TimeEntry {
     TimeEntry { timestamp: Timestamp::default(), offset: base_offset }
 }
 

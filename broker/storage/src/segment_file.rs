@@ -45,6 +45,8 @@ pub(crate) struct SegmentFile {
     used: AtomicBool,
     /// Set for the `.log` file of a segment.
     pages: Option<Arc<PageTracker>>,
+    /// Whether reads bypass the page cache. Such a handle never opens the file.
+    is_uncached: bool,
 }
 
 impl SegmentFile {
@@ -75,7 +77,14 @@ impl SegmentFile {
         pages: Option<Arc<PageTracker>>,
     ) -> Arc<Self> {
         let (dir, handle, used) = (Arc::clone(dir), OnceLock::new(), AtomicBool::new(true));
-        Arc::new(Self { dir, path, mode, handle, used, pages })
+        Arc::new(Self { dir, path, mode, handle, used, pages, is_uncached: false })
+    }
+
+    /// A handle to the same file whose reads come from the device, and leave the page cache alone.
+    pub(crate) fn uncached(&self) -> Arc<Self> {
+        let mut file = Self::readable(&self.dir, self.path.clone());
+        Arc::get_mut(&mut file).expect("the handle is new").is_uncached = true;
+        file
     }
 
     /// A new, unopened handle to the same file. Existing readers keep the old handle.
@@ -153,12 +162,29 @@ impl SegmentFile {
         position: u64,
     ) -> Result<Option<usize>, Error> {
         self.dir.ensure_online()?;
+        if self.is_uncached {
+            let read = self.dir.disk().read_uncached(&self.path, buffer, position);
+            return self.dir.check(&self.path, read).map(Some);
+        }
         let handle = match (read_mode, self.handle.get()) {
             (_, Some(handle)) => handle,
             (ReadMode::Blocking, None) => self.handle()?,
             (ReadMode::CacheOnly, None) => return Ok(None),
         };
         self.read_through(&**handle, read_mode, buffer, position)
+    }
+
+    /// The content of the file that has this name now; empty if there is none. Blocks.
+    pub(crate) fn read_all(&self) -> Result<Vec<u8>, Error> {
+        let bytes = crate::disk::read_file(self.dir.disk(), &self.path);
+        Ok(self.dir.check(&self.path, bytes)?.unwrap_or_default())
+    }
+
+    /// Replaces the content atomically. The caller syncs the directory. Blocks.
+    pub(crate) fn replace_with(&self, bytes: &[u8]) -> Result<(), Error> {
+        let temporary = self.temporary()?;
+        temporary.append(bytes, 0)?;
+        temporary.replace(self)
     }
 
     /// Like [`SegmentFile::read`], through a given handle to this file.

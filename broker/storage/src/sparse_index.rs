@@ -269,6 +269,14 @@ impl<E: IndexEntry> IndexView<E> {
         }
     }
 
+    /// All entries, in the order of the file. Blocks.
+    pub(crate) fn entries(&self) -> Result<Vec<E>, Error> {
+        let bytes = self.reader.file.read_all()?;
+        let stored =
+            bytes.chunks_exact(E::SIZE).map(|bytes| E::decode(self.reader.base_offset, bytes));
+        Ok(stored.chain(self.tail.iter().copied()).collect())
+    }
+
     /// The last entry.
     pub(crate) fn last(&self) -> Result<Option<E>, Error> {
         match self.tail.last() {

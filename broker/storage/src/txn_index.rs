@@ -7,7 +7,8 @@
 //!
 //! An append adds its entry in memory. The sync job writes it before the recovery point passes the
 //! marker, and recovery rebuilds the entries above that point. So an append never creates a file,
-//! and cannot fail between the batch and its entry (KAFKA-7866). Written entries leave memory.
+//! and cannot fail between the batch and its entry (KAFKA-7866). Written entries leave memory,
+//! and a checksum of each block of them stays, so that every read is verified.
 
 mod entry;
 mod lookup;
@@ -32,7 +33,7 @@ pub(crate) const EXTENSION: &str = "txnindex";
 /// The number of entries in memory at which a sync is due.
 const UNWRITTEN_ENTRIES_MAX: usize = 4096;
 
-/// The number of entries per read of a sequential scan.
+/// The number of entries in a block, which is the unit of reads and checksums.
 const ENTRIES_PER_READ: u64 = 120;
 
 /// One segment's transaction index.
@@ -43,22 +44,42 @@ pub(crate) struct TxnIndex {
     written: Option<Summary>,
     /// The entries after the written ones.
     unwritten: Vec<AbortedTxn>,
+    /// Whether the entries are known to match the log.
+    pub(crate) is_verified: bool,
+    /// The last stable offset at the segment's end, if a check has computed it. No transaction that a
+    /// later segment aborts starts below it.
+    pub(crate) stable_end: Option<Offset>,
 }
 
 /// An in-memory summary of a file's entries, so that most lookups need not read it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Summary {
     count: u64,
     first_offset_min: Offset,
     last: AbortedTxn,
+    /// For each block, the wrapping sum of its entries' checksums.
+    blocks: Arc<Vec<u32>>,
 }
 
 impl Summary {
     /// The summary after one more entry.
     fn add(summary: Option<Self>, last: &AbortedTxn) -> Option<Self> {
-        let (count, first) =
-            summary.map_or((0, last.first_offset), |s| (s.count, s.first_offset_min));
-        Some(Self { count: count + 1, first_offset_min: first.min(last.first_offset), last: *last })
+        let empty = || Self {
+            count: 0,
+            first_offset_min: last.first_offset,
+            last: *last,
+            blocks: Arc::default(),
+        };
+        let mut summary = summary.unwrap_or_else(empty);
+        let (checksum, blocks) = (last.checksum(summary.count), Arc::make_mut(&mut summary.blocks));
+        match blocks.last_mut().filter(|_| !summary.count.is_multiple_of(ENTRIES_PER_READ)) {
+            Some(block) => *block = block.wrapping_add(checksum),
+            None => blocks.push(checksum),
+        }
+        summary.count += 1;
+        summary.first_offset_min = summary.first_offset_min.min(last.first_offset);
+        summary.last = *last;
+        Some(summary)
     }
 }
 
@@ -89,7 +110,7 @@ impl TxnIndexWrite {
 impl TxnIndex {
     /// An index without entries. `file` must be read-only.
     pub(crate) fn empty(file: Arc<SegmentFile>) -> Self {
-        Self { file, written: None, unwritten: Vec::new() }
+        Self { file, written: None, unwritten: Vec::new(), is_verified: true, stable_end: None }
     }
 
     /// Takes over the entries of the file, which must describe markers in `offsets`. Returns false,
@@ -99,7 +120,8 @@ impl TxnIndex {
         let len = file.len()?;
         let count = len / ENTRY_SIZE as u64;
         let summary = summarize(&file, count, offsets)?;
-        let is_valid = len == summary.map_or(0, |summary| summary.count) * ENTRY_SIZE as u64;
+        let is_valid =
+            len == summary.as_ref().map_or(0, |summary| summary.count) * ENTRY_SIZE as u64;
         self.written = summary.filter(|_| is_valid);
         Ok(is_valid)
     }
@@ -108,9 +130,7 @@ impl TxnIndex {
     /// syncs the directory. Blocks.
     pub(crate) fn invalidate(&self) -> Result<(), Error> {
         // A missing or an empty file would pass for that of a segment without aborts.
-        let temporary = self.file.temporary()?;
-        temporary.append(&[0], 0)?;
-        temporary.replace(&self.file)
+        self.file.replace_with(&[0])
     }
 
     pub(crate) fn push(&mut self, entry: AbortedTxn) {
@@ -119,12 +139,36 @@ impl TxnIndex {
 
     /// The summary of the file's entries; `None` if it has none.
     pub(crate) fn written(&self) -> Option<Summary> {
-        self.written
+        self.written.clone()
     }
 
     /// Takes over a file that was renamed into place.
     pub(crate) fn adopt(&mut self, written: Option<Summary>) {
         self.written = written;
+    }
+
+    /// The checksum of all entries, also the unwritten ones; 0 if there are none.
+    pub(crate) fn checksum(&self) -> u32 {
+        let written = self.written.iter().flat_map(|written| written.blocks.iter().copied());
+        let unwritten =
+            self.unwritten.iter().zip(self.written_count()..).map(|(it, at)| it.checksum(at));
+        written.chain(unwritten).fold(0, u32::wrapping_add)
+    }
+
+    /// Whether the file still starts with the written entries. Blocks.
+    pub(crate) fn is_file_intact(&self) -> Result<bool, Error> {
+        let Some(written) = &self.written else { return Ok(true) };
+        match summarize(&self.file.reopened(Mode::Read), written.count, Offset(0)..Offset(i64::MAX))
+        {
+            Err(error) if error.is_not_found() => Ok(false),
+            found => Ok(found?.is_some_and(|found| found.blocks == written.blocks)),
+        }
+    }
+
+    /// Takes over a rebuilt index of the markers below `end`, and keeps the entries after them.
+    pub(crate) fn adopt_rebuilt(&mut self, rebuilt: Self, end: Offset) {
+        self.unwritten.retain(|entry| entry.last_offset >= end);
+        (self.file, self.written, self.is_verified) = (rebuilt.file, rebuilt.written, true);
     }
 
     pub(crate) fn is_sync_due(&self) -> bool {
@@ -143,7 +187,7 @@ impl TxnIndex {
     /// Drops the entries of a completed write from memory.
     pub(crate) fn finish_write(&mut self, write: &TxnIndexWrite) {
         if write.at == self.written_count() && self.unwritten.starts_with(&write.entries) {
-            self.written = write.entries.iter().fold(self.written, Summary::add);
+            self.written = write.entries.iter().fold(self.written.take(), Summary::add);
             self.unwritten = self.unwritten.split_off(write.entries.len());
         }
     }
@@ -153,9 +197,7 @@ impl TxnIndex {
         if entries.is_empty() {
             dir.remove_if_exists(self.file.path())?;
         } else {
-            let temporary = self.file.temporary()?;
-            temporary.append(&entry::encode(entries), 0)?;
-            temporary.replace(&self.file)?;
+            self.file.replace_with(&entry::encode(entries))?;
         }
         *self = Self::empty(self.file.reopened(Mode::Read));
         self.written = entries.iter().fold(None, Summary::add);
@@ -166,6 +208,10 @@ impl TxnIndex {
     /// an emptied file. Blocks.
     pub(crate) fn truncate_to(&mut self, dir: &LogDir, offset: Offset) -> Result<(), Error> {
         self.unwritten.retain(|entry| entry.last_offset < offset);
+        self.stable_end = None;
+        if !self.is_file_intact()? {
+            (self.written, self.is_verified) = (None, false);
+        }
         self.written = summarize(&self.file, self.written_count(), Offset(0)..offset)?;
         self.close_file();
         // The file may also hold the entries of a sync that failed or was overtaken.
@@ -179,7 +225,7 @@ impl TxnIndex {
 
     /// Opens the file, if there is one, so that lookups can read it after it is replaced.
     pub(crate) fn open_file(&self) -> Result<(), Error> {
-        self.written.map_or(Ok(()), |_| self.file.open())
+        self.written.as_ref().map_or(Ok(()), |_| self.file.open())
     }
 
     /// Drops the file handle. Lookups keep theirs.
@@ -197,7 +243,7 @@ impl TxnIndex {
     }
 
     fn written_count(&self) -> u64 {
-        self.written.map_or(0, |written| written.count)
+        self.written.as_ref().map_or(0, |written| written.count)
     }
 }
 

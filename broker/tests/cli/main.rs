@@ -19,6 +19,7 @@ mod completions;
 mod configs;
 mod console;
 mod consume;
+mod damage;
 mod dev;
 mod doctor;
 mod exit_codes;

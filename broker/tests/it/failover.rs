@@ -1,7 +1,7 @@
 //! A broker is fenced after a crash or a controlled shutdown, without waiting for its session.
 
 use crate::{
-    cluster::{start_three, wait_for_brokers},
+    cluster::{describe_quorum, start_three, wait_for, wait_for_brokers},
     node::ENDLESS_SHUTDOWN,
 };
 
@@ -37,4 +37,19 @@ async fn controlled_shutdown_fences_the_broker_before_its_session_expires() {
     wait_for_brokers(&nodes[0], &[1, 2]).await;
     nodes.push(host.start().await);
     wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+}
+
+#[tokio::test]
+async fn stopping_active_controller_hands_over_the_quorum() {
+    let mut nodes = start_three(&[]).await;
+    wait_for_brokers(&nodes[0], &[1, 2, 3]).await;
+    let before = describe_quorum(&nodes[0]).await;
+    let host = nodes.remove(before.leader_id.0 as usize - 1).stop().await;
+    let line = host.log().find_line(&["handing over the quorum's leadership"]).unwrap();
+    let successor = wait_for("another controller is active", async || {
+        let leader = describe_quorum(&nodes[0]).await.leader_id;
+        (leader != before.leader_id).then_some(leader)
+    })
+    .await;
+    assert!(line.contains(&format!("successor={successor}")), "{line}");
 }

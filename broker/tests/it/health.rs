@@ -21,7 +21,7 @@ async fn get(port: u16, path: &str) -> String {
     format!("{} {}", head.split(' ').nth(1).unwrap(), body.trim_end())
 }
 
-async fn wait_for_response(port: u16, path: &str, start: &str) {
+pub(crate) async fn wait_for_response(port: u16, path: &str, start: &str) {
     wait_for(&format!("{path} responds with {start:?}"), async || {
         TcpStream::connect(("127.0.0.1", port)).await.ok()?;
         get(port, path).await.starts_with(start).then_some(())

@@ -22,6 +22,11 @@ pub(crate) struct NodeLog {
 }
 
 impl NodeLog {
+    /// Forgets the lines so far.
+    pub(crate) fn clear(&self) {
+        self.text.lock().unwrap().clear();
+    }
+
     /// Captures every level of every logger, from the node's next start.
     pub(crate) fn trace_everything(&self) {
         self.filter.get_or_init(|| "trace".to_owned());

@@ -104,6 +104,15 @@ async fn released_data_is_read_back_and_accepts_more_writes() {
     cluster.commit("new-group", 80).await;
     let topic = cluster::create_on(&cluster.nodes[0], "new", &[&[1, 2, 3]], &[]).await;
 
+    let has_checksums = |node: &TestNode| {
+        let log = node.partition_dir("gzip", 0);
+        !log.exists() || log.join("partition.checksums").exists()
+    };
+    wait_for("the logs have checksums", async || {
+        cluster.nodes.iter().all(has_checksums).then_some(())
+    })
+    .await;
+
     // The files now mix the writes of both builds.
     let cluster = cluster.kill_and_restart().await;
     cluster.assert_records(110).await;

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     client::{Client, Topic, produce_request},
-    node::{TestNode, files},
+    node::TestNode,
     records::{batch, values},
 };
 
@@ -172,9 +172,10 @@ async fn unreadable_log_is_deleted_with_its_topic() {
     node.connect().await.append(&topic, batch(&["a"])).await;
     let directory = node.partition_dir("t", 0);
     let host = node.stop().await;
-    let segment = files(&directory, ".log").remove(0);
-    let size = std::fs::metadata(&segment).unwrap().len();
-    std::fs::write(&segment, vec![0xff; usize::try_from(size).unwrap()]).unwrap();
+    // Nothing identifies the log now, and no other replica could replace it.
+    for file in ["partition.metadata", "partition.checksums"] {
+        std::fs::write(directory.join(file), "damaged").unwrap();
+    }
 
     let node = host.start().await;
     let mut client = node.connect().await;

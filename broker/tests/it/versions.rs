@@ -35,6 +35,7 @@ use protocol::{
         describe_replicas::DescribeReplicasRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
+        discard_damage::DiscardDamageRequest,
         elect_leaders::ElectLeadersRequest,
         expire_delegation_token::ExpireDelegationTokenRequest,
         explain_authorization::ExplainAuthorizationRequest,
@@ -54,8 +55,10 @@ use protocol::{
         offset_fetch::OffsetFetchRequest,
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
+        read_replica::ReadReplicaRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
         renew_delegation_token::RenewDelegationTokenRequest,
+        scrub_replica::ScrubReplicaRequest,
         sync_group::SyncGroupRequest,
         unregister_broker::UnregisterBrokerRequest,
         unregister_controller::UnregisterControllerRequest,
@@ -167,7 +170,10 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_013, 0, 0),
                     (10_016, 0, 0),
                     (10_020, 0, 0),
-                    (10_030, 0, 0)
+                    (10_030, 0, 0),
+                    (10_040, 0, 0),
+                    (10_041, 0, 0),
+                    (10_042, 0, 0)
                 ]
             ]
             .concat()
@@ -241,6 +247,9 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DescribeTopicPartitionsRequest::default()).await;
     call_at_every_version(&mut c, DescribeMetadataRequest::default()).await;
     call_at_every_version(&mut c, DescribeReplicasRequest::default()).await;
+    call_at_every_version(&mut c, ReadReplicaRequest::default()).await;
+    call_at_every_version(&mut c, ScrubReplicaRequest::default()).await;
+    call_at_every_version(&mut c, DiscardDamageRequest::default()).await;
     call_at_every_version(&mut c, controller::generation::QuorumGenerationRequest::default()).await;
     call_at_every_version(&mut c, controller::backup::MetadataBackupRequest::default()).await;
     call_at_every_version(&mut c, controller::generation::ManageRecoveryRequest::default()).await;

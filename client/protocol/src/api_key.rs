@@ -147,6 +147,12 @@ api_keys! {
     DescribeBalancer = 10_020,
     /// Ottla's extension, broker listeners only: returns why an access is allowed or denied.
     ExplainAuthorization = 10_030,
+    /// Ottla's extension, between brokers: reads the batches that replace a damaged range.
+    ReadReplica = 10_040,
+    /// Ottla's extension, broker listeners only: verifies one segment of a replica.
+    ScrubReplica = 10_041,
+    /// Ottla's extension, broker listeners only: gives up damaged records that no replica has.
+    DiscardDamage = 10_042,
 }
 
 impl ApiKey {

@@ -214,6 +214,14 @@ bugs! {
     TruncationChangesSentBytes,
     /// OffsetFetch relies on the coordinator's lease, which a reassignment does not wait for.
     OffsetFetchTrustsLease,
+    /// An election without a complete replica takes the last known leader, whatever its log holds.
+    ElectionIgnoresLogs,
+    /// A replica whose log ends below its own recovery point stays eligible after a clean stop.
+    ShortLogStaysEligible,
+    /// A transaction index is believed without its checksum.
+    TransactionIndexNotVerified,
+    /// A replica whose file system hangs keeps its place in the ISR.
+    HungReplicaStaysInIsr,
 }
 
 #[cfg(not(museum))]

@@ -13,6 +13,7 @@ mod quorum;
 mod reassignments;
 mod rebalance;
 mod recovery;
+mod scrub;
 mod source;
 mod status;
 mod unregister;
@@ -27,7 +28,7 @@ use protocol::{
 use serde::Serialize;
 
 pub use self::backup::read_backup;
-pub(crate) use self::source::MetadataSource;
+pub(crate) use self::source::{MetadataSource, describe_metadata};
 use crate::{
     Context, Error,
     connect::Connect,
@@ -73,6 +74,8 @@ enum Action {
     Backup(backup::Backup),
     /// Show or complete a disaster recovery: lost brokers, waiting partitions and kept logs.
     Recovery(recovery::Recovery),
+    /// Verify all stored records now, and compare the replicas of each partition.
+    Scrub(scrub::Scrub),
     /// Even out replicas, leaders and bytes over the brokers: shows a plan, then executes it.
     Rebalance(rebalance::Rebalance),
     /// Move all replicas off a broker, running or dead, and unregister it once it is down.
@@ -136,6 +139,7 @@ impl Cluster {
             Some(Action::Metadata(metadata)) => Box::pin(metadata.run(context)).await,
             Some(Action::Backup(backup)) => Box::pin(backup.run(context)).await,
             Some(Action::Recovery(recovery)) => Box::pin(recovery.run(context)).await,
+            Some(Action::Scrub(scrub)) => Box::pin(scrub.run(context)).await,
             Some(Action::Events(events)) => ignore_broken_pipe(events.run(context).await),
             None => self.connect.within(self.describe(context)).await,
         }

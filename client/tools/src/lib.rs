@@ -10,6 +10,7 @@ mod config;
 mod connect;
 mod consume;
 mod context;
+mod damage;
 mod diagnosis;
 mod error;
 mod escape;

@@ -4,6 +4,7 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
+mod discard_damage;
 mod elect;
 mod explain;
 mod list;
@@ -36,6 +37,8 @@ enum Action {
     Explain(explain::Explain),
     /// Elect the preferred leaders, or preview and hold an unclean election.
     Elect(elect::Elect),
+    /// Give up damaged records that no replica has a copy of, so that consumers can go on.
+    DiscardDamage(discard_damage::DiscardDamage),
     /// Move partitions to other brokers, or change their replication factor.
     Reassign(reassign::Reassign),
 }
@@ -50,6 +53,7 @@ impl Topic {
             Action::Delete(delete) => delete.connect.clone(),
             Action::Explain(explain) => explain.connect.clone(),
             Action::Elect(elect) => elect.connect.clone(),
+            Action::DiscardDamage(discard) => discard.connect.clone(),
             Action::Reassign(reassign) => reassign.connect.clone(),
         };
         // `reassign --wait` may outlast the default limit, and bounds its own steps.
@@ -63,6 +67,7 @@ impl Topic {
                 Action::Delete(delete) => delete.run(context).await,
                 Action::Explain(explain) => Box::pin(explain.run(context)).await,
                 Action::Elect(elect) => Box::pin(elect.run(context)).await,
+                Action::DiscardDamage(discard) => Box::pin(discard.run(context)).await,
                 Action::Reassign(reassign) => Box::pin(reassign.run(context)).await,
             }
         };

@@ -8,7 +8,9 @@
 //! 3. If ISR and ELR are both empty, the last known leader, once it is available.
 //! 4. If unclean election is enabled, any available replica.
 //!
-//! In the last two cases records may be lost, so the leader starts in the recovering state.
+//! In the last two cases records may be lost, so the leader starts in the recovering state. From
+//! `metadata.version` 5 they apply only if there is no choice. Otherwise the partition stays without a
+//! leader until [`crate::log_comparison`] has the replicas' reports.
 
 use std::collections::BTreeSet;
 
@@ -139,34 +141,37 @@ impl ClusterImage {
         }
         let config = self.topic_config(topic, settings);
         affected
-            .flat_map(|(index, before)| {
-                let may_lead = |id| trigger.may_lead(self.brokers(), before, id);
-                let is_electable =
-                    |id| may_lead(id) && !self.is_too_slow_to_lead(trigger, before, id);
-                let elect = |partition: &Partition| {
-                    let isr = without(&partition.isr, trigger.removed_from_isr());
-                    Election::new(partition, &config, &is_electable)
-                        .elect_leader(isr, trigger.excluded_from_elr())
-                        .into_record(topic.id, index, partition)
-                };
-                let mut after = before.clone();
-                let first = elect(&after).inspect(|record| after.change(record));
-                // If that change emptied the ISR and ELR, a second election can now pick the last
-                // known leader.
-                let second =
-                    if first.is_some() && after.leader.is_none() { elect(&after) } else { None };
-                second.iter().for_each(|record| after.change(record));
-                let reassignment = Reassignment {
-                    topic_id: topic.id,
-                    index,
-                    partition: &after,
-                    config: &config,
-                    may_lead: &may_lead,
-                };
-                first.into_iter().chain(second).chain(reassignment.complete())
-            })
+            .flat_map(|(index, before)| self.changes_of(topic.id, index, before, &config, trigger))
             .map(MetadataRecord::from)
             .collect()
+    }
+
+    /// The changes that a trigger causes to one partition.
+    pub(crate) fn changes_of(
+        &self,
+        topic_id: TopicId,
+        index: PartitionIndex,
+        before: &Partition,
+        config: &TopicConfig,
+        trigger: &ElectionTrigger,
+    ) -> Vec<PartitionChangeRecord> {
+        let may_lead = |id| trigger.may_lead(self.brokers(), before, id);
+        let is_electable =
+            |id| may_lead(id) && !self.is_passed_over(trigger, (topic_id, index), before, id);
+        let elect = |partition: &Partition| {
+            let isr = without(&partition.isr, trigger.removed_from_isr());
+            Election::new(self, partition, config, &is_electable)
+                .elect_leader(isr, trigger.excluded_from_elr())
+                .into_record(topic_id, index, partition)
+        };
+        let mut after = before.clone();
+        let first = elect(&after).inspect(|record| after.change(record));
+        // If that change emptied the ISR and ELR, a second election can now pick the last known leader.
+        let second = if first.is_some() && after.leader.is_none() { elect(&after) } else { None };
+        second.iter().for_each(|record| after.change(record));
+        let reassignment =
+            Reassignment { topic_id, index, partition: &after, config, may_lead: &may_lead };
+        first.into_iter().chain(second).chain(reassignment.complete()).collect()
     }
 
     /// Resolves a topic's configuration on the controller, without per-broker overrides.
@@ -183,6 +188,8 @@ pub(crate) struct Election<'a> {
     pub(crate) min_insync_replicas: usize,
     /// Whether unclean leader election is allowed.
     pub(crate) unclean: bool,
+    /// Whether `metadata.version` leaves a choice between incomplete replicas to their log reports.
+    pub(crate) compares_logs: bool,
     pub(crate) may_lead: &'a dyn Fn(BrokerId) -> bool,
 }
 
@@ -192,6 +199,7 @@ pub(crate) struct ElectionResult {
     isr: Vec<BrokerId>,
     elr: Vec<BrokerId>,
     last_known_elr: Vec<BrokerId>,
+    former_elr: Vec<BrokerId>,
     pub(crate) leader: Option<BrokerId>,
     pub(crate) leader_recovery_state: LeaderRecoveryState,
 }
@@ -199,6 +207,7 @@ pub(crate) struct ElectionResult {
 impl<'a> Election<'a> {
     /// Creates an election with the topic's configuration.
     pub(crate) fn new(
+        image: &ClusterImage,
         partition: &'a Partition,
         config: &TopicConfig,
         may_lead: &'a dyn Fn(BrokerId) -> bool,
@@ -207,6 +216,7 @@ impl<'a> Election<'a> {
             partition,
             min_insync_replicas: partition.effective_min_insync_replicas(config),
             unclean: config.unclean_leader_election_enable,
+            compares_logs: image.compares_logs(),
             may_lead,
         }
     }
@@ -220,6 +230,7 @@ impl<'a> Election<'a> {
             isr: partition.isr.clone(),
             elr: partition.elr.clone(),
             last_known_elr: partition.last_known_elr.clone(),
+            former_elr: partition.former_elr.clone(),
             leader: Some(preferred),
             leader_recovery_state: partition.leader_recovery_state,
         })
@@ -236,9 +247,14 @@ impl<'a> Election<'a> {
             elr: self.compute_elr(&isr, excluded_from_elr),
             isr,
             last_known_elr: partition.last_known_elr.clone(),
+            former_elr: partition.former_elr.clone(),
             leader: None,
             leader_recovery_state: partition.leader_recovery_state,
         };
+        let was_complete = |id: &BrokerId| partition.isr.contains(id) || partition.elr.contains(id);
+        outcome
+            .former_elr
+            .extend(excluded_from_elr.filter(|id| self.compares_logs && was_complete(id)));
         if let Some(leader) = self.pick_leader(&outcome.isr) {
             outcome.leader = Some(leader);
         } else if let Some(leader) = self.pick_leader(&outcome.elr) {
@@ -248,9 +264,12 @@ impl<'a> Election<'a> {
             outcome.elr.retain(|replica| *replica != leader);
             outcome.isr = vec![leader];
             outcome.leader = Some(leader);
-        } else if let Some(leader) = self.pick_unclean_leader(&outcome) {
+        } else if let Some(leader) =
+            self.pick_unclean_leader(&outcome).filter(|_| !self.has_choice())
+        {
             outcome.isr = vec![leader];
             outcome.elr.clear();
+            outcome.former_elr.clear();
             outcome.leader = Some(leader);
             outcome.leader_recovery_state = LeaderRecoveryState::Recovering;
         }
@@ -266,13 +285,21 @@ impl<'a> Election<'a> {
         leader.or_else(|| self.partition.replicas.iter().copied().find(may_lead))
     }
 
+    /// Whether an election that may lose records has to wait for log reports. An unclean one chooses
+    /// among the available replicas, and any other among all.
+    fn has_choice(&self) -> bool {
+        let replicas = self.partition.replicas.iter();
+        let is_unclean = self.unclean || bug!(UncleanElectionWhileDisabled);
+        let candidates = replicas.filter(|id| !is_unclean || (self.may_lead)(**id)).count();
+        self.compares_logs && candidates > 1
+    }
+
     /// Picks a leader that may lack acknowledged records: the last known leader if ISR and ELR are
     /// empty, or any available replica if unclean election is allowed.
     fn pick_unclean_leader(&self, outcome: &ElectionResult) -> Option<BrokerId> {
         // Use the state before this change. A single record that both elects a leader and clears
         // the ELR would be classified as an unclean election by `ElectionKind`.
-        let Partition { leader, isr, elr, .. } = self.partition;
-        let no_clean_candidate = leader.is_none() && isr.is_empty() && elr.is_empty();
+        let no_clean_candidate = self.partition.has_no_complete_replica();
         let last_known = outcome.last_known_elr.first().copied();
         let last_known = last_known.filter(|id| no_clean_candidate && (self.may_lead)(*id));
         // Both lists rank a replica with an empty log last.
@@ -312,8 +339,10 @@ impl<'a> Election<'a> {
         if outcome.isr.len() >= self.min_insync_replicas {
             outcome.elr.clear();
             outcome.last_known_elr.clear();
+            outcome.former_elr.clear();
         }
         outcome.elr.sort();
+        outcome.former_elr.retain(|id| !outcome.isr.contains(id));
         // The last known leader is recorded when the partition loses its leader. If it was already
         // leaderless and none is recorded, use the last ISR or ELR member, which had all committed
         // records until now.
@@ -344,6 +373,7 @@ impl ElectionResult {
             elr: (self.elr != before.elr).then_some(self.elr),
             last_known_elr: (self.last_known_elr != before.last_known_elr)
                 .then_some(self.last_known_elr),
+            former_elr: (self.former_elr != before.former_elr).then_some(self.former_elr),
             leader_recovery_state: (self.leader_recovery_state != before.leader_recovery_state)
                 .then_some(self.leader_recovery_state),
             ..PartitionChangeRecord::default()

@@ -1,4 +1,4 @@
-//! The outcome of an unclean election before it is held, from the rule that the controller uses.
+//! The outcome of an unclean election before it is held, where the controller compares no logs.
 
 use protocol::BrokerId;
 
@@ -9,8 +9,13 @@ impl Partition {
     #[must_use]
     pub fn unclean_election_winner(&self, may_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {
         // The minimum ISR size affects only the resulting ELR, not the leader.
-        let election =
-            Election { partition: self, min_insync_replicas: 1, unclean: true, may_lead };
+        let election = Election {
+            partition: self,
+            min_insync_replicas: 1,
+            unclean: true,
+            compares_logs: false,
+            may_lead,
+        };
         election.elect_leader(self.isr.clone(), None).leader
     }
 }

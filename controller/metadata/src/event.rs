@@ -39,6 +39,8 @@ pub enum Event {
     LeaderChanged(LeaderChange),
     /// A reassignment started or ended. Only [`ClusterImage::events`] returns it.
     Reassignment(ReassignmentEvent),
+    /// A replica reported damage, or its end. Only [`ClusterImage::events`] returns it.
+    Damage(crate::DamageEvent),
 }
 
 impl ClusterImage {

@@ -7,8 +7,8 @@
 
 mod actions;
 mod advance;
-mod log_choice;
-mod reports;
+pub(crate) mod log_choice;
+pub(crate) mod reports;
 
 use protocol::{ErrorCode, TopicName};
 

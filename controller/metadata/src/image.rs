@@ -31,6 +31,8 @@ pub use feature::Features;
 pub use partition::Partition;
 pub use topic::{Topic, Topics};
 
+use crate::history::History;
+
 /// The cluster's metadata at one index of the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterImage {
@@ -42,6 +44,7 @@ pub struct ClusterImage {
     client_quotas: Arc<ClientQuotas>,
     acls: Arc<Acls>,
     recovery: Arc<RecoveryRecord>,
+    pub(crate) history: History,
     /// The first unallocated producer id. A plain integer, because `ProducerId` defaults to "no id"
     /// instead of 0.
     next_producer_id: i64,
@@ -109,6 +112,7 @@ impl ClusterImage {
     /// If the record is inconsistent with the image, which means a bug in a decision or a log from
     /// another cluster.
     pub fn replay(&mut self, record: &MetadataRecord) {
+        self.history.count_record();
         match record {
             MetadataRecord::RegisterBroker(record) => self.brokers_mut().register(record),
             MetadataRecord::UnregisterBroker(record) => self.brokers_mut().unregister(record),
@@ -138,6 +142,7 @@ impl ClusterImage {
             MetadataRecord::DelegationToken(record) => self.credentials.set_token(record),
             MetadataRecord::RemoveDelegationToken(record) => self.credentials.remove_token(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
+            MetadataRecord::History(record) => self.history = record.into(),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -162,6 +167,8 @@ impl ClusterImage {
             ProducerIdsRecord { next_producer_id: self.next_producer_id(), ..Default::default() }
                 .into(),
         );
+        // Last, because any later record would add to its length.
+        records.extend(self.history.to_record().map(MetadataRecord::from));
         records
     }
 
@@ -189,9 +196,10 @@ impl ClusterImage {
         if level < MetadataVersion::LATEST {
             self.brokers_mut().downgrade(level);
             Arc::make_mut(&mut self.configs).downgrade(level);
+            self.topics_mut().downgrade(level);
         }
-        if level < MetadataVersion::REASSIGNMENT {
-            self.topics_mut().clear_empty_replicas();
+        if level < MetadataVersion::HISTORY {
+            self.history = History::default();
         }
     }
 

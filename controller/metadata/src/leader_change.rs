@@ -7,7 +7,7 @@ use std::fmt;
 
 use protocol::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicName};
 
-use crate::{ClusterImage, MetadataRecord, Partition};
+use crate::{ClusterImage, MetadataRecord, Partition, record::LogComparison};
 
 /// A partition got a new leader or became leaderless.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,10 @@ pub enum ElectionKind {
     InSync,
     /// Elected from the ELR, so it has all committed records.
     Eligible,
+    /// ISR and ELR were empty, all replicas reported their logs, and this one is the most complete.
+    MostComplete,
+    /// The same, but a replica did not report in time, or committed records are known to be lost.
+    BestAvailable,
     /// The last known leader, elected because ISR and ELR are empty. It shut down uncleanly, so it
     /// may have lost records.
     LastKnownLeader,
@@ -45,11 +49,15 @@ impl ElectionKind {
     /// Whether this kind of election can lose acknowledged records.
     #[must_use]
     pub fn may_lose_records(self) -> bool {
-        self >= Self::LastKnownLeader
+        self >= Self::BestAvailable
     }
 
-    fn classify(candidate: BrokerId, before: &Partition) -> Self {
-        if before.isr.contains(&candidate) {
+    fn classify(candidate: BrokerId, before: &Partition, comparison: LogComparison) -> Self {
+        if comparison == LogComparison::Complete {
+            Self::MostComplete
+        } else if comparison == LogComparison::Incomplete {
+            Self::BestAvailable
+        } else if before.isr.contains(&candidate) {
             Self::InSync
         } else if before.elr.contains(&candidate) {
             Self::Eligible
@@ -69,6 +77,8 @@ impl fmt::Display for ElectionKind {
         f.write_str(match self {
             Self::InSync => "in sync",
             Self::Eligible => "eligible",
+            Self::MostComplete => "most complete log",
+            Self::BestAvailable => "best available log, may have lost records",
             Self::LastKnownLeader => "last known leader",
             Self::Unclean => "unclean",
         })
@@ -89,7 +99,9 @@ impl ClusterImage {
             topic: topic.name.clone(),
             partition: record.partition,
             from: before.leader,
-            to: after.leader.map(|leader| (leader, ElectionKind::classify(leader, before))),
+            to: after
+                .leader
+                .map(|leader| (leader, ElectionKind::classify(leader, before, record.comparison))),
             leader_epoch: after.leader_epoch,
             partition_epoch: after.partition_epoch,
         })
@@ -136,6 +148,7 @@ mod tests {
     #[test]
     fn reports_the_kind_of_each_election() {
         let mut cluster = TestCluster::with_brokers(3);
+        cluster.stop_comparing_logs();
         cluster.create_with("t", &[&[1, 2, 3]], &[("min.insync.replicas", "2")]);
         assert_eq!(fence(&mut cluster, 3), None);
         assert_eq!(new_leader(fence(&mut cluster, 1)), Some((2, ElectionKind::InSync)));
@@ -153,6 +166,7 @@ mod tests {
     #[test]
     fn last_known_leader_is_reported_when_the_elr_empties_after_its_return() {
         let mut cluster = TestCluster::with_brokers(2);
+        cluster.stop_comparing_logs();
         cluster.create_with("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
         fence(&mut cluster, 2);
         fence(&mut cluster, 1);

@@ -5,6 +5,7 @@ pub mod balance;
 pub mod can_stop;
 pub mod config;
 mod cordon;
+mod damage_event;
 mod decide;
 mod delta;
 mod disk_usage;
@@ -13,9 +14,11 @@ mod election_preview;
 mod event;
 mod feature;
 pub mod generation;
+mod history;
 mod image;
 mod isr_rejoin;
 mod leader_change;
+pub mod log_comparison;
 pub mod near_miss;
 pub mod placement;
 pub mod quota;
@@ -33,18 +36,18 @@ mod properties;
 mod test_cluster;
 
 pub use cordon::{CORDONED_LOG_DIRS, Cordon};
-pub use decide::EarlyFencing;
-pub use decide::{ACLS_MAX, ACLS_PER_REQUEST_MAX};
+pub use damage_event::DamageEvent;
 pub use decide::{
-    DecideContext, Decision, ELECTIONS_PER_ROUND_MAX, FeatureUpdate, FullLogDirs, Refusal,
-    Settings, UpgradeType,
+    ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
+    DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
+    FeatureUpdate, FullLogDirs, NewToken, Refusal, ScramKeys, Settings, TokenChange,
+    TokenLifetimes, UpgradeType, scram_credential_record,
 };
-pub use decide::{DeriveScramKeys, ScramKeys, scram_credential_record};
-pub use decide::{EXPIRED_TOKENS_PER_ROUND_MAX, NewToken, TokenChange, TokenLifetimes};
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
 pub use disk_usage::DiskUsage;
 pub use event::Event;
 pub use feature::Feature;
+pub use history::HistoryPosition;
 pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Partition,
     ResourceType, Topic, Topics,

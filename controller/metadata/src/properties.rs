@@ -145,7 +145,7 @@ fn event() -> impl Strategy<Value = Event> {
         ),
         2 => (which(), any::<bool>()).prop_map(|(topic, unclean)| Event::Elect { topic, unclean }),
         1 => Just(Event::Balance),
-        1 => prop::sample::select(&[1_i16, 2, 3, 3, 3][..]).prop_map(Event::Level),
+        1 => prop::sample::select(&[1_i16, 2, 3, 4, 4, 5][..]).prop_map(Event::Level),
         5 => (which(), prop::option::weighted(0.75, prop::collection::vec(broker(), 1..4)))
             .prop_map(|(topic, target)| Event::Reassign { topic, target }),
         1 => broker().prop_map(Event::ProducerIds),
@@ -247,7 +247,9 @@ impl History {
                     topic_partitions: Some(vec![topic]),
                     ..Default::default()
                 };
-                cluster.decide(|image, context| image.elect_leaders(&request, context.settings));
+                cluster.decide(|image, context| {
+                    image.elect_leaders(&request, &Default::default(), context.settings)
+                });
             }
             Event::Balance => {
                 cluster.decide(|image, context| {
@@ -443,11 +445,9 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             if reassignments::takes_a_step(before, after) {
                 continue;
             }
-            // A downgrade clears `empty_replicas` without a change record.
+            // A downgrade clears some fields without a change record.
             let before = &match event {
-                Event::Level(_) => {
-                    Partition { empty_replicas: after.empty_replicas.clone(), ..before.clone() }
-                }
+                Event::Level(_) => before.downgraded(newer.metadata_version()),
                 _ => before.clone(),
             };
             let changes = after.partition_epoch.0 - before.partition_epoch.0;
@@ -532,6 +532,7 @@ fn last_known_leader_is_elected_when_the_last_elr_member_is_removed() {
     let new_disk = Event::Restart { broker: 2, clean: true, directories: vec![2] };
     for removal in [crash(2), new_disk, Event::Unregister(2)] {
         let mut cluster = TestCluster::with_brokers(BROKERS);
+        cluster.stop_comparing_logs();
         cluster.create_with(TOPICS[0], &[&[1, 2]], &[("min.insync.replicas", "2")]);
         let mut history = History::default();
         cluster.fence(2);

@@ -130,6 +130,7 @@ impl Reassignment<'_> {
         if after.isr.len() >= after.effective_min_insync_replicas(self.config) {
             after.elr.clear();
             after.last_known_elr.clear();
+            after.former_elr.clear();
         }
         after
     }
@@ -178,6 +179,7 @@ impl Reassignment<'_> {
             isr: changed(|partition| &partition.isr),
             elr: changed(|partition| &partition.elr),
             last_known_elr: changed(|partition| &partition.last_known_elr),
+            former_elr: changed(|partition| &partition.former_elr),
             ..PartitionChangeRecord::default()
         };
         (!record.is_empty()).then_some(record)

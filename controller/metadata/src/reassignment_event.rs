@@ -48,6 +48,7 @@ impl ClusterImage {
         self.reassignment_event(record)
             .map(Event::Reassignment)
             .into_iter()
+            .chain(self.damage_events(record).into_iter().map(Event::Damage))
             .chain(self.event(record))
     }
 

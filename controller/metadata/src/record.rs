@@ -16,15 +16,17 @@ mod broker;
 mod client_quota;
 mod config;
 mod credentials;
+mod damage;
 mod feature;
 mod generation;
+mod history;
 mod partition;
 mod producer_ids;
 mod topic;
 
 pub use acl::{AclRecord, RemoveAclRecord};
 pub use broker::{
-    BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
+    BrokerEndpoint, BrokerFeature, BrokerLag, BrokerRegistrationChangeRecord, FenceReason,
     LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
 };
 pub use client_quota::ClientQuotaRecord;
@@ -33,9 +35,11 @@ pub use credentials::{
     DelegationTokenRecord, RemoveDelegationTokenRecord, RemoveScramCredentialRecord,
     ScramCredentialRecord,
 };
+pub use damage::{DamageKind, ReplicaDamage};
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
-pub use partition::{LeaderRecoveryState, PartitionChangeRecord, PartitionRecord};
+pub use history::{HistoryEpoch, HistoryRecord};
+pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
 pub use topic::{RemoveTopicRecord, TopicRecord};
 
@@ -96,19 +100,19 @@ macro_rules! family {
 
 family! {
     /// Registers a broker or a new incarnation of it.
-    RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1, 3 => 2 }
+    RegisterBroker(RegisterBrokerRecord) { 1 => 0, 2 => 1, 3 => 2, 5 => 3 }
     /// Permanently removes a broker.
     UnregisterBroker(UnregisterBrokerRecord) { 1 => 0 }
     /// A registered broker is fenced, unfenced, shutting down, or lost a log directory.
-    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1, 3 => 2 }
+    BrokerRegistrationChange(BrokerRegistrationChangeRecord) { 1 => 0, 2 => 1, 3 => 2, 5 => 3 }
     /// The highest broker epoch assigned so far. Only in snapshots.
     LastBrokerEpoch(LastBrokerEpochRecord) { 1 => 0 }
     /// A new topic; its partitions follow.
     Topic(TopicRecord) { 1 => 0 }
     /// A new partition.
-    Partition(PartitionRecord) { 1 => 0, 3 => 1 }
+    Partition(PartitionRecord) { 1 => 0, 3 => 1, 5 => 2 }
     /// A change to a partition.
-    PartitionChange(PartitionChangeRecord) { 1 => 0, 3 => 1 }
+    PartitionChange(PartitionChangeRecord) { 1 => 0, 3 => 1, 5 => 2 }
     /// Deletes a topic with its partitions and its configuration.
     RemoveTopic(RemoveTopicRecord) { 1 => 0 }
     /// One dynamic configuration value.
@@ -133,6 +137,8 @@ family! {
     RemoveDelegationToken(RemoveDelegationTokenRecord) { 4 => 0 }
     /// The quorum generation, and the state of the recovery that started it.
     Recovery(RecoveryRecord) { 3 => 0 }
+    /// The history that identifies this metadata log.
+    History(HistoryRecord) { 5 => 0 }
     /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }

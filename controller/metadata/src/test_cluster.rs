@@ -61,6 +61,13 @@ impl TestCluster {
         cluster
     }
 
+    /// Lowers `metadata.version` to the last level whose elections compare no logs.
+    pub(crate) fn stop_comparing_logs(&mut self) {
+        let (name, level) =
+            (crate::MetadataVersion::FEATURE.to_owned(), crate::MetadataVersion::SECURITY.level());
+        self.commit(vec![crate::record::FeatureLevelRecord { name, level }.into()]);
+    }
+
     /// Decides, commits and replays.
     pub(crate) fn decide<R>(
         &mut self,

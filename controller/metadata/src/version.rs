@@ -14,7 +14,7 @@ impl MetadataVersion {
     /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
     /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(4);
+    pub const LATEST: Self = Self(5);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
     /// The first level at which partitions can be reassigned.
@@ -34,6 +34,10 @@ impl MetadataVersion {
     pub const GROUP_AND_CLIENT_CONFIGS: Self = Self(3);
     /// The first level with ACLs, SCRAM credentials, delegation tokens and client quotas.
     pub const SECURITY: Self = Self(4);
+    /// The first level at which elections compare logs, and replicas report and repair damage.
+    pub const REPLICA_REPAIR: Self = Self(5);
+    /// The first level with the history of the metadata log.
+    pub const HISTORY: Self = Self(5);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -15,7 +15,6 @@ use protocol::{
             DescribeQuorumPartitionResult, DescribeQuorumRequest, DescribeQuorumResponse,
             DescribeQuorumTopicResult, METADATA_TOPIC, QuorumReplica,
         },
-        elect_leaders::{ElectLeadersRequest, ElectLeadersResponse},
         incremental_alter_configs::{
             IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
         },
@@ -86,17 +85,6 @@ impl Controller {
         request: AlterConfigsRequest,
     ) -> Result<AlterConfigsResponse, ErrorCode> {
         self.decide(move |image, context| image.alter_configs(&request, context.settings)).await
-    }
-
-    /// Runs preferred or unclean leader elections.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER.
-    pub async fn elect_leaders(
-        &self,
-        request: ElectLeadersRequest,
-    ) -> Result<ElectLeadersResponse, ErrorCode> {
-        self.decide(move |image, context| image.elect_leaders(&request, context.settings)).await
     }
 
     /// Permanently removes a broker.

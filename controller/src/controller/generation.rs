@@ -1,4 +1,4 @@
-//! The APIs of disaster recovery: generations, log reports, the operator's actions and backups.
+//! The APIs of disaster recovery: generations, the operator's actions and backups.
 
 use metadata::{Refusal, record::QuorumGeneration};
 use protocol::{ErrorCode, Timestamp};
@@ -7,7 +7,7 @@ use super::{Controller, locked};
 use crate::{
     backup::Backup,
     generation::{
-        ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest, ReportLogsRequest,
+        ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
         WAITING_PARTITIONS_MAX,
     },
 };
@@ -38,28 +38,6 @@ impl Controller {
         let is_admitted =
             *cluster_id != *self.cluster_id || self.generation_guard.admits(generation);
         if is_admitted { Ok(()) } else { Err(ErrorCode::InconsistentVoterSet) }
-    }
-
-    /// Handles ReportLogs. The reports are kept in memory only: brokers repeat them.
-    ///
-    /// # Errors
-    /// NOT_CONTROLLER, STALE_BROKER_EPOCH.
-    pub async fn report_logs(&self, request: ReportLogsRequest) -> Result<(), ErrorCode> {
-        self.quorum.leading_term().ok_or(ErrorCode::NotController)?;
-        let ReportLogsRequest { broker_id, broker_epoch, logs } = request;
-        let image = self.image();
-        if image.brokers().get(broker_id).is_none_or(|broker| broker.epoch != broker_epoch) {
-            return Err(ErrorCode::StaleBrokerEpoch);
-        }
-        let reports = {
-            let mut reports = locked(&self.log_reports);
-            reports.insert(broker_id, broker_epoch, logs);
-            reports.clone()
-        };
-        if image.apply_log_reports(&reports, &self.settings).records.is_empty() {
-            return Ok(());
-        }
-        self.decide(move |image, context| image.apply_log_reports(&reports, context.settings)).await
     }
 
     /// Handles ManageRecovery.

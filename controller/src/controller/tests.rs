@@ -7,7 +7,10 @@ use client::{
 use metadata::{MetadataVersion, RecordBatch};
 use protocol::{
     Offset, Stored, Uuid,
-    api::create_topics::{CreatableTopic, CreateTopicsRequest},
+    api::{
+        broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
+        create_topics::{CreatableTopic, CreateTopicsRequest},
+    },
 };
 use store::{MemoryStores, RocksStores};
 use tempfile::TempDir;

@@ -100,6 +100,13 @@ impl SlowDisks {
         self.reports.insert(broker.id, report);
     }
 
+    /// The directories of one broker, or of all, whose reported latency is at least `time`.
+    pub(crate) fn slower_than(&self, time: Duration, broker: Option<BrokerId>) -> Vec<DirectoryId> {
+        let reports = self.reports.iter().filter(|(id, _)| broker.is_none_or(|it| it == **id));
+        let log_dirs = reports.flat_map(|(_, report)| &report.log_dirs);
+        log_dirs.filter(|(_, latency)| latency.recent >= time).map(|(id, _)| *id).collect()
+    }
+
     /// Starts all observation periods again, after a time in which this node received no reports.
     pub(super) fn restart_observation(&mut self) {
         self.contradicting.clear();

@@ -77,7 +77,7 @@ impl Quorum {
             let metrics = metrics.borrow_watched();
             metrics.state != ServerState::Leader && may_lead(&metrics)
         };
-        if !can_campaign || self.is_catching_up() {
+        if !can_campaign || self.is_catching_up() || self.is_stopping() {
             return self.config.election_timeout;
         }
         let step = self.step_latency();
@@ -175,7 +175,7 @@ impl Quorum {
         locked(&self.timer).leader_contact
     }
 
-    fn voter_endpoints(&self) -> Vec<(VoterKey, VoterEndpoint)> {
+    pub(super) fn voter_endpoints(&self) -> Vec<(VoterKey, VoterEndpoint)> {
         let membership = self.raft.metrics().borrow_watched().membership_config.clone();
         let endpoint = |key| Some((key, membership.membership().get_node(&key)?.clone()));
         membership.voter_ids().filter_map(endpoint).collect()

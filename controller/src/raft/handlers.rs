@@ -42,7 +42,11 @@ impl Quorum {
         let entries: Result<Vec<Entry>, _> =
             request.entries.into_iter().map(decode_entry).collect();
         let entries = entries.map_err(|error| self.refuse(Refusal::undecodable(error)))?;
-        let RaftAppendRequest { ballot, previous, committed, .. } = request;
+        let RaftAppendRequest { ballot, previous, committed, successor, .. } = request;
+        if let Some(successor) = successor {
+            self.leader_resigned(Vote::from(ballot), successor).await;
+            return Ok(RaftAppendResponse::default());
+        }
         let checked = self.receiver().check_append(ballot, previous, committed, &entries);
         checked.map_err(|refusal| self.refuse(refusal))?;
         // openraft would commit a position beyond the end of the log if its term is lower. After
@@ -60,7 +64,8 @@ impl Quorum {
         let _shared = self.ballot_lock.read().await;
         let response = self.raft.append_entries(request).await.map_err(unavailable)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            locked(&self.timer).acknowledged_leader(Instant::now());
+            locked(&self.timer)
+                .acknowledged_leader(Vote::from(ballot).leader_id().term, Instant::now());
             if let Some(newcomer) = &self.newcomer {
                 newcomer.record_leader();
             }
@@ -134,7 +139,7 @@ impl Quorum {
             let installed = self.raft.install_full_snapshot(vote, snapshot).await;
             let own_vote = installed.map_err(unavailable_core)?.vote;
             if own_vote == vote {
-                locked(&self.timer).acknowledged_leader(Instant::now());
+                locked(&self.timer).acknowledged_leader(vote.leader_id().term, Instant::now());
             }
             response.ballot = (&own_vote).into();
         }

@@ -65,8 +65,10 @@ impl Quorum {
         let without_quorum_for = timer.without_quorum_for(term, ago, step, now);
         let is_hung =
             timer.is_hung(latencies.pending_write(now), latencies.quorum_latency(voters, now));
-        let is_resigning =
-            is_removed || is_hung && voters >= 3 || self.is_resigning.load(Ordering::Acquire);
+        let is_resigning = is_removed
+            || is_hung && voters >= 3
+            || self.is_resigning.load(Ordering::Acquire)
+            || self.is_stopping.load(Ordering::Acquire);
         Some(Elected { term, acknowledged, without_quorum_for, is_resigning })
     }
 

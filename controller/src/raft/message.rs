@@ -32,6 +32,8 @@ pub mod append {
             /// Whether a quorum has acknowledged the leader since this voter, as a newcomer, first
             /// rejected it.
             is_followed: bool { 0.., tag 0 },
+            /// Set if the leader is stopping and has given up its lease: the voter that is to campaign.
+            successor: Option<VoterKey> { 0.., tag 1 },
             /// The sender's quorum generation, which must be the target's.
             generation: QuorumGeneration { 0.., tag 10150 },
         }

@@ -172,6 +172,20 @@ impl Peer {
         Ok(VoteResponse::new(Vote::from(response.ballot), last, response.granted))
     }
 
+    /// Announces that the leader with this vote is stopping. An older build sees a heartbeat.
+    pub(super) async fn resign(&self, vote: &Vote, successor: VoterKey) -> Result<(), CallError> {
+        let message = |_: &Link| RaftAppendRequest {
+            cluster_id: self.network.cluster_id.to_string(),
+            generation: self.network.published.current().image.generation(),
+            target: self.target,
+            ballot: vote.into(),
+            successor: Some(successor),
+            ..RaftAppendRequest::default()
+        };
+        let (_, response) = self.call(vote, self.network.election_timeout, &message).await?;
+        check(response.error_code)
+    }
+
     /// Sends a snapshot in chunks.
     async fn send_snapshot(&self, vote: &Vote, snapshot: &Snapshot) -> Result<Vote, CallError> {
         let bytes = &snapshot.snapshot;
@@ -219,6 +233,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             committed: request.leader_commit.map(Into::into),
             entries: entries.clone(),
             is_followed: link.refused_at.get().is_some_and(is_followed_since),
+            successor: None,
         };
         let bytes: usize = entries.iter().map(Bytes::len).sum();
         let intervals = u32::try_from(1 + bytes / BYTES_PER_HEDGE_INTERVAL).unwrap_or(u32::MAX);

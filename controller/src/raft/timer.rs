@@ -41,6 +41,8 @@ pub(super) struct ElectionTimer {
     pub(super) leader_contact: Option<Instant>,
     /// The last term in which this node was the leader, and when it first noticed.
     elected: Option<(u64, Instant)>,
+    /// The last term whose leader has given up its lease.
+    resigned_term: Option<u64>,
 }
 
 impl ElectionTimer {
@@ -48,13 +50,29 @@ impl ElectionTimer {
     /// whose lease is still running.
     pub(super) fn new(timeout: Duration, may_have_granted_lease: bool, now: Instant) -> Self {
         let no_vote_until = if may_have_granted_lease { now + timeout } else { now };
-        Self { timeout, no_vote_until, voted_at: Some(now), leader_contact: None, elected: None }
+        Self {
+            timeout,
+            no_vote_until,
+            voted_at: Some(now),
+            leader_contact: None,
+            elected: None,
+            resigned_term: None,
+        }
     }
 
-    pub(super) fn acknowledged_leader(&mut self, now: Instant) {
+    pub(super) fn acknowledged_leader(&mut self, term: u64, now: Instant) {
+        if self.resigned_term == Some(term) {
+            return; // The request was overtaken by the resignation.
+        }
         self.no_vote_until = now + NO_VOTE_TIMEOUTS * self.timeout;
         self.voted_at = None;
         self.leader_contact = Some(now);
+    }
+
+    /// The leader of `term` has given up its lease for good, so this node may vote at once. It campaigns
+    /// only after a timeout, which leaves the election to the successor.
+    pub(super) fn leader_resigned(&mut self, term: u64, now: Instant) {
+        (self.resigned_term, self.no_vote_until, self.voted_at) = (Some(term), now, Some(now));
     }
 
     pub(super) fn voted(&mut self, now: Instant) {
@@ -134,7 +152,7 @@ mod tests {
     fn follower_waits_out_the_lease_and_campaigns_regardless_of_latency() {
         let now = Instant::now();
         let mut timer = ElectionTimer::new(TIMEOUT, false, now);
-        timer.acknowledged_leader(now);
+        timer.acknowledged_leader(1, now);
         assert!(!timer.may_vote(now + TIMEOUT) && timer.may_pre_vote(SLOW, now + 2 * TIMEOUT));
         for step in [FAST, SLOW] {
             assert_eq!(timer.campaign_at(step, 0.0), now + 2 * TIMEOUT);

@@ -21,15 +21,29 @@ use crate::{
 /// # Errors
 /// A fetched offset was never committed, or is older than an acknowledged commit.
 pub fn check(attempts: &[Attempt], stale_max: Duration) -> Result<(), Violation> {
+    check_except(attempts, stale_max, &|_| false)
+}
+
+/// Like [`check`], but the fetches that `may_be_stale` selects may return any offset that was committed.
+pub(crate) fn check_except(
+    attempts: &[Attempt],
+    stale_max: Duration,
+    may_be_stale: &dyn Fn(&Attempt) -> bool,
+) -> Result<(), Violation> {
     let mut groups: BTreeMap<&GroupId, Vec<&Attempt>> = BTreeMap::new();
     for attempt in attempts {
         groups.entry(&attempt.group).or_default().push(attempt);
     }
-    let result = groups.values().try_for_each(|attempts| check_group(attempts, stale_max));
+    let result =
+        groups.values().try_for_each(|attempts| check_group(attempts, stale_max, may_be_stale));
     result.map_err(|Finding { property, details }| Violation { property, partition: None, details })
 }
 
-fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
+fn check_group(
+    attempts: &[&Attempt],
+    stale_max: Duration,
+    may_be_stale: &dyn Fn(&Attempt) -> bool,
+) -> Verdict {
     for fetch in attempts {
         let Outcome::Found(found) = fetch.outcome else { continue };
         let was_tried = found.is_none_or(|found| {
@@ -50,7 +64,7 @@ fn check_group(attempts: &[&Attempt], stale_max: Duration) -> Verdict {
             found.is_some_and(|found| attempt.outcome == Outcome::Unanswered(found))
         };
         demand!(
-            found >= Some(least) || attempts.iter().any(comes_late),
+            found >= Some(least) || attempts.iter().any(comes_late) || may_be_stale(fetch),
             COMMITTED_OFFSET_DURABLE,
             "group {} had committed {least} by {:?}, but a fetch at {:?} returned {found:?}",
             fetch.group,

@@ -1,16 +1,11 @@
 //! The fault budget: limits data loss to what replication guarantees to survive.
 //!
-//! After a machine loses unsynced data or its disk, it must rejoin every ISR before another machine
-//! may lose data. If every write is synced before it is acknowledged, power losses are unlimited.
+//! A record survives as long as one replica has an intact copy. A fault that loses data at once is
+//! therefore allowed whenever other brokers have all committed records, also while a second broker
+//! lacks data. One that takes effect later is allowed only in a fully replicated cluster, and its broker
+//! does not count as a copy until the cluster is fully replicated again.
 //!
-//! The controller cannot distinguish a kill from a power loss. Both remove a replica from the ELR,
-//! and if the ELR is empty, the last known leader is elected even if it lost data (KIP-966). So
-//! while one machine lacks data, no other machine may shut down uncleanly, and a loss is allowed
-//! only when the controller has noticed all earlier unclean shutdowns. The ISR alone does not show
-//! that, since a broker that just died is still in it.
-//!
-//! A replica outside the ISR and the ELR may lose its data at any time, even repeatedly while it
-//! catches up.
+//! Kills are unlimited, and so are power losses if every write is synced before it is acknowledged.
 
 use protocol::BrokerId;
 
@@ -37,7 +32,7 @@ pub(super) fn allows(
     }
     let is_free = flush == Flush::BeforeAcknowledging;
     let costs = fault.loses_synced() || fault.loses_unsynced() && !is_free;
-    if !costs && !fault.is_unclean_stop() {
+    if !costs {
         return true;
     }
     // No other fault can target the machine that the caller has reserved.
@@ -50,26 +45,19 @@ pub(super) fn allows(
     }) {
         *loss = None;
     }
-    if !costs {
-        return loss.is_none_or(|lossy_broker: BrokerId| lossy_broker == target.id() && !is_wide);
-    }
-    if is_wide || loss.is_some_and(|lossy_broker| lossy_broker != target.id()) {
+    if is_wide {
         return false;
     }
-    let is_permitted = loss.is_none() && is_fully_replicated(world)
-        || fault.loses_data_immediately() && is_dispensable(world, target);
     // A fault in progress may take effect long after it was allowed.
-    if is_permitted && world.brokers().all(is_undisturbed) {
-        *loss = Some(target.id());
-        return true;
+    let is_first =
+        loss.is_none() && is_fully_replicated(world) && world.brokers().all(is_undisturbed);
+    let lossy: Vec<BrokerId> = loss.iter().copied().chain([target.id()]).collect();
+    let is_allowed = is_first
+        || fault.loses_data_immediately() && world.observer.has_intact_copies_without(&lossy);
+    if is_allowed {
+        loss.get_or_insert(target.id());
     }
-    false
-}
-
-/// Whether the machine's data is not needed now or soon: all other brokers are serving.
-fn is_dispensable(world: &World, target: &Machine) -> bool {
-    let mut others = world.brokers().filter(|machine| machine.id() != target.id());
-    others.all(Machine::serves) && world.cast.is_dispensable(target.id())
+    is_allowed
 }
 
 /// Whether all replicas are in the ISR and all brokers are serving. A serving broker has

@@ -1,4 +1,4 @@
-//! A machine's device stalls, or its syncs are slow for a while.
+//! A machine's file system hangs, or its syncs are slow for a while.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 const FAULT_TIME_MIN: Duration = Duration::from_millis(50);
-const FAULT_TIME_MAX: Duration = Duration::from_secs(10);
+const FAULT_TIME_MAX: Duration = Duration::from_secs(30);
 const SLOW_SYNC_MIN: Duration = Duration::from_millis(10);
 const SLOW_SYNC_MAX: Duration = Duration::from_secs(2);
 

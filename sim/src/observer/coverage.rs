@@ -38,6 +38,8 @@ coverage_points! {
     ELIGIBLE_ELECTED = "an eligible replica is elected";
     /// The last known leader is elected, although it may have lost data (KIP-966).
     LAST_KNOWN_ELECTED = "the last known leader is elected";
+    /// The ISR and the ELR are empty, and the controller compares the logs of all replicas.
+    MOST_COMPLETE_ELECTED = "the most complete log is elected";
     /// A replica outside the ISR and the ELR is elected.
     UNCLEAN_ELECTED = "a leader is elected uncleanly";
     /// An election loses committed records.

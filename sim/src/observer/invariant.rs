@@ -3,6 +3,7 @@
 pub(super) mod acked_change;
 pub(super) mod acked_durable;
 pub(super) mod acknowledgement;
+pub(super) mod best_copy;
 pub(super) mod compaction;
 pub(super) mod election_safety;
 pub(super) mod epoch_unique;
@@ -29,7 +30,7 @@ pub(super) mod unclean_only_if_allowed;
 pub(super) mod voter_memory;
 
 use broker::observer::Event;
-use metadata::{ClusterImage, MetadataRecord, Partition as Decided};
+use metadata::{ClusterImage, MetadataRecord, Partition as Decided, record::LogComparison};
 use protocol::{BrokerId, records::BatchHeader};
 
 use super::{
@@ -128,6 +129,8 @@ pub(crate) struct PartitionTransition {
     /// Whether a previous member of the ISR or the ELR is still presumed to have its log. It may be
     /// offline.
     has_intact_candidate: bool,
+    /// The logs that the controller has compared for an election.
+    pub(crate) comparison: LogComparison,
 }
 
 impl PartitionTransition {
@@ -149,7 +152,12 @@ impl PartitionTransition {
         };
         let candidates = before.iter().flat_map(|before| before.isr.iter().chain(&before.elr));
         let has_intact_candidate = candidates.into_iter().any(is_intact);
-        Self { record, partition_id, before, after, has_intact_candidate }
+        let comparison = LogComparison::None;
+        Self { record, partition_id, before, after, has_intact_candidate, comparison }
+    }
+
+    pub(crate) fn with_comparison(self, comparison: LogComparison) -> Self {
+        Self { comparison, ..self }
     }
 
     /// The kind of election, if the change starts a new leader epoch with a leader.
@@ -162,7 +170,11 @@ impl PartitionTransition {
             Election::InSync
         } else if before.elr.contains(&leader) {
             Election::Eligible
-        } else if led_last && !self.has_intact_candidate {
+        } else if self.has_intact_candidate {
+            Election::Unclean
+        } else if self.comparison == LogComparison::Complete {
+            Election::MostComplete
+        } else if led_last || self.comparison == LogComparison::Incomplete {
             Election::LastKnown
         } else {
             Election::Unclean
@@ -189,6 +201,7 @@ pub(crate) const EVENT_CHECKS: &[EventCheck] = &[
     order::check,
     truncation_discipline::check,
     min_isr::check,
+    best_copy::check,
     acked_durable::check,
     leader_completeness::check,
     replication_quorum_superset::check,

@@ -1,14 +1,17 @@
 //! The data loss that replication permits.
 //!
 //! Only an unsafe election may lose committed records, and only the leader that it elects may lack
-//! them. There are two kinds:
+//! them. There are three kinds:
 //!
 //! - An unclean election. `unclean-only-if-allowed` checks that it is allowed.
 //! - The election of the last known leader (KIP-966), if at least `min.insync.replicas` replicas
 //!   have shut down uncleanly since they were last in the ISR, and one of them may really have lost
-//!   data. Process kills alone must lose nothing.
+//!   data. Process kills alone must lose nothing. An election that stops waiting for a replica's log
+//!   counts as this kind.
+//! - The election of the most complete log of all replicas, under the same condition. It loses only
+//!   records that no replica has any more, which `best-copy-leads` checks.
 //!
-//! Both kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
+//! All kinds discard the logs of all other replicas. Until the ISR has grown again, fewer replicas
 //! than the minimum hold the committed records, so fewer unclean shutdowns suffice.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +25,10 @@ pub(crate) enum Election {
     InSync,
     /// The leader was in the ELR (KIP-966).
     Eligible,
-    /// The ISR and the ELR had no candidate, and the last known leader was elected.
+    /// The ISR and the ELR were empty, and the logs of all replicas were compared.
+    MostComplete,
+    /// The ISR and the ELR had no candidate, and the last known leader was elected, or the best of some
+    /// logs.
     LastKnown,
     /// Any other replica was elected.
     Unclean,
@@ -58,7 +64,7 @@ impl Losses {
     }
 
     pub(crate) fn elected(&mut self, leader_epoch: LeaderEpoch, election: Election) {
-        if election < Election::LastKnown {
+        if election < Election::MostComplete {
             return;
         }
         let worst = self.unsafe_election.map_or(election, |(_, before)| before.max(election));
@@ -72,6 +78,11 @@ impl Losses {
     /// over.
     pub(crate) fn is_election_pending(&self) -> bool {
         self.unsafe_election.is_some()
+    }
+
+    /// Whether all pending unsafe elections have compared the logs of all replicas.
+    pub(crate) fn has_compared_all_logs(&self) -> bool {
+        self.unsafe_election.is_some_and(|(_, election)| election == Election::MostComplete)
     }
 
     /// Whether the leader of an unsafe election has ever taken over.

@@ -10,7 +10,7 @@ use controller::{HardState, Milestone};
 use metadata::{
     ClusterImage, MetadataRecord, MetadataVersion, Partition as Decided,
     config::{Overrides, TopicConfig},
-    record::QuorumGeneration,
+    record::{LeaderRecoveryState, LogComparison, QuorumGeneration},
 };
 use protocol::{
     BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, api::fetch::PartitionData,
@@ -60,6 +60,8 @@ pub(crate) struct Machine {
     pub(crate) epoch_at_end: BrokerEpoch,
     /// The disk has injected damage.
     is_damaged: bool,
+    /// The damage is not repaired yet, so the logs may lack records that the model has.
+    is_under_repair: bool,
     /// The index of the broker's published image.
     pub(crate) published: Option<i64>,
     /// The latest generation that the broker has published since its disk was new.
@@ -120,7 +122,7 @@ impl Model {
     }
 
     /// The open replicas that may become leader. There are none while an unsafe election is
-    /// pending, since its losses are still unknown.
+    /// pending, since its losses are still unknown. A damaged replica is checked only if it leads.
     pub(crate) fn candidates<'a>(
         &'a self,
         partition: &'a Partition,
@@ -128,7 +130,9 @@ impl Model {
         let decided = partition.decided.iter().filter(|_| !partition.losses.is_election_pending());
         decided
             .flat_map(|decided| decided.isr.iter().chain(&decided.elr))
-            .filter(|broker| self.is_registered_process(**broker))
+            .filter(|broker| {
+                self.is_registered_process(**broker) && !self.is_under_repair(**broker)
+            })
             .filter_map(|broker| Some((*broker, partition.replicas.get(broker)?)))
             .filter(|(_, replica)| replica.is_open)
     }
@@ -173,7 +177,8 @@ impl Model {
 
     pub(crate) fn wiped(&mut self, broker: BrokerId) {
         let machine = self.machines.entry(broker).or_default();
-        (machine.is_damaged, machine.generation) = (false, QuorumGeneration::default());
+        (machine.is_damaged, machine.is_under_repair) = (false, false);
+        machine.generation = QuorumGeneration::default();
         for partition in self.partitions.values_mut() {
             if partition.replicas.remove(&broker).is_some() {
                 partition.losses.stopped_uncleanly(broker, true);
@@ -186,6 +191,37 @@ impl Model {
         for (losses, _) in replicas_on(&mut self.partitions, broker) {
             losses.stopped_uncleanly(broker, true);
         }
+    }
+
+    pub(crate) fn set_under_repair(&mut self, broker: BrokerId, is_under_repair: bool) {
+        self.machines.entry(broker).or_default().is_under_repair = is_under_repair;
+    }
+
+    pub(crate) fn is_under_repair(&self, broker: BrokerId) -> bool {
+        self.machines.get(&broker).is_some_and(|machine| machine.is_under_repair)
+    }
+
+    /// Whether each replicated partition has all its committed records on a broker outside `excluded`.
+    pub(crate) fn has_intact_copies_without(&self, excluded: &[BrokerId]) -> bool {
+        self.partitions.values().all(|partition| {
+            let Some(decided) = partition.decided.as_ref().filter(|it| it.replicas.len() > 1)
+            else {
+                return true;
+            };
+            let is_intact = |broker: &BrokerId| {
+                let copy = partition
+                    .replicas
+                    .get(broker)
+                    .filter(|copy| !copy.power_lost && !copy.is_discarding);
+                !excluded.contains(broker)
+                    && !self.is_under_repair(*broker)
+                    && !decided.adding_replicas.contains(broker)
+                    && copy.is_some_and(|copy| {
+                        partition.committed_end_in(&copy.log) == partition.committed.end()
+                    })
+            };
+            !partition.losses.is_election_pending() && decided.replicas.iter().any(is_intact)
+        })
     }
 
     /// Whether the broker's disk has no injected damage.
@@ -232,6 +268,14 @@ impl Model {
             && let Some(partition) = self.partitions.get_mut(&partition_id)
         {
             partition.opened_empty(id.broker);
+        }
+        if let Event::Opened { log_start_offset, log_end_offset, .. } = *event
+            && self.is_under_repair(id.broker)
+        {
+            // The model keeps the records in a hole, because their repair is no event.
+            let is_whole =
+                |log: &Log| log.start() <= log_start_offset && log.end() == log_end_offset;
+            found = found.filter(|found| found.log.as_ref().is_ok_and(is_whole));
         }
         if self.is_compacted(partition_id) {
             found = found.map(|found| DiskLog { log: found.log.map(Log::compacted), ..found });
@@ -499,11 +543,11 @@ impl Model {
                 }
                 // A downgrade drops the lists that the lower level cannot encode.
                 MetadataRecord::FeatureLevel(_)
-                    if image.metadata_version() < MetadataVersion::REASSIGNMENT =>
+                    if image.metadata_version() < MetadataVersion::LATEST =>
                 {
                     for partition_id in self.partitions.keys() {
                         step(at, *partition_id, &|before| {
-                            before.map(|it| Decided { empty_replicas: Vec::new(), ..it.clone() })
+                            before.map(|it| it.downgraded(image.metadata_version()))
                         });
                     }
                 }
@@ -516,6 +560,11 @@ impl Model {
                     }
                 }
                 _ => {}
+            }
+        }
+        for step in &mut steps {
+            if let MetadataRecord::PartitionChange(change) = &records[step.record] {
+                step.comparison = change.comparison;
             }
         }
         steps
@@ -532,14 +581,22 @@ impl Model {
                 let known =
                     self.partitions.get(&partition_id).and_then(|known| known.decided.clone());
                 let after = Some(decided.clone());
-                steps.push(PartitionTransition::new(
+                let step = PartitionTransition::new(
                     0,
                     partition_id,
                     known,
                     after,
                     image,
                     may_have_reregistered,
-                ));
+                );
+                let comparison = match decided.leader_recovery_state {
+                    LeaderRecoveryState::Recovered if image.compares_logs() => {
+                        LogComparison::Complete
+                    }
+                    _ if decided.lossy_epoch == decided.leader_epoch => LogComparison::Incomplete,
+                    _ => LogComparison::None,
+                };
+                steps.push(step.with_comparison(comparison));
             }
         }
         let is_gone = |partition_id: &&PartitionId| {
@@ -631,6 +688,7 @@ impl Model {
             match election {
                 Election::InSync => {}
                 Election::Eligible => self.coverage.reach(point::ELIGIBLE_ELECTED),
+                Election::MostComplete => self.coverage.reach(point::MOST_COMPLETE_ELECTED),
                 Election::LastKnown => self.coverage.reach(point::LAST_KNOWN_ELECTED),
                 Election::Unclean => self.coverage.reach(point::UNCLEAN_ELECTED),
             }

@@ -102,6 +102,15 @@ impl Partition {
         eligible.any(|eligible| *eligible == broker)
     }
 
+    /// The end of the committed records that a log has.
+    pub(crate) fn committed_end_in(&self, log: &Log) -> Offset {
+        let end = self.committed.end();
+        match log.has_prefix(&self.committed, end) {
+            true => end,
+            false => log.common_end(&self.committed).min(end),
+        }
+    }
+
     /// Extends the committed log to a leader's new high watermark.
     pub(crate) fn commit(&mut self, leader: BrokerId, end: Offset) {
         let Some(replica) = self.replicas.get(&leader) else { return };
@@ -157,6 +166,11 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
     after.previous_replicas = record.previous_replicas.clone().unwrap_or(after.previous_replicas);
     after.empty_replicas = record.empty_replicas.clone().unwrap_or(after.empty_replicas);
     after.empty_replicas.retain(|broker| !after.isr.contains(broker));
+    after.former_elr = record.former_elr.clone().unwrap_or(after.former_elr);
+    after.former_elr.retain(|broker| after.replicas.contains(broker));
+    after.damage = record.damage.clone().unwrap_or(after.damage);
+    after.damage.retain(|damage| after.replicas.contains(&damage.broker));
+    after.lossy_epoch = record.lossy_epoch.unwrap_or(after.lossy_epoch);
     after.leader_recovery_state =
         record.leader_recovery_state.unwrap_or(after.leader_recovery_state);
     if let Some(leader) = record.leader {

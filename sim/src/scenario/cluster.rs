@@ -72,7 +72,11 @@ pub(super) async fn cluster_swarm_no_faults(world: World) -> Result<()> {
     swarm(world, &FaultSchedule { repertoire: Vec::new(), ..faults }, &Operations::NONE).await
 }
 
-async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) -> Result<()> {
+pub(super) async fn swarm(
+    world: World,
+    faults: &FaultSchedule,
+    operations: &Operations,
+) -> Result<()> {
     tracing::debug!(target: "sim", "{:?}", world.spec());
     world.start().await?;
     let cluster = world.client().await?;

@@ -422,3 +422,24 @@ fn expect_not_coordinator(reported: &Result<Option<Offset>, Error>) -> Result<()
 fn code(reported: &Result<Option<Offset>, Error>) -> Option<ErrorCode> {
     reported.as_ref().err().and_then(Error::code)
 }
+
+/// All controllers and both followers are down and refuse connections, so nothing can confirm the
+/// coordinator's leadership. It serves reads, as in Kafka, and no commit.
+pub(super) async fn coordinator_serves_reads_while_the_quorum_refuses_connections(
+    world: World,
+) -> Result<()> {
+    let fixture = GroupFixture::start(world.clone()).await?;
+    fixture.commit(Offset(10)).await?;
+    let id = world.leader(&fixture.offsets_partition).await?.id();
+    let pool = fixture.pool(id).await?;
+    world.controllers().for_each(Machine::kill);
+    sleep(Duration::from_secs(1)).await;
+    fixture.commit_at(&pool, id, Offset(11)).await.context("committing with a full ISR")?;
+
+    world.brokers().filter(|broker| broker.id() != id).for_each(Machine::kill);
+    sleep(2 * BROKER_SESSION_TIMEOUT).await;
+    let fetched = fixture.fetch_offset_at(&pool, id).await;
+    ensure!(matches!(fetched, Ok(Some(Offset(11)))), "the coordinator returned {fetched:?}");
+    let result = fixture.commit_at(&pool, id, Offset(12)).await;
+    require(result.is_err(), COMMITTED_OFFSET_DURABLE, "a commit was acknowledged without the ISR")
+}

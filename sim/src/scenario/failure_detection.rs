@@ -314,7 +314,7 @@ async fn pause(machine: &Machine, time: Duration) {
     machine.resume();
 }
 
-async fn set_level(cluster: &Cluster, level: NewLevel) -> Result<()> {
+pub(super) async fn set_level(cluster: &Cluster, level: NewLevel) -> Result<()> {
     let levels = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), level)]);
     let admin = Admin::new(cluster.clone());
     admin.update_features(&levels, false).await.context("updating metadata.version")

@@ -139,7 +139,9 @@ async fn swarm(world: World, faults: &FaultSchedule, operations: &Operations) ->
 
     let is_fault_free = faults.repertoire.is_empty();
     let stale_max = if is_fault_free { STALE_MAX_WITHOUT_FAULTS } else { STALE_MAX };
-    invariant::committed_offsets::check(&attempts, stale_max)?;
+    invariant::committed_offsets::check_except(&attempts, stale_max, &|fetch| {
+        world.cast.was_quorum_down(&(fetch.began..fetch.ended))
+    })?;
     for group in &groups {
         invariant::members::check(group)?;
     }

@@ -155,6 +155,27 @@ groups:
             It refuses produce requests. Lower the retention of a topic, delete records or enlarge the disk.
           runbook: docs/operations.md#a-full-disk
 
+      - alert: OttlaUnreadableRecords
+        expr: ottla_damaged_replicas{job="ottla", copy="none"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Broker {{ $labels.instance }} has damaged records of which no replica has a copy"
+          description: "Consumers stop before them. `ottla cluster status` lists the offsets."
+          runbook: docs/damage.md#when-no-replica-has-a-copy
+
+      - alert: OttlaReplicaDamaged
+        expr: >-
+          increase(ottla_log_damage_found_total{job="ottla"}[1h]) > 0
+          or on (instance) ottla_damaged_replicas{job="ottla", copy="possible"} > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} has found damaged or missing records"
+          description: "It repairs them from other replicas. Check its disk, and `ottla cluster events`."
+          runbook: docs/damage.md
+
       - alert: OttlaDiskSpaceLow
         expr: >-
           ottla_log_directory_free_bytes{job="ottla"} / ottla_log_directory_capacity_bytes{job="ottla"} < 0.15

@@ -78,6 +78,8 @@ tests:
         values: 0 1x8
       - series: 'ottla_full_log_directories{job="ottla", cluster="c", instance="n1"}'
         values: 0 1x8
+      - series: 'ottla_damaged_replicas{job="ottla", cluster="c", instance="n1", copy="none"}'
+        values: 0 1x8
     promql_expr_test:
       - eval_time: 2m
         expr: count by (alertname) (ALERTS{alertstate="firing", severity="critical"})
@@ -87,6 +89,7 @@ tests:
           - { labels: '{alertname="OttlaUncleanLeaderElection"}', value: 1 }
           - { labels: '{alertname="OttlaLogDirectoryOffline"}', value: 1 }
           - { labels: '{alertname="OttlaLogDirectoryFull"}', value: 1 }
+          - { labels: '{alertname="OttlaUnreadableRecords"}', value: 1 }
 
   - name: each warning fires on its fault
     interval: 15s
@@ -111,6 +114,8 @@ tests:
         values: 1x80
       - series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{job="ottla", cluster="c", instance="n1"}'
         values: 1x80
+      - series: 'ottla_log_damage_found_total{job="ottla", cluster="c", instance="n1"}'
+        values: 0 1x79
       - series: 'ottla_fsync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", path="/d", le="5.0"}'
         values: 0x80
       - series: 'ottla_fsync_duration_seconds_bucket{job="ottla", cluster="c", instance="n1", path="/d", le="+Inf"}'
@@ -155,6 +160,7 @@ tests:
           - { labels: '{alertname="OttlaDiskSpaceLow"}', value: 1 }
           - { labels: '{alertname="OttlaOfflineReplicas"}', value: 1 }
           - { labels: '{alertname="OttlaCompactionFailed"}', value: 1 }
+          - { labels: '{alertname="OttlaReplicaDamaged"}', value: 1 }
           - { labels: '{alertname="OttlaSlowFsync"}', value: 1 }
           - { labels: '{alertname="OttlaSlowRaftSync"}', value: 1 }
           - { labels: '{alertname="OttlaSlowProduce"}', value: 1 }

@@ -30,8 +30,10 @@ const AREAS: &[Area] = &[
         modules: &[
             "election",
             "isr_rejoin",
+            "log_comparison",
             "reassignment",
             "decide/alter_partition",
+            "decide/damage",
             "decide/elect_leaders",
             "decide/heartbeat",
             "decide/registration",

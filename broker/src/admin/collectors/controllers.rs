@@ -97,6 +97,8 @@ fn election_label(kind: ElectionKind) -> &'static str {
     match kind {
         ElectionKind::InSync => "in_sync",
         ElectionKind::Eligible => "eligible",
+        ElectionKind::MostComplete => "most_complete",
+        ElectionKind::BestAvailable => "best_available",
         ElectionKind::LastKnownLeader => "last_known_leader",
         ElectionKind::Unclean => "unclean",
     }

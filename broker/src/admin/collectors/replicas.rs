@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, PoisonError},
 };
 
+use metadata::{DamagedLog, record::DamageKind};
 use protocol::BrokerId;
 
 use crate::{
@@ -105,9 +106,28 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
         (broker.cluster.metadata.index(), broker.cluster.metadata.controller_index());
     page.family(&catalog::BROKER_APPLIED_OFFSET).value(applied);
     page.family(&catalog::METADATA_LAG).value(controller_applied.saturating_sub(applied).max(0));
+    write_damage(broker, page);
     write_directories(broker, page);
     write_traffic(broker, page);
     write_throttles(broker, page);
+}
+
+fn write_damage(broker: &Broker, page: &mut Exposition) {
+    let damaged = broker.replicas.damage_report();
+    let has_no_copy = |log: &&DamagedLog| log.ranges.iter().any(|it| it.kind == DamageKind::NoCopy);
+    let without_copy = damaged.iter().filter(has_no_copy).count();
+    let mut family = page.family(&catalog::DAMAGED_REPLICAS);
+    family.sample(&["possible"], count(damaged.len() - without_copy));
+    family.sample(&["none"], count(without_copy));
+    let metrics = &broker.metrics;
+    for (metric, counter) in [
+        (catalog::DAMAGE_FOUND, &metrics.damage_found),
+        (catalog::REPAIRS, &metrics.repairs),
+        (catalog::REBUILT_FILES, &metrics.rebuilt_files),
+        (catalog::SCRUBBED_BYTES, &metrics.scrubbed_bytes),
+    ] {
+        page.family(&metric).value(counter.get());
+    }
 }
 
 fn write_throttles(broker: &Broker, page: &mut Exposition) {

@@ -82,7 +82,9 @@ pub(super) fn find(
     for (count, is_critical, state) in [
         (partitions.offline, true, "offline"),
         (partitions.under_min_isr, true, "under min ISR: writes with acks=all fail"),
+        (partitions.unreadable, true, "partly unreadable: no replica has a copy of some records"),
         (partitions.under_replicated, false, "under-replicated"),
+        (partitions.damaged, false, "under repair: a replica is damaged"),
     ] {
         match count {
             0 => {}
@@ -141,6 +143,12 @@ mod tests {
         assert!(severities(&[node(State::Up, 3)], true, none).is_empty());
         assert_eq!(severities(&[node(State::Up, 3)], false, none), [true]);
         assert_eq!(severities(&[], true, none), [true]);
+    }
+
+    #[test]
+    fn damage_is_critical_only_without_a_copy() {
+        let counts = PartitionCounts { unreadable: 1, damaged: 2, ..PartitionCounts::default() };
+        assert_eq!(severities(&[node(State::Up, 3)], true, counts), [true, false]);
     }
 
     #[test]

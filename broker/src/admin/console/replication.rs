@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use metadata::{ConfigResource, Partition, Topic};
+use metadata::{ConfigResource, Partition, Topic, record::DamageKind};
 use protocol::effective_min_insync_replicas;
 use serde::Serialize;
 
@@ -62,6 +62,12 @@ pub(super) struct PartitionCounts {
     pub(super) offline: usize,
     pub(super) under_min_isr: usize,
     pub(super) under_replicated: usize,
+    /// Partitions with records that no replica can read, whatever their state.
+    #[serde(skip)]
+    pub(super) unreadable: usize,
+    /// Partitions with a replica under repair, whatever their state.
+    #[serde(skip)]
+    pub(super) damaged: usize,
 }
 
 impl PartitionCounts {
@@ -76,6 +82,9 @@ impl PartitionCounts {
     pub(super) fn add(&mut self, topic: &Topic, min_isr: usize) {
         for (_, partition) in topic.partitions() {
             self.total += 1;
+            let kinds = || partition.damage.iter().map(|it| it.kind);
+            self.unreadable += usize::from(kinds().any(|kind| kind == DamageKind::NoCopy));
+            self.damaged += usize::from(kinds().any(|kind| kind != DamageKind::NoCopy));
             match State::of(partition, min_isr) {
                 State::Offline => self.offline += 1,
                 State::UnderMinIsr => self.under_min_isr += 1,

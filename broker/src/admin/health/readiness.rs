@@ -1,8 +1,9 @@
 //! Whether a node that has started is ready.
 //!
 //! A node catches up once after its start: its voter with the metadata log, and its replicas with
-//! their leaders. From then on only its own fencing makes it unready, so the failure of another
-//! node or of the quorum takes no further node out of service. A probe reads the result, at a cost
+//! their leaders. From then on it is unready only while it is fenced, its metadata or a coordinator's
+//! view lags, or it refuses the controller's metadata. So the failure of another node or of the quorum
+//! takes no further node out of service. A probe reads the result, at a cost
 //! that does not depend on the number of partitions.
 
 use std::{
@@ -14,7 +15,7 @@ use metadata::IsrRejoin;
 use tokio::time::sleep;
 
 use super::{ActiveQuorum, is_online};
-use crate::{api::Broker, config::Roles};
+use crate::{api::Broker, cluster::STALE_CONTROLLER, config::Roles};
 
 /// How often a voter that is catching up checks its progress.
 const VOTER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -53,7 +54,20 @@ impl Readiness {
         let is_fenced =
             broker.config.roles.broker && !broker.image().brokers().is_active(broker.id());
         let fenced = is_fenced.then(|| "the broker is fenced".to_owned());
-        [fenced, self.voter.get(), self.replicas.get()].into_iter().flatten().collect()
+        let is_stale =
+            broker.cluster.position.is_controller_stale().then(|| STALE_CONTROLLER.to_owned());
+        let is_lagging =
+            broker.cluster.metadata.is_lagging().then(|| "the broker's metadata lags".to_owned());
+        let views = match broker.replicas.log_dirs.signals.loading_views().len() {
+            0 => None,
+            count => Some(format!(
+                "the views of {count} of its coordinator partitions are being rebuilt"
+            )),
+        };
+        [fenced, is_stale, is_lagging, views, self.voter.get(), self.replicas.get()]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     /// Follows the node's progress, and returns when it has caught up.

@@ -149,7 +149,14 @@ impl<'a> Fetch<'a> {
         requested: &FetchPartition,
     ) -> Result<PartitionResult, ErrorCode> {
         let read = partition.read(spec)?;
-        let LogReadInfo { offsets, readable_end, diverging, may_join_isr, records } = read;
+        let LogReadInfo {
+            offsets,
+            readable_end,
+            diverging,
+            may_join_isr,
+            tombstones_removed_before,
+            records,
+        } = read;
         if may_join_isr {
             self.broker.replicas.alter_partition.schedule_isr_check(partition);
         }
@@ -185,6 +192,7 @@ impl<'a> Fetch<'a> {
             aborted_transactions: (spec.isolation == FetchIsolation::ReadCommitted)
                 .then_some(records.aborted),
             preferred_read_replica: BrokerId(-1),
+            tombstones_removed_before: tombstones_removed_before.unwrap_or_default(),
             ..PartitionData::default()
         };
         let partition = Some(Arc::clone(partition));

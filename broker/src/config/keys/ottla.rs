@@ -54,6 +54,17 @@ metadata::config_keys! {
     /// The duration of a small synced write, in milliseconds, below which a log directory never
     /// counts as slow.
     "ottla.slow.disk.latency.min.ms": Int = "10", at_least(1), cluster_wide;
+    /// How long an election without a complete replica waits for one that may have more records, in
+    /// milliseconds, once the last known leader is back. The most complete log so far then wins, and
+    /// records may be lost. Needs `metadata.version` 5.
+    "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
+    /// Whether each broker verifies its segments in the background, and repairs the damaged ones.
+    "ottla.scrub.enable": Boolean = "true";
+    /// The time within which the scrub verifies every segment, in milliseconds, if its rate allows.
+    "ottla.scrub.interval.ms": Long = "604800000", at_least(100);
+    /// The limit on the bytes per second that the scrub reads from each log directory. The default
+    /// covers 10 TB in a week.
+    "ottla.scrub.bytes.per.second": Long = "16777216", at_least(1);
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
     /// The ids of the broker-only nodes that must be up, and have no data, before the controllers of

@@ -10,6 +10,9 @@
 //!
 //! A preferred election or a reassignment moves a leadership without waiting for the lease. A read of
 //! committed offsets therefore needs a confirmation from after its arrival, like Raft's ReadIndex.
+//!
+//! While the voters refuse connections, no confirmation can come. The group coordinator then serves
+//! without one, as in Kafka, and its reads may be stale. Its writes still need the ISR.
 
 use std::{
     sync::{
@@ -39,6 +42,7 @@ pub(super) struct Lease {
     partition: Arc<Partition>,
     active_controller: Arc<ActiveController>,
     session_timeout: Duration,
+    serves_without_quorum: bool,
     /// The number of waiting requests, and their queue. A request must not overtake an earlier one
     /// of its connection.
     waiting: AtomicUsize,
@@ -59,9 +63,17 @@ impl Lease {
         partition: Arc<Partition>,
         active_controller: Arc<ActiveController>,
         session_timeout: Duration,
+        serves_without_quorum: bool,
     ) -> Self {
         let (waiting, queue) = (AtomicUsize::new(0), Mutex::new(()));
-        Self { partition, active_controller, session_timeout, waiting, queue }
+        Self {
+            partition,
+            active_controller,
+            session_timeout,
+            serves_without_quorum,
+            waiting,
+            queue,
+        }
     }
 
     /// Whether the leadership was confirmed within `broker.session.timeout.ms`.
@@ -70,7 +82,10 @@ impl Lease {
     }
 
     fn is_confirmed_within(&self, age: Duration) -> bool {
-        self.active_controller.is_caught_up_within(age) || self.partition.was_followed_within(age)
+        self.active_controller.is_caught_up_within(age)
+            || self.partition.was_followed_within(age)
+            || (self.serves_without_quorum
+                && self.active_controller.refused_voters().is_quorum_down())
     }
 
     /// Whether the lease covers a request that arrives now. May wait for a confirmation.

@@ -57,6 +57,8 @@ pub(in crate::coordinators) struct ShardContext {
     pub(in crate::coordinators) active_controller: Arc<ActiveController>,
     /// After this long without contact with the controller, another broker may be the leader.
     pub(in crate::coordinators) broker_session_timeout: Duration,
+    /// Whether the coordinator serves while the quorum is down, although it may have been replaced.
+    pub(in crate::coordinators) serves_without_quorum: bool,
     /// How long a request waits for its records to be committed.
     pub(in crate::coordinators) commit_timeout: Duration,
 }
@@ -110,7 +112,12 @@ impl<M: StateMachine> Shard<M> {
     ) -> Arc<Self> {
         let (controller, session) = (&context.active_controller, context.broker_session_timeout);
         Arc::new(Self {
-            lease: Lease::new(Arc::clone(&partition), Arc::clone(controller), session),
+            lease: Lease::new(
+                Arc::clone(&partition),
+                Arc::clone(controller),
+                session,
+                context.serves_without_quorum,
+            ),
             partition,
             config,
             context,
@@ -296,6 +303,7 @@ impl<M: StateMachine> Shard<M> {
         while !self.stop.is_requested() {
             let result = self.run_with_view(&stores).await;
             self.transition(CoordinatorState::Inactive);
+            self.set_view_loading(false);
             if let Err(error) = result {
                 error!(partition = %self.partition.name(), %error, "coordinator failed; retrying");
                 let _stopped = timeout(RETRY_BACKOFF, self.stop.requested()).await;
@@ -347,9 +355,11 @@ impl<M: StateMachine> Shard<M> {
             self.load_or_resign(view, &log, applied.offset).await?;
             let mut wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
             if schedule.is_due() {
+                self.set_view_loading(true);
                 applied = self.apply_next(view, applied, log.high_watermark).await?;
                 self.load_or_resign(view, &log, applied.offset).await?;
                 wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
+                self.set_view_loading(schedule.is_due());
             }
             // A leader responds at each move of the high watermark. A follower need not see them.
             let is_collecting =
@@ -368,6 +378,11 @@ impl<M: StateMachine> Shard<M> {
             }
         }
         Ok(())
+    }
+
+    /// A view that takes long to catch up makes the broker unready, and elections prefer other replicas.
+    fn set_view_loading(&self, is_loading: bool) {
+        self.partition.log_dir().signals().set_view_loading(self.partition.key(), is_loading);
     }
 
     /// Applies the next chunk of committed records to the view. Returns the view's new stamp.

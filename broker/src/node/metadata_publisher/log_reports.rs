@@ -1,8 +1,8 @@
-//! Reports this broker's logs to the active controller after a disaster recovery.
+//! Reports this broker's logs to the active controller: the damaged ones, and those that an election or
+//! a disaster recovery compares.
 //!
-//! The controller keeps the reports in memory, and acts when one arrives. They are therefore
-//! repeated: soon after each metadata change while there is something to report, and otherwise at an
-//! interval.
+//! The controller keeps the reports in memory, and acts when one arrives. They are therefore repeated
+//! while there is something to report: soon after each change, and otherwise at an interval.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,8 +13,8 @@ use tracing::{debug, warn};
 use super::BrokerMetadataPublisher;
 
 /// The shortest and the longest time between two reports.
-const INTERVAL_MIN: Duration = Duration::from_millis(100);
-const INTERVAL_MAX: Duration = Duration::from_secs(3);
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The interval of the reminder that a recovery is not finished.
 const REMINDER_INTERVAL: Duration = Duration::from_mins(10);
@@ -22,38 +22,57 @@ const REMINDER_INTERVAL: Duration = Duration::from_mins(10);
 impl BrokerMetadataPublisher {
     /// Never returns.
     pub(in crate::node) async fn report_logs(self: Arc<Self>) {
-        let cluster = &self.broker.cluster;
-        // Until the first recovery, this task wakes only for metadata changes.
+        let (cluster, signals) = (&self.broker.cluster, &self.broker.replicas.log_dirs.signals);
+        // A short timeout, because elections wait for the report, and an idle connection may be dead.
+        let channel = cluster.channels.open(self.broker.config.broker_session_timeout / 2);
+        let (mut remind_at, mut was_empty) = (Instant::now(), true);
         loop {
-            let index = cluster.metadata.index();
-            if cluster.metadata.image().generation().is_recovered() {
-                break;
-            }
-            cluster.metadata.wait_beyond(index).await;
-        }
-        let channel = cluster.channels.open(self.broker.config.request_timeout);
-        let mut remind_at = Instant::now();
-        loop {
-            let index = cluster.metadata.index();
-            let is_open = cluster.metadata.image().recovery().is_open;
-            if is_open && Instant::now() >= remind_at {
+            let (index, image) = (cluster.metadata.index(), cluster.metadata.owned_image());
+            if image.recovery().is_open && Instant::now() >= remind_at {
                 remind_at = Instant::now() + REMINDER_INTERVAL;
                 warn!(
                     "retention and compaction are suspended until `ottla cluster recovery finish`"
                 );
             }
             let request = self.log_report().await;
-            let result = channel.call(&request, |response| response.error_code).await;
-            let result = result.map(|response| response.error_code).map_err(|it| it.to_string());
-            sleep(INTERVAL_MIN).await;
-            match result {
-                Ok(error) if error.is_none() && (is_open || !request.logs.is_empty()) => {
-                    let _changed = timeout(INTERVAL_MAX, cluster.metadata.wait_beyond(index)).await;
+            let is_empty = request.logs.is_empty() && request.damaged_logs.is_empty();
+            // Any operation of a recovery needs the reports of all brokers.
+            let is_due = !is_empty
+                || !was_empty
+                || image.generation().is_recovered()
+                || self.is_listed_as_damaged(&image);
+            drop(image);
+            if is_due {
+                let result = channel.call(&request, |response| response.error_code).await;
+                match result.map(|response| response.error_code).map_err(|it| it.to_string()) {
+                    Ok(error) if error.is_none() => was_empty = is_empty,
+                    failure => {
+                        debug!(?failure, "ReportLogs request failed; retrying");
+                        sleep(INTERVAL_MIN).await;
+                        continue;
+                    }
                 }
-                Ok(error) if error.is_none() => sleep(INTERVAL_MAX).await,
-                failure => debug!(?failure, "ReportLogs request failed; retrying"),
+            }
+            sleep(INTERVAL_MIN).await;
+            let changed = async {
+                tokio::select! {
+                    biased;
+                    () = cluster.metadata.wait_beyond(index) => {}
+                    () = signals.wait_for_damage_change() => {}
+                }
+            };
+            match is_due {
+                true => drop(timeout(INTERVAL_MAX, changed).await),
+                false => changed.await,
             }
         }
+    }
+
+    /// Whether the metadata has damage of this broker, which an empty report clears.
+    fn is_listed_as_damaged(&self, image: &metadata::ClusterImage) -> bool {
+        let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions());
+        partitions
+            .any(|(_, partition)| partition.damage.iter().any(|it| it.broker == self.broker.id()))
     }
 
     async fn log_report(&self) -> ReportLogsRequest {
@@ -61,11 +80,12 @@ impl BrokerMetadataPublisher {
         let _changing = self.changing.lock().await;
         let (kept, image) =
             (self.kept_logs.lock().await, self.broker.cluster.metadata.owned_image());
-        let broker_id = self.broker.id();
+        let (broker_id, replicas) = (self.broker.id(), &self.broker.replicas);
         ReportLogsRequest {
             broker_id,
             broker_epoch: image.brokers().get(broker_id).map(|own| own.epoch).unwrap_or_default(),
-            logs: self.broker.replicas.log_report(&kept, &image),
+            logs: replicas.log_report(&kept, &image),
+            damaged_logs: if image.compares_logs() { replicas.damage_report() } else { Vec::new() },
         }
     }
 }

@@ -23,6 +23,7 @@ use tokio::{
 use tracing::{error, info, warn};
 
 use super::{
+    append_watch::{Append, Appends},
     delayed_deletes::DelayedDeletes,
     disk_space::{DiskSpace, DiskSpaceState},
     latency::DeviceLatency,
@@ -31,7 +32,7 @@ use crate::{
     config::Reserve,
     metrics::{Histogram, HistogramSnapshot},
     network::MemoryBudget,
-    replica_manager::partition::Partition,
+    replica_manager::{ReplicaSignals, partition::Partition},
     runtime::{Shutdown, blocking},
 };
 
@@ -52,6 +53,10 @@ const UNREPLICATED_BYTES_MAX: usize = 64 << 20;
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
 const ROLLS_MAX: usize = 32;
 
+/// The most concurrent checks of whole segments, and repairs. Each reads at the device's full speed.
+const CHECKS_MAX: usize = 2;
+const REPAIRS_MAX: usize = 4;
+
 /// One log directory with its queue of partitions to sync.
 #[derive(Debug)]
 pub(crate) struct LogDirHandle {
@@ -67,6 +72,11 @@ pub(crate) struct LogDirHandle {
     consumer_reads: Arc<Semaphore>,
     unreplicated_memory: MemoryBudget,
     rolls: Semaphore,
+    checks: Semaphore,
+    scrubs: Semaphore,
+    repairs: Semaphore,
+    pub(crate) appends: Appends,
+    signals: Arc<ReplicaSignals>,
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
     pub(super) latency: Mutex<DeviceLatency>,
@@ -86,7 +96,12 @@ impl SyncObserver for SyncTimer {
 }
 
 impl LogDirHandle {
-    pub(super) fn new(dir: Arc<LogDir>, id: DirectoryId, reserve: Reserve) -> Self {
+    pub(super) fn new(
+        dir: Arc<LogDir>,
+        id: DirectoryId,
+        reserve: Reserve,
+        signals: Arc<ReplicaSignals>,
+    ) -> Self {
         let sync_times = Arc::<Histogram>::default();
         dir.observe_syncs(Box::new(SyncTimer(Arc::clone(&sync_times))));
         Self {
@@ -102,6 +117,11 @@ impl LogDirHandle {
             consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
             unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX),
             rolls: Semaphore::new(ROLLS_MAX),
+            checks: Semaphore::new(CHECKS_MAX),
+            scrubs: Semaphore::new(CHECKS_MAX),
+            repairs: Semaphore::new(REPAIRS_MAX),
+            appends: Appends::default(),
+            signals,
             deletes: DelayedDeletes::default(),
             wake: Notify::new(),
         }
@@ -152,6 +172,32 @@ impl LogDirHandle {
     /// Subtracts an upcoming append from the free space estimate.
     pub(crate) fn consume_space(&self, bytes: usize) {
         self.disk_space.consume(bytes);
+    }
+
+    /// Like [`Self::consume_space`], and counts the append as in progress until the result is dropped.
+    pub(crate) fn begin_append(&self, bytes: usize) -> Append<'_> {
+        self.consume_space(bytes);
+        self.appends.begin()
+    }
+
+    /// The state that the replicas of all directories share.
+    pub(crate) fn signals(&self) -> &ReplicaSignals {
+        &self.signals
+    }
+
+    /// Waits for a permit to check a whole segment of this directory.
+    pub(crate) async fn check_permit(&self) -> SemaphorePermit<'_> {
+        self.checks.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to scrub a segment of this directory for a client, at the client's rate.
+    pub(crate) async fn scrub_permit(&self) -> SemaphorePermit<'_> {
+        self.scrubs.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to repair a log of this directory.
+    pub(crate) async fn repair_permit(&self) -> SemaphorePermit<'_> {
+        self.repairs.acquire().await.expect("the semaphore is never closed")
     }
 
     /// Waits for a permit to look up a timestamp in a log of this directory.

@@ -9,14 +9,20 @@ use std::{
     time::Duration,
 };
 
-use controller::failover::FailoverConfig;
+use controller::failover::{FailoverConfig, HUNG_AFTER, STALLED_AFTER};
 use protocol::api::broker_heartbeat::LogDirLatency;
-use tokio::time::{Instant, sleep_until};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep_until, timeout},
+};
 
 use super::{LogDirHandle, LogManager, latency::DeviceLatency};
 use crate::{cluster::ClusterView, config::BrokerConfig, runtime::blocking};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a wait for a directory checks whether it has stalled.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 impl LogManager {
     /// The latencies of the directories that are being probed, for a heartbeat.
@@ -32,6 +38,33 @@ impl LogDirHandle {
         let micros = |time: Duration| i32::try_from(time.as_micros()).unwrap_or(i32::MAX);
         let (recent_micros, baseline_micros) = (micros(recent), micros(baseline));
         Some(LogDirLatency { directory: self.id, recent_micros, baseline_micros })
+    }
+
+    /// Whether the device is so slow that the application of metadata does not wait for it.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_slower_than(2 * STALLED_AFTER)
+    }
+
+    /// Whether the controller takes this directory's replicas out of their ISRs.
+    pub(crate) fn is_hung(&self) -> bool {
+        self.is_slower_than(HUNG_AFTER)
+    }
+
+    fn is_slower_than(&self, time: Duration) -> bool {
+        self.device_latency().get(Instant::now()).is_some_and(|(recent, _)| recent >= time)
+    }
+
+    /// Waits for a task that works on this directory. Returns the task instead if the device stalls.
+    pub(super) async fn unless_stalled<T>(
+        &self,
+        mut task: JoinHandle<T>,
+    ) -> Result<T, JoinHandle<T>> {
+        while !self.is_stalled() || task.is_finished() {
+            if let Ok(joined) = timeout(STALL_CHECK_INTERVAL, &mut task).await {
+                return Ok(joined.expect("opening or deleting logs does not panic"));
+            }
+        }
+        Err(task)
     }
 
     /// Probes the device whenever the detection is on and another broker could lead. Never returns.

@@ -22,6 +22,8 @@ impl LogManager {
             is_removed.then(|| OpenRequest {
                 name: name.clone(),
                 topic_id: topic.id,
+                is_expected: false,
+                has_peers: true,
                 config: Arc::new(topic_config::resolve(&self.config, image, name.topic.as_str())),
             })
         };

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use protocol::{Timestamp, sometimes};
+use protocol::{Offset, Timestamp, sometimes};
 use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
 
 use super::{Partition, PartitionState};
@@ -18,6 +18,8 @@ pub(crate) enum CleaningStep {
     Finished,
     /// The disk is too full. Compaction can be retried later.
     OutOfSpace,
+    /// The log is damaged. Compaction can be retried after its repair.
+    Damaged,
     /// The log or the disk has a failure that needs an operator.
     Failed,
 }
@@ -26,9 +28,14 @@ impl Partition {
     /// The range to compact, if compaction is due.
     pub(crate) async fn log_to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
         {
-            let state = self.state();
+            let mut state = self.state();
             if !state.config.cleanup_policy.compact || state.is_compaction_paused {
                 return None;
+            }
+            // The cleaner relies on the transaction indexes.
+            state.log.verify_txn_indexes_in(&(Offset(0)..Offset(i64::MAX)));
+            if state.log.has_suspects() {
+                self.log_dir.signals().request_work(self.key());
             }
         }
         self.run_to_completion(async move |partition: Arc<Self>| {
@@ -94,11 +101,18 @@ impl Partition {
     ) -> CleaningStep {
         let step = self.run_to_completion(async move |partition: Arc<Self>| {
             let _maintenance = partition.maintenance_lock.lock().await;
-            let is_in_use = partition.state().is_in_use();
+            let (is_in_use, needs_repair) = {
+                let state = partition.state();
+                (state.is_in_use(), state.log.needs_repair())
+            };
             let log_dir = Arc::clone(&partition.log_dir);
             let step = move || {
                 if !is_in_use {
                     return Ok((CleaningStep::Finished, None));
+                }
+                if needs_repair {
+                    cleaner.abort();
+                    return Ok((CleaningStep::Damaged, None));
                 }
                 if !log_dir.has_space_to_compact() {
                     cleaner.abort();
@@ -155,8 +169,11 @@ impl Partition {
 
     /// Maps a step's result to its outcome. `None` means that the step panicked.
     fn cleaning_outcome(&self, step: Option<Result<CleaningStep, storage::Error>>) -> CleaningStep {
-        let is_full = matches!(&step, Some(Err(error)) if error.is_resource_exhausted());
-        let failed = if is_full { CleaningStep::OutOfSpace } else { CleaningStep::Failed };
+        let failed = match &step {
+            Some(Err(error)) if error.is_resource_exhausted() => CleaningStep::OutOfSpace,
+            Some(Err(storage::Error::Corrupt { .. })) => CleaningStep::Damaged,
+            _ => CleaningStep::Failed,
+        };
         step.and_then(|step| self.ok_or_report(step)).unwrap_or(failed)
     }
 }

@@ -35,16 +35,18 @@ impl Partition {
             high_watermark: state.replica.high_watermark(),
             leader_high_watermark,
             leader_high_watermark_epoch,
-            epochs: if include_epochs { latest_epochs(&state.log) } else { Vec::new() },
+            epochs: if include_epochs { latest_epochs(&state.log, EPOCHS_MAX) } else { Vec::new() },
             followers: followers.collect(),
+            cleaned_end: state.log.cleaned_end(),
+            size_bytes: i64::try_from(state.log.size_in_bytes()).unwrap_or(i64::MAX),
         })
     }
 }
 
 /// The latest epochs that have records, oldest first.
-fn latest_epochs(log: &Log) -> Vec<EpochStart> {
+pub(super) fn latest_epochs(log: &Log, count_max: usize) -> Vec<EpochStart> {
     let (mut epochs, mut end) = (Vec::new(), log.log_end_offset());
-    while epochs.len() < EPOCHS_MAX
+    while epochs.len() < count_max
         && let Some(epoch) = log.epoch_for_offset(end.plus(-1))
     {
         // An epoch starts where the previous one ends.

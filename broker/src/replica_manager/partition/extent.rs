@@ -1,16 +1,33 @@
-//! The end of a replica's log, for the log reports after a disaster recovery.
+//! The end of a replica's log, for the log reports that elections and a disaster recovery compare.
 
-use protocol::{LeaderEpoch, Offset};
+use protocol::{LeaderEpoch, Offset, api::describe_replicas::EpochStart};
 use storage::{Log, LogExtent};
 
-use super::Partition;
+use super::{Partition, description::latest_epochs};
+
+/// The most leader epochs in a report. Logs diverge only within their last few.
+const REPORTED_EPOCHS_MAX: usize = 8;
+
+/// The end of a replica's log.
+#[derive(Debug)]
+pub(crate) struct LogEnd {
+    pub(crate) extent: LogExtent,
+    /// The latest epochs that have records, oldest first.
+    pub(crate) epochs: Vec<EpochStart>,
+    /// The highest offset that is known to be committed.
+    pub(crate) committed_end: Offset,
+}
 
 impl Partition {
     /// `None` if the log is offline, or is being truncated.
-    pub(crate) fn extent(&self) -> Option<LogExtent> {
+    pub(crate) fn log_end(&self) -> Option<LogEnd> {
         let state = self.state();
         let is_readable = state.is_in_use() && !state.is_offline() && !state.log.is_truncating();
-        is_readable.then(|| log_extent(&state.log, state.replica.high_watermark()))
+        is_readable.then(|| LogEnd {
+            extent: log_extent(&state.log, state.replica.high_watermark()),
+            epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),
+            committed_end: state.replica.high_watermark().max(state.damage.committed_end),
+        })
     }
 }
 

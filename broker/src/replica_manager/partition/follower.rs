@@ -10,11 +10,11 @@ use protocol::{
 };
 use replica::{FetchPosition, Truncation};
 use tokio::time::Instant;
-use tracing::error;
+use tracing::{error, warn};
 
 use super::{
     ChangedPartitions, FetchedBatches, Partition, PartitionState,
-    fetched_batches::first_base_offset, log_offsets,
+    fetched_batches::first_base_offset, log_offsets, truncation::Cause,
 };
 use crate::replica_manager::log_dirs::DiskSpaceState;
 
@@ -32,7 +32,7 @@ pub(crate) struct FollowerFetch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FetchBlocked {
     /// The replica waits for the device: for a sync of records that the fetch would acknowledge, or
-    /// for a truncation, during which its role may be out of date.
+    /// for a truncation, during which its role may be out of date, or for a file system that hangs.
     WaitingForDisk,
     /// The replica does not follow that leader, or is offline.
     NotFollowing,
@@ -61,7 +61,13 @@ impl Partition {
             state.take_offline();
         }
         state.fetchers.register(changed);
-        if state.log.is_truncating() && !state.is_offline() {
+        // The controller has taken a replica on a hung file system out of the ISR. A fetch would rejoin it.
+        let local = state.observer.replica_id.broker;
+        let is_hung = || {
+            state.assignment.as_ref().is_some_and(|it| !it.isr.contains(&local))
+                && self.log_dir.is_hung()
+        };
+        if (state.log.is_truncating() || is_hung()) && !state.is_offline() {
             return Err(FetchBlocked::WaitingForDisk);
         }
         let position = state.replica.fetch_position().filter(|position| position.leader == leader);
@@ -96,7 +102,12 @@ impl Partition {
                 let (log, own_end) = (log_offsets(&state.log), state.log.epoch_end_offset(epoch));
                 Truncation::for_diverging_epoch(log, (epoch, end_offset), own_end, leader_start)
             };
-            return self.truncate(*requested, now, decide).await;
+            return self.truncate(*requested, Cause::Divergence, now, decide).await;
+        }
+        if data.tombstones_removed_before > requested.offset
+            && let ControlFlow::Break(outcome) = self.check_tombstones(requested, &data, now).await
+        {
+            return outcome;
         }
         let mut records = data.records.take().unwrap_or_default();
         // On a full disk, drop the records but keep fetching: the leader's high watermark and log
@@ -128,7 +139,9 @@ impl Partition {
             let decide = move |state: &PartitionState| {
                 Truncation::for_overlapping_batch(log_offsets(&state.log), first, leader_start)
             };
-            if self.truncate(*requested, now, decide).await == FetchOutcome::Failed {
+            if self.truncate(*requested, Cause::OutOfRange, now, decide).await
+                == FetchOutcome::Failed
+            {
                 return FetchOutcome::Failed;
             }
             position.truncations += 1;
@@ -145,7 +158,40 @@ impl Partition {
             self.handle_storage_error(&mut state, &error);
             return FetchOutcome::Failed;
         }
+        self.check_lost_tail(&mut state);
         if has_space { FetchOutcome::Processed } else { FetchOutcome::Failed }
+    }
+
+    /// Discards the log if the leader has removed a tombstone or a marker that this replica has not
+    /// fetched. The records that it deletes would stay forever, and spread if this replica led. A log
+    /// that was copied after the removal lacks those records too.
+    async fn check_tombstones(
+        self: &Arc<Self>,
+        requested: &FetchPosition,
+        data: &PartitionData,
+        now: Timestamp,
+    ) -> ControlFlow<FetchOutcome> {
+        {
+            let mut state = self.state();
+            let removed_before = data.tombstones_removed_before;
+            if !state.is_fetch_current(requested) {
+                return ControlFlow::Break(FetchOutcome::Processed);
+            }
+            if state.log.size_in_bytes() == 0
+                || state.log.tombstones_removed_before() >= removed_before
+            {
+                state.log.inherit_tombstones_removed_before(removed_before);
+                return ControlFlow::Continue(());
+            }
+            // A damaged leader may need this log for its repair.
+            if state.damage.damaged_replicas.contains(&requested.leader) || state.is_electable() {
+                return ControlFlow::Break(FetchOutcome::Failed);
+            }
+        }
+        warn!(partition = %self.name, "the log has missed tombstones that the leader has removed; fetching it anew");
+        let start = data.log_start_offset;
+        let decide = move |_: &PartitionState| Some(Truncation::FullyAndStartAt(start));
+        ControlFlow::Break(self.truncate(*requested, Cause::MissedTombstones, now, decide).await)
     }
 
     /// Appends fetched batches, rolling the log where needed, and moves the position past them. Breaks
@@ -191,7 +237,7 @@ impl Partition {
         if !state.log.can_append(headers, now) {
             return ControlFlow::Continue(false);
         }
-        self.log_dir.consume_space(bytes.len());
+        let _watched = self.log_dir.begin_append(bytes.len());
         if let Err(error) = state.append_as_follower(bytes, headers, now) {
             self.handle_storage_error(&mut state, &error);
             return ControlFlow::Break(FetchOutcome::Failed);
@@ -215,7 +261,7 @@ impl Partition {
         if leader_log_start_offset < Offset(0) {
             return FetchOutcome::Failed;
         }
-        self.truncate(requested, now, move |state| {
+        self.truncate(requested, Cause::OutOfRange, now, move |state| {
             Truncation::for_out_of_range(state.replica.log(), leader_log_start_offset)
         })
         .await

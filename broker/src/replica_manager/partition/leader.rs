@@ -78,7 +78,8 @@ impl Partition {
     /// have caught up before this broker learned that it was unfenced.
     pub(crate) fn brokers_changed(&self, active: &Arc<ActiveBrokers>) -> bool {
         let mut state = self.state();
-        let advance = state.replica.update_active_brokers(Arc::clone(active));
+        let eligible = state.eligible(active);
+        let advance = state.replica.update_active_brokers(eligible);
         state.on_external_advance(advance);
         state.replica.any_follower_needs_expand_isr()
     }
@@ -113,7 +114,12 @@ impl Partition {
             state.assignment = before;
             return;
         }
+        self.check_lost_tail(state);
         let Assignment { leader, leader_epoch, partition_epoch, isr, .. } = assignment;
+        if *leader >= BrokerId(0) {
+            // From here on, this leader's log defines the committed records.
+            state.damage.committed_end = protocol::Offset(0);
+        }
         if let (Some(before), Ok(_)) = (&before, state.replica.leader()) {
             self.count_isr_change(&before.isr, isr);
         }

@@ -62,7 +62,7 @@ impl Partition {
         None
     }
 
-    async fn sync_after_maintenance(self: Arc<Self>) {
+    pub(super) async fn sync_after_maintenance(self: Arc<Self>) {
         let maintenance = Arc::clone(&self.maintenance_lock).lock_owned().await;
         self.is_sync_waiting.store(false, Ordering::Release);
         if let Some(sync) = self.begin_sync(maintenance)
@@ -94,20 +94,21 @@ impl Partition {
     pub(crate) async fn close(self: &Arc<Self>) -> bool {
         let closed = self.run_to_completion(async |partition: Arc<Self>| {
             let _exclusive = partition.lock_exclusive().await;
-            let (mut log, producers) = {
+            let (mut log, producers, is_loss_known) = {
                 let mut state = partition.state();
                 if !state.is_writable() {
                     return None;
                 }
                 let producers: Vec<_> = state.replica.producers().entries().collect();
                 state.retire(ErrorCode::NotLeaderOrFollower);
-                (state.log.working_copy(), producers)
+                (state.log.working_copy(), producers, !state.damage.is_unreported())
             };
             let closed = partition.on_pool(move || log.close(&producers)).await?;
             let log_error = |error: &storage::Error| {
                 error!(partition = %partition.name, error = %error, "failed to close the log");
             };
-            closed.inspect_err(log_error).ok()
+            // Otherwise only an unclean shutdown tells the controller that records are missing.
+            closed.inspect_err(log_error).ok().filter(|()| is_loss_known)
         });
         closed.await.is_some()
     }

@@ -103,6 +103,9 @@ pub(crate) struct LogReadInfo {
     pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
     /// Whether the follower may now join the ISR.
     pub(crate) may_join_isr: bool,
+    /// For a follower: the log's [`storage::Log::tombstones_removed_before`], if it is above the fetch
+    /// offset.
+    pub(crate) tombstones_removed_before: Option<Offset>,
     pub(crate) records: Option<LocatedRecords>,
 }
 
@@ -166,6 +169,8 @@ impl Partition {
             readable_end: bounds.up_to,
             diverging: None,
             may_join_isr: false,
+            tombstones_removed_before: Some(state.log.tombstones_removed_before())
+                .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
             records: None,
         };
         // Only the leader can report a divergence: a follower does not know the epochs without records.

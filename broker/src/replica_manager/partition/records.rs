@@ -4,7 +4,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug};
+use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::Batches};
 use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
 use super::{FetchIsolation, Partition, PartitionState, ReadSpec, StoredBatches};
@@ -76,13 +76,16 @@ impl Partition {
         }
         let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
         let mut slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
-        if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min {
+        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
+        let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
+        // Without a verified index, the batches' headers show whether the read needs one.
+        if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min
+            && aborted.as_ref().is_none_or(AbortedLookup::is_verified)
+        {
             let high_watermark = state.replica.high_watermark();
             let conditions = ZeroCopy { bytes_min, high_watermark, is_for_follower };
             state.log.allow_zero_copy(&mut slice, conditions);
         }
-        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
-        let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
         Ok(LocatedRecords::InLog(SliceRead { slice, aborted, is_for_follower }))
     }
 
@@ -116,7 +119,21 @@ impl Partition {
             }
         };
         let from = slice.offsets().start;
-        let batches = StoredBatches::from(self.fetch_slice(slice, is_for_follower).await?);
+        let fetched = self.fetch_slice(slice, is_for_follower).await?;
+        let aborted = match (aborted, &fetched) {
+            (Some(lookup), Fetched::Bytes(bytes)) if !lookup.is_verified() => {
+                let mut batches = Batches::new(bytes).map_while(Result::ok);
+                if batches.any(|(header, _)| header.attributes.is_transactional()) {
+                    // The consumer fetches again, and gets the batches once the index is verified.
+                    self.state().log.verify_for(&lookup);
+                    self.log_dir.signals().request_work(self.key());
+                    return Ok(Records::default());
+                }
+                None
+            }
+            (aborted, _) => aborted,
+        };
+        let batches = StoredBatches::from(fetched);
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
         let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
         let offsets = from..next_offset;
@@ -150,9 +167,11 @@ impl Partition {
                 };
                 let fetching = blocking::spawn(move || {
                     let _permit = permit;
-                    slice.fetch()
+                    (slice.fetch(), slice.compare_indexes())
                 });
-                fetching.await.expect("reading a slice does not panic")
+                let (fetched, compared) = fetching.await.expect("reading a slice does not panic");
+                self.ok_or_report(compared);
+                fetched
             }
         };
         fetched.map_err(|error| self.handle_read_error(&error, from))

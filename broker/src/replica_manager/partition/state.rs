@@ -34,6 +34,7 @@ pub(crate) struct PartitionState {
     pub(super) electable: Vec<BrokerId>,
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
+    pub(super) damage: super::damage::DamageState,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -96,6 +97,7 @@ impl PartitionState {
             assignment: None,
             electable: Vec::new(),
             deferred_assignment: None,
+            damage: super::damage::DamageState::default(),
             queued: QueuedAppends::default(),
             observer,
             acks: AckQueue::default(),
@@ -245,6 +247,13 @@ impl PartitionState {
         self.emit_high_watermark();
         self.observed_last_stable_offset = self.replica.last_stable_offset();
         self.mark_changed();
+    }
+
+    /// Replaces the producer state, after the repair of a hole that its replay had crossed.
+    pub(super) fn producers_replayed(&mut self, states: ProducerStates) {
+        let advance = self.replica.producers_replayed(states);
+        self.mark_changed();
+        self.complete_delayed_requests(advance);
     }
 
     /// Advances the log start offset to a committed offset. Followers learn it from their next

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use protocol::{LeaderEpoch, Timestamp, bug, sometimes};
+use protocol::{LeaderEpoch, Offset, Timestamp, bug, sometimes};
 use replica::{FetchPosition, ProducerStates, Truncation};
 use storage::Log;
 use tracing::{info, warn};
@@ -13,21 +13,45 @@ use tracing::{info, warn};
 use super::{FetchOutcome, Partition, PartitionState};
 use crate::replica_manager::log_dirs::ProducerStateReplay;
 
+/// The reason for a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The leader has other records, or none, at these offsets.
+    Divergence,
+    /// The leader's log starts elsewhere.
+    OutOfRange,
+    /// The log is fetched anew. The leader has all its records that still count.
+    MissedTombstones,
+}
+
 /// A truncation that failed.
 #[derive(Debug)]
 struct TruncationFailure {
     error: storage::Error,
-    /// Whether the disk was full and the log is unchanged, so that it can be retried.
+    /// Whether the log is unchanged, so that it can be retried.
     is_retriable: bool,
 }
 
 /// Truncates the log and rebuilds the producer state from the rest. Blocks.
 fn truncate_log(
     truncation: Truncation,
+    set_aside_from: Option<Offset>,
     log: &mut Log,
     leader_epoch: LeaderEpoch,
     now: Timestamp,
 ) -> Result<ProducerStates, TruncationFailure> {
+    if let Some(offset) = set_aside_from {
+        let path = log
+            .set_aside(offset)
+            .map_err(|error| TruncationFailure { error, is_retriable: true })?;
+        warn!(
+            partition = %log.topic_partition(),
+            from = %offset,
+            to = %log.log_end_offset(),
+            path = %path.display(),
+            "set aside the records that the leader was elected without"
+        );
+    }
     let truncated = match truncation {
         Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
         Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
@@ -47,12 +71,13 @@ impl Partition {
     pub(super) async fn truncate(
         self: &Arc<Self>,
         position: FetchPosition,
+        cause: Cause,
         now: Timestamp,
         decide: impl FnOnce(&PartitionState) -> Option<Truncation> + Send + 'static,
     ) -> FetchOutcome {
         let outcome = self.run_to_completion(async move |partition: Arc<Self>| {
             let _exclusive = partition.lock_exclusive().await;
-            let (requested, truncation, mut log) = {
+            let (requested, truncation, set_aside_from, mut log) = {
                 let mut state = partition.state();
                 if !state.is_fetch_current(&position) {
                     return Some(FetchOutcome::Processed);
@@ -72,15 +97,42 @@ impl Partition {
                     ),
                     false => requested,
                 };
-                (requested, truncation, state.begin_truncation(truncation))
+                let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = requested;
+                // A truncation within a hole removes all of it, and so perhaps committed records.
+                if state.is_electable()
+                    && state
+                        .log
+                        .holes()
+                        .any(|hole| hole.offsets.start < offset && offset <= hole.offsets.end)
+                {
+                    return Some(FetchOutcome::Failed);
+                }
+                let is_set_aside = cause == Cause::Divergence
+                    && offset < state.log.log_end_offset()
+                    && state.log.last_epoch().is_some_and(|epoch| epoch < state.damage.lossy_epoch);
+                (
+                    requested,
+                    truncation,
+                    is_set_aside.then_some(offset),
+                    state.begin_truncation(truncation),
+                )
             };
             sometimes!("a follower starts to truncate");
-            let job = move || (truncate_log(truncation, &mut log, position.leader_epoch, now), log);
+            let job = move || {
+                (
+                    truncate_log(truncation, set_aside_from, &mut log, position.leader_epoch, now),
+                    log,
+                )
+            };
             let (result, log) = partition.on_pool(job).await?;
             let (outcome, old_log) = {
                 let mut state = partition.state();
                 let old_log = state.log.finish_truncation(log);
-                let outcome = partition.finish_truncation(&mut state, requested, result);
+                let outcome = partition.finish_truncation(&mut state, requested, cause, result);
+                if old_log.needs_repair() || state.log.needs_repair() {
+                    partition.holes_changed(&mut state);
+                    partition.log_dir.signals().request_work(partition.key());
+                }
                 if let Some(assignment) = state.deferred_assignment.take() {
                     partition.apply_assignment(&mut state, &assignment);
                 }
@@ -97,6 +149,7 @@ impl Partition {
         &self,
         state: &mut PartitionState,
         requested: Truncation,
+        cause: Cause,
         result: Result<ProducerStates, TruncationFailure>,
     ) -> FetchOutcome {
         let (before, high_watermark) = (state.replica.log(), state.replica.high_watermark());
@@ -122,7 +175,8 @@ impl Partition {
             "truncated"
         );
         let is_recovering = state.assignment.as_ref().is_some_and(|current| current.is_recovering);
-        if let Some(offset) = requested.first_lost_offset(before, high_watermark, is_recovering) {
+        let lost = requested.first_lost_offset(before, high_watermark, is_recovering);
+        if let Some(offset) = lost.filter(|_| cause != Cause::MissedTombstones) {
             warn!(
                 name: crate::runtime::log_levels::DATA_LOSS,
                 partition = %self.name,
@@ -142,6 +196,8 @@ impl Partition {
         let Some(position) = state.replica.fetch_position() else { return };
         let partition = Arc::clone(self);
         let decide = move |_: &PartitionState| Some(Truncation::To(position.high_watermark));
-        tokio::spawn(async move { partition.truncate(position, Timestamp(0), decide).await });
+        tokio::spawn(async move {
+            partition.truncate(position, Cause::Divergence, Timestamp(0), decide).await
+        });
     }
 }

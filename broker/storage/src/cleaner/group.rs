@@ -48,6 +48,7 @@ pub struct CleanedSegment {
     pub(crate) truncation_watch: TruncationWatch,
     /// The log's new first dirty offset. Set only on the last segment of a round.
     pub(crate) clean_end: Option<Offset>,
+    pub(crate) tombstones_removed_before: Offset,
     /// Kept open so that their blocks are freed when this value is dropped, which can be slow and
     /// needs no lock.
     pub(crate) originals: Vec<SourceSegment>,
@@ -175,7 +176,11 @@ impl Group {
     }
 
     /// Completes and syncs the cleaned segment's files.
-    pub(super) fn finish(mut self, clean_end: Option<Offset>) -> Result<CleanedSegment, Error> {
+    pub(super) fn finish(
+        mut self,
+        clean_end: Option<Offset>,
+        round: &Round,
+    ) -> Result<CleanedSegment, Error> {
         self.cleaned.finish_indexes()?;
         self.keep_modification_time()?;
         self.cleaned.log.sync()?;
@@ -188,6 +193,7 @@ impl Group {
             txn_index: self.cleaned.txn_index.written(),
             truncation_watch: self.truncation_watch,
             clean_end,
+            tombstones_removed_before: round.tombstones_removed_before,
             originals: self.read,
         })
     }

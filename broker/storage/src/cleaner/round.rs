@@ -34,6 +34,8 @@ pub(super) struct Round {
     /// The producers whose next marker must stay, at the position of the rewrite.
     with_remains: BTreeSet<ProducerId>,
     epochs: LeaderEpochCache,
+    /// The offset after the last tombstone or marker that the round has removed.
+    pub(super) tombstones_removed_before: Offset,
 }
 
 impl Round {
@@ -52,6 +54,7 @@ impl Round {
             producers: producers.iter().map(|p| (p.producer_id, *p)).collect(),
             with_remains: BTreeSet::new(),
             epochs: log.epochs.clone(),
+            tombstones_removed_before: Offset(0),
         }
     }
 
@@ -132,6 +135,13 @@ impl Round {
         } else {
             self.compact_records(batch, is_needed)?
         };
+        let count =
+            |batch: &Bytes| BatchHeader::parse(batch).map_or(0, |header| header.record_count);
+        if self.drops_tombstones(header)
+            && compacted.as_ref().map_or(0, count) < header.record_count
+        {
+            self.tombstones_removed_before = header.next_offset();
+        }
         // An empty batch counts too: on a follower that fetches it, it opens the transaction.
         if compacted.is_some() && header.attributes.is_transactional() && !is_marker(header) {
             self.with_remains.insert(header.producer_id);

@@ -210,6 +210,7 @@ fn merges_small_segments_into_kafka_layout() {
             "00000000000000000008.log",
             "00000000000000000008.snapshot",
             "00000000000000000008.timeindex",
+            "partition.checksums",
         ]
     );
     fixture.log.log_dir().checkpoint().unwrap();

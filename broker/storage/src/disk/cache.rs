@@ -65,7 +65,10 @@ impl CachedDisk {
     }
 
     /// Runs a call that needs a descriptor. On `EMFILE`, closes a cached descriptor and retries.
-    fn with_descriptor<T>(&self, call: impl Fn(&dyn Disk) -> io::Result<T>) -> io::Result<T> {
+    fn with_descriptor<T>(
+        &self,
+        mut call: impl FnMut(&dyn Disk) -> io::Result<T>,
+    ) -> io::Result<T> {
         loop {
             match call(&*self.disk) {
                 Err(error) if lacks_descriptors(&error) && self.evict_above(0) => {}
@@ -141,6 +144,10 @@ impl Disk for CachedDisk {
 
     fn open_existing(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.open_with(path, true, |disk| disk.open_existing(path))
+    }
+
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.with_descriptor(|disk| disk.read_uncached(path, buffer, position))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -58,6 +58,10 @@ impl Disk for Observed<dyn Disk> {
         Ok(self.wrap(self.inner.open_existing(path)?))
     }
 
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.inner.read_uncached(path, buffer, position)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.inner.rename(from, to)
     }

@@ -51,6 +51,30 @@ impl Disk for OsDisk {
         Ok(Arc::new(OsFile(fs::OpenOptions::new().read(true).write(true).open(path)?)))
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        match read_direct(path, buffer, position) {
+            // The file system has no direct I/O. A scan of a whole file must not displace other pages.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                let file = OsFile(fs::File::open(path)?);
+                let was_cached = file.is_cached(&(position..position + buffer.len() as u64));
+                let read = file.read_at(buffer, position)?;
+                if let Some(len) =
+                    std::num::NonZero::new(read as u64).filter(|_| was_cached == Some(false))
+                {
+                    rustix::fs::fadvise(
+                        &file.0,
+                        position,
+                        Some(len),
+                        rustix::fs::Advice::DontNeed,
+                    )?;
+                }
+                Ok(read)
+            }
+            result => result,
+        }
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::rename(from, to)
     }
@@ -122,6 +146,31 @@ impl Disk for OsDisk {
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
         Ok(Space { total: bytes(stat.f_blocks), free: bytes(stat.f_bavail) })
     }
+}
+
+/// Reads with `O_DIRECT`, which needs the position, the length and the memory to be aligned.
+#[cfg(target_os = "linux")]
+fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    use std::os::unix::fs::OpenOptionsExt as _;
+
+    const ALIGNMENT: usize = 4096;
+    let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(path)?;
+    let skipped = usize::try_from(position % ALIGNMENT as u64).expect("less than the alignment");
+    let mut aligned =
+        memmap2::MmapMut::map_anon((skipped + buffer.len()).next_multiple_of(ALIGNMENT))?;
+    let (start, mut read) = (position - skipped as u64, 0);
+    // A read that ends off the alignment has reached the end of the file.
+    while read < aligned.len() && read % ALIGNMENT == 0 {
+        match file.read_at(&mut aligned[read..], start + read as u64) {
+            Ok(0) => break,
+            Ok(count) => read += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let len = read.saturating_sub(skipped).min(buffer.len());
+    buffer[..len].copy_from_slice(&aligned[skipped..skipped + len]);
+    Ok(len)
 }
 
 #[derive(Debug)]

@@ -1,71 +1,9 @@
 //! The log's side of compaction: selecting the cleanable segments, and swapping in a cleaned one.
 
-use std::{path::PathBuf, sync::Arc};
-
 use protocol::{Offset, Timestamp, bug};
 
-use super::{AgeLookup, Log, swap};
-use crate::{
-    CleanedSegment, DeletedFiles, Error, LogDir, LogToClean,
-    cleaner::SourceSegment,
-    segment::{SNAPSHOT, Segment, file_name},
-    txn_index::{self, Summary},
-};
-
-/// The replacement of segments by a cleaned one. Appends, rolls and reads continue meanwhile; no
-/// sync, deletion, truncation or other swap of the log may overlap with it.
-#[derive(Debug)]
-#[must_use = "nothing is replaced before this is run and passed to `Log::finish_swap`"]
-pub struct SwapJob {
-    dir: Arc<LogDir>,
-    path: PathBuf,
-    base_offset: Offset,
-    size: u64,
-    txn_index: Option<Summary>,
-    clean_end: Option<Offset>,
-    originals: Vec<Segment>,
-    /// The offsets of the producer snapshots inside the cleaned segment's range.
-    snapshots: Vec<Offset>,
-    is_swapped: bool,
-    removed_snapshots: usize,
-    files: DeletedFiles,
-}
-
-impl SwapJob {
-    /// Replaces the original segments' files with the cleaned ones, durably. Blocks; needs no lock.
-    ///
-    /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`]. A swap that fails halfway takes the log directory
-    /// offline: recovery finishes it.
-    pub fn run(&mut self) -> Result<(), Error> {
-        let (dir, path) = (&self.dir, &self.path);
-        dir.before_write()?;
-        // Readers use the originals until `finish_swap`, so open their files before renaming them.
-        for original in &self.originals {
-            original.open_files()?;
-            self.files.track_readers(original);
-        }
-        let originals: Vec<Offset> = self.originals.iter().map(|s| s.base_offset).collect();
-        swap::begin(dir, path, self.base_offset)
-            .and_then(|()| swap::finish(dir, path, self.base_offset, &originals, &mut self.files))
-            .inspect_err(|error| dir.fail(path, error))?;
-        self.is_swapped = true;
-        if self.txn_index.is_none() {
-            // An empty file may have replaced the first original's.
-            dir.remove_if_exists(&path.join(file_name(self.base_offset, txn_index::EXTENSION)))?;
-        }
-        for offset in &self.snapshots {
-            dir.remove_if_exists(&path.join(file_name(*offset, SNAPSHOT)))?;
-            self.removed_snapshots += 1;
-        }
-        Ok(())
-    }
-
-    /// Closes the originals, and returns their renamed files. Call it outside the lock.
-    pub fn into_deleted_files(self) -> DeletedFiles {
-        self.files
-    }
-}
+use super::{AgeLookup, Log, SwapJob, swap_job::Part};
+use crate::{CleanedSegment, Error, LogToClean, cleaner::SourceSegment, segment::Segment};
 
 /// The closed segments of a compacted log, in bytes. The active segment is never cleaned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,7 +32,8 @@ impl Log {
         backlog
     }
 
-    /// Selects the cleanable segments; `None` if none is dirty, or the log is not compacted.
+    /// Selects the cleanable segments; `None` if none is dirty, the log is not compacted or has holes,
+    /// or a transaction index is not verified.
     ///
     /// Records from `last_stable_offset` on are excluded and supersede nothing, because they may
     /// still be truncated or aborted. The active segment and dirty segments younger than
@@ -107,7 +46,7 @@ impl Log {
         now: Timestamp,
         last_stable_offset: Offset,
     ) -> Result<Option<LogToClean>, Error> {
-        if !self.config.compact {
+        if !self.config.compact || self.needs_repair() {
             return Ok(None);
         }
         let first_dirty_offset = self.first_dirty_offset();
@@ -143,14 +82,15 @@ impl Log {
         let Some(end_offset) = end_offset.filter(|end| *end > first_dirty_offset) else {
             return Ok(None);
         };
-        Ok(Some(LogToClean {
+        let aborted = self.locate_aborted(&(self.first_base_offset()..end_offset));
+        Ok(aborted.is_verified().then(|| LogToClean {
             dir: self.dir.clone(),
             path: self.path.clone(),
             config: self.config.clone(),
             now,
             first_dirty_offset,
             segments: segments.into(),
-            aborted: self.locate_aborted(&(self.first_base_offset()..end_offset)),
+            aborted,
             epochs: self.epochs.clone(),
             truncation_watch: self.watch_truncations(),
             keeps_tombstones: false,
@@ -169,6 +109,30 @@ impl Log {
         let dirty = closed
             .filter(|segment| self.segment_end_offset(segment.base_offset) > first_dirty_offset);
         AgeLookup::for_segments(&self.dir, dirty)
+    }
+
+    /// The end of the part of the log that compaction has changed; 0 if there is none. Replicas may
+    /// differ below it.
+    #[must_use]
+    pub fn cleaned_end(&self) -> Offset {
+        let checkpointed = self.dir.cleaner_offset(&self.topic_partition);
+        let cleaned = checkpointed.filter(|offset| *offset <= self.log_end_offset);
+        cleaned.unwrap_or_default().max(self.tombstones_removed_before)
+    }
+
+    /// The offset after the last tombstone or transaction marker that compaction has removed, in this
+    /// log or in the one that it was copied from. A replica whose log ends below it may have missed one.
+    #[must_use]
+    pub fn tombstones_removed_before(&self) -> Offset {
+        self.tombstones_removed_before
+    }
+
+    /// Takes over that offset from the replica whose records this log copies.
+    pub fn inherit_tombstones_removed_before(&mut self, offset: Offset) {
+        if offset > self.tombstones_removed_before {
+            self.tombstones_removed_before = offset;
+            self.checksum_changes.changed += 1;
+        }
     }
 
     /// The start of the dirty section. A cleaner checkpoint outside the log's range is ignored.
@@ -197,53 +161,21 @@ impl Log {
 
     /// Starts to replace the originals of a cleaned segment. Existing slices of them stay readable.
     /// `None` if the log was truncated meanwhile, the originals were deleted, cleaned or moved, or the log
-    /// is no longer compacted.
+    /// is damaged or no longer compacted.
     #[must_use]
     pub fn begin_swap(&self, cleaned: &CleanedSegment) -> Option<SwapJob> {
         if cleaned.truncation_watch.was_truncated()
             || !self.config.compact
+            || self.needs_repair()
             || !self.has_originals(cleaned)
         {
             return None;
         }
-        let CleanedSegment { base_offset, end_offset, size, txn_index, clean_end, .. } = *cleaned;
-        let originals = self.segments.range(base_offset..end_offset);
-        Some(SwapJob {
-            dir: Arc::clone(&self.dir),
-            path: self.path.clone(),
-            base_offset,
-            size,
-            txn_index,
-            clean_end,
-            originals: originals.map(|(_, segment)| segment.clone()).collect(),
-            snapshots: self.snapshots_where(|_, at| base_offset < at && at < end_offset),
-            is_swapped: false,
-            removed_snapshots: 0,
-            files: DeletedFiles::new(&self.dir),
-        })
-    }
-
-    /// Applies the completed part of a job, whether or not it failed.
-    pub fn finish_swap(&mut self, job: &SwapJob) {
-        if !job.is_swapped {
-            return;
-        }
-        let mut created = Timestamp::default();
-        for original in &job.originals {
-            self.segments.remove(&original.base_offset);
-            created = original.created;
-        }
-        let mut segment =
-            Segment::closed(&self.dir, &self.path, job.base_offset, job.size, created);
-        segment.txn_index.adopt(job.txn_index);
-        self.segments.insert(job.base_offset, segment);
-        for offset in &job.snapshots[..job.removed_snapshots] {
-            self.forget_snapshot(*offset);
-        }
-        self.dir_changes.changed += 1;
-        if let Some(clean_end) = job.clean_end {
-            self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
-        }
+        let CleanedSegment { base_offset, end_offset, size, clean_end, .. } = *cleaned;
+        let part = Part { base_offset, size, txn_index: cleaned.txn_index.clone() };
+        let swap =
+            self.swap_job(vec![part], base_offset..end_offset, cleaned.tombstones_removed_before);
+        Some(SwapJob { clean_end, ..swap })
     }
 
     /// Whether the log still has the segments that `cleaned` was built from. Another cleaner may

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use protocol::{Offset, TopicId, TopicPartition, bug};
 
-use super::{DirChanges, Log};
+use super::{Changes, Log};
 use crate::{
     Error, LogDir, MoveDir, MoveRole,
     disk::Mode,
@@ -226,6 +226,7 @@ impl LogCopy {
             self.copy_file(&source, &file_name(*offset, SNAPSHOT))?;
         }
         self.copy_file(&source, leader_epoch_cache::FILE_NAME)?;
+        self.copy_file(&source, crate::checksums::FILE_NAME)?;
         self.future.log_dir().sync_dir(&self.future.path())
     }
 
@@ -267,7 +268,7 @@ impl LogCopy {
         let to = copied.unsynced.get_or_insert_with(|| {
             SegmentFile::writable(self.future.log_dir(), self.future.path().join(&name))
         });
-        copy_range(&from, to, copied.size, copied.size + bytes)?;
+        copy_range(&from, to, copied.size..copied.size + bytes, copied.size)?;
         copied.size += bytes;
         self.unsynced_bytes += bytes;
         Ok(bytes)
@@ -305,7 +306,7 @@ impl LogCopy {
         let len = from.len()?;
         // An earlier attempt may have left a longer file.
         to.truncate(0)?;
-        copy_range(&from, &to, 0, len)?;
+        copy_range(&from, &to, 0..len, 0)?;
         sync(&to).map(|()| len)
     }
 }
@@ -314,11 +315,12 @@ fn sync(file: &SegmentFile) -> Result<(), Error> {
     if bug!(SwitchBeforeCopyIsSynced) { Ok(()) } else { file.sync() }
 }
 
+/// Appends a range of `from` to `to`, whose length is `to_len`.
 pub(super) fn copy_range(
     from: &SegmentFile,
     to: &SegmentFile,
-    start: u64,
-    end: u64,
+    std::ops::Range { start, end }: std::ops::Range<u64>,
+    to_len: u64,
 ) -> Result<(), Error> {
     let (mut buffer, mut position) = (Vec::new(), start);
     while position < end {
@@ -327,7 +329,7 @@ pub(super) fn copy_range(
         if from.read(ReadMode::Blocking, &mut buffer, position)? != Some(buffer.len()) {
             return Err(corrupt(from, position, &"the file is shorter than its segment"));
         }
-        to.append(&buffer, position)?;
+        to.append(&buffer, to_len + position - start)?;
         position += len;
     }
     Ok(())
@@ -374,6 +376,8 @@ impl Log {
         // These change under the partition lock alone, and may have since `begin_switch`.
         moved.config = self.config.clone();
         moved.epochs = self.epochs.clone();
+        moved.damage = self.damage.clone();
+        moved.tombstones_removed_before = self.tombstones_removed_before;
         moved.log_start_offset = self.log_start_offset;
         moved.dir.set_log_start_offset(&self.topic_partition, self.log_start_offset);
         self.dir.forget_log(&self.topic_partition);
@@ -396,7 +400,8 @@ impl Log {
             }
         }
         log.snapshots_unsynced.clear();
-        log.dir_changes = DirChanges::default();
+        log.dir_changes = Changes::default();
+        log.checksum_changes.changed += 1;
         Ok(log)
     }
 }

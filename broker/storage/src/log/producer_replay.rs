@@ -12,58 +12,98 @@ use protocol::{Offset, ProducerStateEntry, bug, sometimes};
 
 use super::Log;
 use crate::{
-    AbortedTxn, Error, Replay,
+    AbortedTxn, Error, Hole, Replay,
+    checksums::{self, Checksums},
     disk::read_file,
-    producer_snapshot, read_marker,
-    replay::is_marker,
+    producer_snapshot,
+    replay::{is_marker, replay_batch},
     scan::Step,
-    segment::{Segment, corrupt},
+    walk::{Found, Walk},
 };
+
+/// The transaction indexes to rebuild.
+#[derive(Debug, Default)]
+pub(super) struct Reindex {
+    /// Their segments' base offsets.
+    segments: BTreeSet<Offset>,
+    /// The offset from which the markers must be replayed.
+    from: Option<Offset>,
+}
+
+impl Reindex {
+    /// Segments are added in ascending order.
+    fn add(&mut self, base_offset: Offset, from: Offset) {
+        self.segments.insert(base_offset);
+        self.from.get_or_insert(from);
+    }
+}
 
 impl Log {
     /// Replays the producer state: a snapshot, then the later batches. Blocks. Opening a log does
-    /// this; call it again after a truncation.
+    /// this; call it again after a truncation, and after the repair of a hole that it has crossed.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] for a damaged marker, [`Error::Io`], [`Error::LogDirOffline`].
+    /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn replay_producers(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
-        self.replay_and_reindex(replay, None)
+        self.replay_and_reindex(replay, &Reindex::default())
     }
 
-    /// Loads the transaction indexes of the segments at `with_file`. Returns the offset from which
-    /// they must be rebuilt, if a file is malformed or a `recovery_point` is given.
+    /// Loads the transaction indexes, and compares them with their checksums. Returns the segments
+    /// whose index must be rebuilt: those with a damaged one, and those from a `recovery_point` on.
     pub(super) fn load_txn_indexes(
         &mut self,
         with_file: &BTreeSet<Offset>,
+        checksums: Option<&Checksums>,
         recovery_point: Option<Offset>,
-    ) -> Result<Option<Offset>, Error> {
-        // A write may have been torn in the file of the recovery point's segment, and entries have
-        // no checksum. Without a file, that segment has no abort below the recovery point.
-        let reindex_from = recovery_point.map(|recovery_point| {
-            let base_offset = self.floor_base_offset(recovery_point);
-            if with_file.contains(&base_offset) { base_offset } else { recovery_point }
-        });
-        for base_offset in with_file.range(..reindex_from.unwrap_or(Offset(i64::MAX))) {
-            let offsets = *base_offset..self.segment_end_offset(*base_offset);
-            if let Some(segment) = self.segments.get_mut(base_offset)
-                && !segment.txn_index.load(offsets)?
+    ) -> Result<Reindex, Error> {
+        let recorded = |base_offset| checksums.and_then(|it| it.segment(base_offset));
+        let first_recovered = recovery_point.map(|offset| self.floor_base_offset(offset));
+        let mut reindex = Reindex::default();
+        for base_offset in self.segments.keys().copied().collect::<Vec<_>>() {
+            let offsets = base_offset..self.segment_end_offset(base_offset);
+            let segment = self.segments.get_mut(&base_offset).expect("the base offset is a key");
+            let (entry, has_file) = (recorded(base_offset), with_file.contains(&base_offset));
+            let checksum = entry.and_then(|entry| checksums::decode(entry.txn_index_checksum));
+            if let Some(recovery_point) =
+                recovery_point.filter(|_| Some(base_offset) >= first_recovered)
             {
-                return Ok(Some(*base_offset));
+                // A write may have been torn. Without a file, the segment has no abort below the
+                // recovery point, unless the file was lost.
+                let has_aborts = has_file || checksum.is_some_and(|checksum| checksum != 0);
+                segment.txn_index.is_verified = checksum == Some(0);
+                reindex.add(
+                    base_offset,
+                    if has_aborts { base_offset } else { recovery_point.max(base_offset) },
+                );
+                continue;
+            }
+            let is_well_formed = !has_file || segment.txn_index.load(offsets.clone())?;
+            let checksum = checksum.filter(|_| {
+                entry.is_some_and(|it| (it.size, it.end_offset) == (segment.size, offsets.end))
+            });
+            let is_intact = checksum
+                .map(|it| it == segment.txn_index.checksum() || bug!(TransactionIndexNotVerified));
+            segment.txn_index.is_verified =
+                is_well_formed && is_intact.unwrap_or(offsets.is_empty());
+            if !is_well_formed || is_intact == Some(false) {
+                reindex.add(base_offset, base_offset);
             }
         }
-        Ok(reindex_from)
+        Ok(reindex)
     }
 
-    /// Replays the producer state, and rebuilds the transaction indexes from the segment that
-    /// contains `reindex_from` on. That segment must have no abort below the offset.
+    /// Replays the producer state, and rebuilds transaction indexes on the way.
     pub(super) fn replay_and_reindex(
         &mut self,
         replay: &mut dyn Replay,
-        reindex_from: Option<Offset>,
+        reindex: &Reindex,
     ) -> Result<(), Error> {
         // Batches below the log start offset count as long as their segment exists.
         let mut from = self.first_base_offset();
-        if let Some((offset, entries)) = self.find_snapshot(reindex_from)? {
+        let snapshot = self.find_snapshot(reindex.from)?;
+        let mut has_crossed_hole =
+            snapshot.is_none() && self.damage.holes.first().is_some_and(|it| it.segment.is_none());
+        if let Some((offset, entries)) = snapshot {
             replay.snapshot(entries);
             from = offset;
         }
@@ -72,22 +112,66 @@ impl Log {
             "producer state is rebuilt from the log alone",
             from == self.first_base_offset() && from < self.log_end_offset
         );
-        let first_reindexed = reindex_from.map(|offset| self.floor_base_offset(offset));
-        let first = self.floor_base_offset(from).min(first_reindexed.unwrap_or(from));
-        for (base_offset, segment) in self.segments.range_mut(first..) {
-            let is_reindexed = first_reindexed.is_some_and(|first| *base_offset >= first);
-            let mut aborted = replay_segment(segment, from, replay)?;
-            if !is_reindexed {
+        let first =
+            self.floor_base_offset(from).min(reindex.segments.first().copied().unwrap_or(from));
+        for base_offset in self.segments.range(first..).map(|(base, _)| *base).collect::<Vec<_>>() {
+            let mut aborted = self.replay_segment(base_offset, from, replay)?;
+            let is_crossed =
+                |hole: &Hole| hole.segment == Some(base_offset) && hole.offsets.end > from;
+            has_crossed_hole |= self.damage.holes.iter().any(is_crossed);
+            if !reindex.segments.contains(&base_offset) {
                 continue;
             }
             if !aborted.is_empty() && bug!(TransactionIndexNotRebuilt) {
                 aborted.clear();
             }
             self.dir.before_write()?;
-            segment.txn_index.replace(&self.dir, &aborted)?;
+            let index = &mut self
+                .segments
+                .get_mut(&base_offset)
+                .expect("the base offset is a key")
+                .txn_index;
+            let is_whole =
+                index.is_verified || from <= base_offset || reindex.from <= Some(base_offset);
+            index.replace(&self.dir, &aborted)?;
+            index.is_verified = is_whole && !has_crossed_hole;
             self.dir_changes.changed += 1;
+            self.checksum_changes.changed += 1;
         }
+        self.active_mut().txn_index.is_verified &= !has_crossed_hole;
+        self.damage.has_incomplete_producer_state = has_crossed_hole;
         Ok(())
+    }
+
+    /// Replays a segment's batches from `from` on, and notes its holes. Returns the transactions that
+    /// the batches abort.
+    fn replay_segment(
+        &mut self,
+        base_offset: Offset,
+        from: Offset,
+        replay: &mut dyn Replay,
+    ) -> Result<Vec<AbortedTxn>, Error> {
+        let (segment, end_offset) =
+            (&self.segments[&base_offset], self.segment_end_offset(base_offset));
+        let (mut aborted, mut holes) = (Vec::new(), Vec::new());
+        if end_offset <= from {
+            return Ok(aborted);
+        }
+        let mut walk = Walk::new(segment, &segment.log, end_offset, self.end_gap_of(segment))
+            .skipping_large_batches();
+        walk.seek(|entry| entry.offset <= from)?;
+        loop {
+            match walk.next()? {
+                Found::Batch(_, header) if header.base_offset < from => {}
+                Found::Batch(position, header) => {
+                    aborted.extend(replay_batch(&mut walk, position, &header, replay)?)
+                }
+                Found::Hole(hole) => holes.push(hole),
+                Found::End => break,
+            }
+        }
+        self.add_holes(holes);
+        Ok(aborted)
     }
 
     /// The newest valid snapshot that precedes the markers that must be replayed. Removes the
@@ -140,28 +224,4 @@ impl Log {
         }
         Ok(None)
     }
-}
-
-/// Replays a segment's batches from `from` on. Returns the transactions that they abort.
-fn replay_segment(
-    segment: &Segment,
-    from: Offset,
-    replay: &mut dyn Replay,
-) -> Result<Vec<AbortedTxn>, Error> {
-    let mut aborted = Vec::new();
-    let mut scan = segment.scan_from(from)?;
-    while let Step::Batch(position, header) = scan.next()? {
-        if header.base_offset < from {
-            continue;
-        }
-        let marker = match is_marker(&header) {
-            true => read_marker(&header, scan.batch_bytes(position, &header)?),
-            false => Ok(None),
-        };
-        match marker.map_err(|error| corrupt(&segment.log, position, &error))? {
-            Some(marker) => aborted.extend(replay.marker(&header, marker)),
-            None => replay.batch(&header),
-        }
-    }
-    Ok(aborted)
 }

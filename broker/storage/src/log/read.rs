@@ -6,7 +6,10 @@
 //! an in-sync replica can still take over. Batches that are verified and have stayed in the page
 //! cache may skip the buffer: see `zero_copy`.
 
-use std::{ops::Range, sync::Arc};
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::Ordering},
+};
 
 use bytes::Bytes;
 use protocol::{
@@ -23,6 +26,7 @@ use crate::{
     segment::{Segment, corrupt},
     segment_file::{ReadMode, SegmentFile},
     sparse_index::Floor,
+    walk::{EndGap, MISSING},
 };
 
 /// The read size while scanning from an index entry to the requested batch. It often covers a whole
@@ -69,6 +73,12 @@ pub(super) struct SegmentView {
     pub(super) log: Arc<SegmentFile>,
     pub(super) size: u64,
     pub(super) floor: Floor<OffsetEntry>,
+    /// The batch after the last hole before the offset. No scan starts earlier.
+    resume: Option<OffsetEntry>,
+    /// Whether a gap after the last batch is no sign of damage.
+    accepts_end_gap: bool,
+    /// A copy of the segment, until its indexes are compared with their CRC.
+    uncompared: Option<Box<Segment>>,
     /// Set if the read may yield a [`FileRange`].
     pub(super) range_finder: Option<Box<RangeFinder>>,
 }
@@ -88,8 +98,8 @@ impl Log {
     /// `up_to` and by `max_bytes`. Does no I/O.
     ///
     /// # Errors
-    /// [`Error::OffsetOutOfRange`]. `from` may equal the log end offset, which gives an empty
-    /// slice.
+    /// [`Error::OffsetOutOfRange`]; [`Error::Corrupt`] within a hole. A slice ends before the next hole.
+    /// `from` may equal the log end offset, which gives an empty slice.
     pub fn locate(
         &self,
         from: Offset,
@@ -101,6 +111,11 @@ impl Log {
         if !(log_start_offset..=log_end_offset).contains(&from) {
             return Err(Error::OffsetOutOfRange { offset: from, log_start_offset, log_end_offset });
         }
+        let hole = self.damage.holes.iter().find(|hole| hole.offsets.end > from && from < up_to);
+        if let Some(hole) = hole.filter(|hole| hole.offsets.start <= from) {
+            return Err(self.error_for(hole));
+        }
+        let up_to = hole.map_or(up_to, |hole| up_to.min(hole.offsets.start));
         let floor = self.segments.range(..=from).next_back().map(|(base_offset, _)| *base_offset);
         let mut segments =
             self.segments.range(floor.unwrap_or(from)..).map(|(_, s)| s).filter(|s| s.size > 0);
@@ -121,12 +136,23 @@ impl Log {
     }
 
     fn segment_view(&self, segment: &Segment, from: Offset) -> SegmentView {
+        let holes =
+            || self.damage.holes.iter().filter(|hole| hole.segment == Some(segment.base_offset));
+        let next_hole = holes().find(|hole| hole.offsets.end > from);
+        let is_uncompared =
+            segment.are_indexes_compared.as_ref().is_some_and(|it| !it.load(Ordering::Relaxed));
         SegmentView {
             base_offset: segment.base_offset,
-            end_offset: self.segment_end_offset(segment.base_offset),
+            end_offset: next_hole.map_or_else(
+                || self.segment_end_offset(segment.base_offset),
+                |hole| hole.offsets.start,
+            ),
             log: Arc::clone(&segment.log),
-            size: segment.size,
+            size: next_hole.map_or(segment.size, |hole| hole.position),
             floor: segment.floor(from),
+            resume: holes().rfind(|hole| hole.offsets.end <= from).and_then(|hole| hole.resume),
+            accepts_end_gap: self.end_gap_of(segment) == EndGap::Accepted,
+            uncompared: is_uncompared.then(|| Box::new(segment.clone())),
             range_finder: None,
         }
     }
@@ -174,6 +200,26 @@ impl Slice {
         })
     }
 
+    /// Compares the indexes of a segment from an earlier process with their CRC, at the first read of
+    /// that segment. A wrong entry only slows the read down, but calls for a rebuild. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn compare_indexes(&self) -> Result<(), Error> {
+        let Some(segment) = self.segments[0].as_ref().and_then(|view| view.uncompared.as_ref())
+        else {
+            return Ok(());
+        };
+        let is_first = segment
+            .are_indexes_compared
+            .as_ref()
+            .is_some_and(|it| !it.swap(true, Ordering::Relaxed));
+        if is_first && Some(segment.read_indexes_crc()?) != segment.indexes_crc {
+            return Err(corrupt(segment.offset_index.file(), 0, &"the indexes fail their CRC"));
+        }
+        Ok(())
+    }
+
     /// The offsets that the batches lie in, apart from the start of the first batch.
     #[must_use]
     pub fn offsets(&self) -> Range<Offset> {
@@ -217,16 +263,18 @@ impl Slice {
         else {
             return Ok(ReadOutcome::WouldBlock);
         };
-        let start = floor.map_or(0, |entry| u64::from(entry.position));
-        let scan =
-            Scan::new(&segment.log, start, segment.size).with_reads(read_mode, SEEK_READ_BYTES);
+        let position =
+            |entry: Option<OffsetEntry>| entry.map_or(0, |entry| u64::from(entry.position));
+        let floor = if position(floor) < position(segment.resume) { segment.resume } else { floor };
+        let scan = Scan::new(&segment.log, position(floor), segment.size)
+            .with_reads(read_mode, SEEK_READ_BYTES);
         match self.seek_and_read(segment, scan, floor)? {
             Some(found) => Ok(found),
             // The index entry is wrong. Until the index is rebuilt, scan from the start of the
             // segment.
             None => {
-                let scan =
-                    Scan::new(&segment.log, 0, segment.size).with_reads(read_mode, SEEK_READ_BYTES);
+                let scan = Scan::new(&segment.log, position(segment.resume), segment.size)
+                    .with_reads(read_mode, SEEK_READ_BYTES);
                 let found = self.seek_and_read(segment, scan, None)?;
                 Ok(found.expect("a scan from the segment start uses no index entry"))
             }
@@ -288,6 +336,9 @@ impl Slice {
                 _ => {}
             }
             return match next {
+                None if next_start > previous_end && !segment.accepts_end_gap => {
+                    Err(corrupt(&segment.log, position, &MISSING))
+                }
                 None => Ok(Some(ReadOutcome::Exhausted)),
                 Some(header) => {
                     self.read_batches(segment, scan, scanned_from, position, &header).map(Some)
@@ -424,4 +475,4 @@ pub(crate) fn check_epoch(epochs: &LeaderEpochCache, header: &BatchHeader) -> Re
     }
 }
 
-pub(super) const OVERLAP: &str = "batch overlaps the offsets of the previous batch";
+pub(crate) const OVERLAP: &str = "batch overlaps the offsets of the previous batch";

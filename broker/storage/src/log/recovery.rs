@@ -2,8 +2,8 @@
 //!
 //! After a clean shutdown only the last segment is read. After an unclean one, the batches above
 //! the recovery point are validated, and the log is truncated at the first that is torn, missing or
-//! has a wrong offset. Data below the recovery point was durable. If it is corrupt the log fails to
-//! open, because truncating there would turn one damaged batch into the loss of all later ones.
+//! has a wrong offset. Data below the recovery point was durable: [`super::salvage`] handles damage
+//! there.
 //!
 //! Recovery is idempotent, so it may be interrupted at any point. It waits for the device only to
 //! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it: see
@@ -20,11 +20,12 @@ use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, sometimes};
 use super::{Log, offset_validator::OffsetValidator, swap};
 use crate::{
     Error, LogConfig, LogDir, Replay,
-    disk::{TEMPORARY_SUFFIX, read_file},
-    leader_epoch_cache::{self, EpochEntry, LeaderEpochCache},
-    scan::{Scan, Step},
-    segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, corrupt, file_name, parse_file_name},
+    checksums::Checksums,
+    disk::TEMPORARY_SUFFIX,
+    scan::Step,
+    segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, file_name, parse_file_name},
     txn_index,
+    walk::EndGap,
 };
 
 /// The files in a partition directory, by base offset.
@@ -90,12 +91,13 @@ impl Log {
         now: Timestamp,
         replay: &mut dyn Replay,
     ) -> Result<Self, Error> {
-        let clean = dir.was_closed_cleanly();
+        let mut clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
         let mut files = Files::list(dir, &path)?;
-        let start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
+        let checksums = Checksums::read(dir, &path)?;
+        let checksums = checksums.as_ref();
+        let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
-
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
         let mut segments = BTreeMap::new();
         for base_offset in &files.logs {
@@ -106,25 +108,37 @@ impl Log {
         log.snapshots = std::mem::take(&mut files.snapshots);
         if !segments.is_empty() {
             log.segments = segments;
+            log.apply_checksums(checksums);
+            let are_epochs_verified = log.load_leader_epochs(checksums)?;
+            start = log.confirm_log_start_offset(start);
             log.log_start_offset = start.max(log.first_base_offset());
-            log.load_leader_epochs()?;
+            // Kafka checkpoints no log start offset that equals the first base offset.
+            let is_start_exact = clean && start > Offset(0);
+            let expected_start = checksums
+                .map(|it| it.log_start_offset.max(start))
+                .or_else(|| is_start_exact.then_some(start));
             let first_scanned =
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
             let durable_end = if clean { Offset(i64::MAX) } else { recovery_point };
             log.invalidate_txn_indexes(&mut files, durable_end)?;
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
             if clean {
-                log.reopen(recovery_point)?;
+                clean = log.reopen(recovery_point, now)?;
             } else {
                 log.recover(recovery_point, now)?;
             }
+            log.find_holes(checksums, expected_start)?;
+            if !are_epochs_verified {
+                log.check_leader_epochs()?;
+            }
         }
-        if !clean && log.log_end_offset < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-            let lost = format!(
-                "log ends at offset {}, below the recovery point {recovery_point}",
-                log.log_end_offset
-            );
-            return Err(corrupt(&log.active().log, log.active().size, &lost));
+        let end = log.log_end_offset.max(log.log_start_offset);
+        if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
+            log.damage.lost_tail = Some(end..recovery_point);
+            clean = false;
+            dir.before_write()?;
+            dir.lower_cleaner_offset(&log.topic_partition, end)?;
+            dir.lower_recovery_point(&log.topic_partition, end)?;
         }
         if log.log_end_offset < log.log_start_offset {
             // All remaining records precede the log start offset, so they were deleted before the
@@ -141,9 +155,9 @@ impl Log {
         log.epochs.truncate_from_start(log.log_start_offset);
         log.remove_snapshots(|log, at| at > log.log_end_offset)?;
         // The transaction indexes must be complete before the sync advances the recovery point.
-        let reindex_from =
-            log.load_txn_indexes(&files.txn_indexes, (!clean).then_some(recovery_point))?;
-        log.replay_and_reindex(replay, reindex_from)?;
+        let recovered_from = (!clean).then(|| recovery_point.min(log.log_end_offset));
+        let reindex = log.load_txn_indexes(&files.txn_indexes, checksums, recovered_from)?;
+        log.replay_and_reindex(replay, &reindex)?;
         if clean {
             log.sync_dir_entries()?;
         } else {
@@ -159,32 +173,61 @@ impl Log {
         Ok(log)
     }
 
-    /// Loads a log after a clean shutdown.
-    fn reopen(&mut self, recovery_point: Offset) -> Result<(), Error> {
+    /// The log start offset, given the `confirmed` one. A higher one that the checkpoint's copy does not
+    /// confirm counts as far as the leader epoch checkpoint agrees, which starts at the log start offset.
+    fn confirm_log_start_offset(&self, confirmed: Offset) -> Offset {
+        let Some(claimed) = self.dir.take_unconfirmed_log_start_offset(&self.topic_partition)
+        else {
+            return confirmed;
+        };
+        let epochs_start = self.epochs.earliest().map_or(claimed, |earliest| earliest.start_offset);
+        let start = claimed.min(epochs_start).max(confirmed);
+        self.dir.set_log_start_offset(&self.topic_partition, start);
+        start
+    }
+
+    /// Loads a log after a clean shutdown. Returns false if its last segment is damaged, and was
+    /// recovered as after a crash.
+    fn reopen(&mut self, recovery_point: Offset, now: Timestamp) -> Result<bool, Error> {
         // Find the end first: a rebuilt index would make a corrupt base offset look valid.
-        let end = self.find_log_end_offset(recovery_point)?;
+        let Some(end) = self.find_log_end_offset(recovery_point)? else {
+            let base_offset = self.active().base_offset;
+            let end = self.salvage_segment(base_offset, Offset(i64::MAX), now)?.end;
+            (self.log_end_offset, self.recovery_point) = (end, recovery_point.min(end));
+            return Ok(false);
+        };
         let active = self.active();
-        let damaged = (!active.has_valid_indexes()?).then_some(active.base_offset);
+        let last_time =
+            active.time_index.view().last()?.map(|entry| entry.timestamp).unwrap_or_default();
+        let is_cut = active.cached_max_timestamp().is_some_and(|max| max.timestamp != last_time);
+        let damaged = (is_cut || !active.has_valid_indexes()?).then_some(active.base_offset);
         self.rebuild_indexes(damaged.iter())?;
         self.active_mut().activate()?;
         self.log_end_offset = end;
         self.recovery_point = end;
-        Ok(())
+        Ok(true)
     }
 
-    /// Finds the log end offset after a clean shutdown.
-    fn find_log_end_offset(&self, recovery_point: Offset) -> Result<Offset, Error> {
+    /// Finds the log end offset after a clean shutdown. `None` if the end of the log is damaged.
+    fn find_log_end_offset(&self, recovery_point: Offset) -> Result<Option<Offset>, Error> {
         let active = self.active();
         let mut validator = OffsetValidator::new(self, active.base_offset, recovery_point);
         let mut scan = active.scan_from(Offset(i64::MAX))?;
         loop {
             let position = scan.position();
             match scan.next()? {
-                Step::Batch(_, header) => validator
-                    .check(&mut scan, position, &header)?
-                    .map_err(|reason| corrupt(&active.log, position, &reason))?,
-                Step::End => return Ok(validator.end()),
-                Step::Invalid(error) => return Err(corrupt(&active.log, position, &error)),
+                Step::Batch(_, header) => {
+                    // Only the CRC shows whether the last offset or the checkpoint is wrong.
+                    let is_in_doubt =
+                        scan.position() == active.size && header.next_offset() != recovery_point;
+                    if (is_in_doubt && scan.validate(position, &header)?.is_err())
+                        || validator.check(&mut scan, position, &header)?.is_err()
+                    {
+                        return Ok(None);
+                    }
+                }
+                Step::End => return Ok(Some(validator.end())),
+                Step::Invalid(_) => return Ok(None),
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
             }
         }
@@ -202,17 +245,23 @@ impl Log {
         // base offset.
         self.epochs.truncate_from_end(recovery_point.max(self.first_base_offset()).plus(1));
 
+        let durable_end = if bug!(RecoveryPointAheadOfSync) { Offset(0) } else { recovery_point };
         let mut end = from;
         for base_offset in &scanned {
-            if !self.may_follow(*base_offset, end) {
-                if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-                    break; // `open` reports this as corruption, so delete nothing.
-                }
+            if end >= durable_end && !self.may_follow(*base_offset, end) {
                 sometimes!("recovery drops the segments after a gap");
                 self.drop_segments_from(*base_offset)?;
                 break;
             }
-            let recovered = self.recover_segment(*base_offset, recovery_point, now)?;
+            let next = scanned.iter().find(|next| *next > base_offset);
+            let recovered =
+                match self.recover_segment(*base_offset, recovery_point, durable_end, now)? {
+                    Some(it) if it.end >= durable_end || next == Some(&it.end) => it,
+                    _ => self.salvage_segment(*base_offset, durable_end, now)?,
+                };
+            if !self.has_holes_in(*base_offset) {
+                self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Accepted);
+            }
             end = recovered.end;
             if recovered.is_truncated {
                 self.drop_segments_from(base_offset.plus(1))?;
@@ -276,12 +325,14 @@ impl Log {
         self.sync_dir_entries()
     }
 
+    /// `None` if the segment is damaged below `durable_end`.
     fn recover_segment(
         &mut self,
         base_offset: Offset,
         recovery_point: Offset,
+        durable_end: Offset,
         now: Timestamp,
-    ) -> Result<RecoveredSegment, Error> {
+    ) -> Result<Option<RecoveredSegment>, Error> {
         let mut validator = OffsetValidator::new(self, base_offset, recovery_point);
         let segment =
             self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
@@ -291,17 +342,17 @@ impl Log {
             let header = match scan.next()? {
                 Step::Batch(_, header) => header,
                 Step::End => break None,
-                Step::Invalid(error) => break Some((position, error.to_string())),
+                Step::Invalid(_) => break Some(position),
                 Step::WouldBlock => unreachable!("a blocking scan always completes"),
             };
             if header.next_offset() > recovery_point
                 && !bug!(RecoveryTrustsFileLength)
-                && let Err(error) = scan.validate(position, &header)?
+                && scan.validate(position, &header)?.is_err()
             {
-                break Some((position, error.to_string()));
+                break Some(position);
             }
-            if let Err(reason) = validator.check(&mut scan, position, &header)? {
-                break Some((position, reason.into()));
+            if validator.check(&mut scan, position, &header)?.is_err() {
+                break Some(position);
             }
             segment.index_batch(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
@@ -309,49 +360,17 @@ impl Log {
             }
         };
         let end = validator.end();
-        let Some((position, reason)) = broken else {
-            return Ok(RecoveredSegment { end, is_truncated: false });
+        let Some(position) = broken else {
+            return Ok(Some(RecoveredSegment { end, is_truncated: false }));
         };
-        if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-            return Err(corrupt(&segment.log, position, &reason));
+        if end < durable_end {
+            return Ok(None);
         }
         // The directory entries may not be durable yet, and this decision rests on them.
         self.dir.sync_dir(&self.path)?;
         sometimes!("recovery truncates a torn tail");
         segment.truncate_to(position, end)?;
-        Ok(RecoveredSegment { end, is_truncated: true })
-    }
-
-    /// Loads the leader epoch cache. The checkpoint is replaced atomically, so a malformed or
-    /// missing one was edited or not copied. The cache is then rebuilt from the batches.
-    fn load_leader_epochs(&mut self) -> Result<(), Error> {
-        let path = self.path.join(leader_epoch_cache::FILE_NAME);
-        let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
-        if let Some(Ok(epochs)) = bytes.map(|bytes| LeaderEpochCache::parse(&path, &bytes)) {
-            self.epochs = epochs.clone();
-            self.checkpointed_epochs = Some(epochs);
-            return Ok(());
-        }
-        self.checkpointed_epochs = None;
-        self.rebuild_leader_epochs(Offset(i64::MAX))
-    }
-
-    /// Adds the leader epochs of the batches below `end` to the cache, which must already cover the
-    /// rest.
-    fn rebuild_leader_epochs(&mut self, end: Offset) -> Result<(), Error> {
-        let known = std::mem::take(&mut self.epochs);
-        for segment in self.segments.range(..end).map(|(_, segment)| segment) {
-            let mut scan = Scan::new(&segment.log, 0, segment.size);
-            while let Step::Batch(_, header) = scan.next()?
-                && header.base_offset < end
-            {
-                self.epochs.assign(header.partition_leader_epoch, header.base_offset);
-            }
-        }
-        for EpochEntry { epoch, start_offset } in known.iter() {
-            self.epochs.assign(epoch, start_offset);
-        }
-        Ok(())
+        Ok(Some(RecoveredSegment { end, is_truncated: true }))
     }
 
     /// Invalidates the transaction indexes of the segments below `end` that have lost another index,
@@ -391,9 +410,9 @@ impl Log {
 }
 
 /// The result of recovering one segment.
-struct RecoveredSegment {
+pub(super) struct RecoveredSegment {
     /// The offset after its last batch.
-    end: Offset,
+    pub(super) end: Offset,
     /// Whether an invalid tail was truncated.
-    is_truncated: bool,
+    pub(super) is_truncated: bool,
 }

@@ -8,7 +8,9 @@ use std::{path::PathBuf, sync::Arc};
 use protocol::{Offset, ProducerStateEntry, Timestamp, bug};
 
 use super::{AgeLookup, Log};
-use crate::{DeletedFiles, Error, LogDir, segment::Segment, segment_file::SegmentFile};
+use crate::{
+    DeletedFiles, Error, LogDir, checksums::Checksums, segment::Segment, segment_file::SegmentFile,
+};
 
 /// The maximum number of segments per deletion job. Each costs a directory sync, which delays the
 /// log's own syncs.
@@ -24,6 +26,7 @@ pub struct DeletionJob {
     /// Oldest first.
     segments: Vec<Segment>,
     snapshots: Vec<Arc<SegmentFile>>,
+    checksums: Checksums,
     /// The number of segments whose `.log` file is already renamed.
     deleted: usize,
     is_complete: bool,
@@ -42,6 +45,8 @@ impl DeletionJob {
         for snapshot in &self.snapshots {
             snapshot.sync()?;
         }
+        // With the former log start offset, the deleted segments would count as lost after a crash.
+        self.checksums.write(&self.dir, &self.path)?;
         for (index, segment) in self.segments.iter().enumerate() {
             // Sync before each deletion, so that a newer segment is never lost while an older one
             // survives. A power loss could otherwise leave a hole in the log, or lose its end
@@ -106,7 +111,10 @@ impl Log {
         self.config.retention_ms.filter(|_| self.config.delete)?;
         let oldest = self.segments.values().take(DELETED_AT_ONCE_MAX);
         let active = self.active_base();
-        let candidates = oldest.filter(|segment| segment.size > 0 || segment.base_offset != active);
+        let candidates = oldest.filter(|segment| {
+            (segment.size > 0 || segment.base_offset != active)
+                && !self.has_holes_in(segment.base_offset)
+        });
         AgeLookup::for_segments(&self.dir, candidates)
     }
 
@@ -146,6 +154,7 @@ impl Log {
             path: self.path.clone(),
             segments,
             snapshots: self.snapshots_unsynced.clone(),
+            checksums: self.known_checksums(),
             deleted: 0,
             is_complete: false,
             files: DeletedFiles::new(&self.dir),
@@ -159,6 +168,7 @@ impl Log {
             self.segments.remove(&segment.base_offset);
             self.forget_snapshot(segment.base_offset);
         }
+        self.forget_damage(|_| false);
         if job.is_complete {
             let synced =
                 |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
@@ -191,6 +201,7 @@ impl Log {
         self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.truncate_from_start(offset);
+        self.forget_damage(|_| false);
     }
 
     /// The number of oldest segments to delete, by Kafka's three rules: `retention.ms`,
@@ -231,6 +242,13 @@ impl Log {
     }
 
     fn is_expired(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
+        if self.has_holes_in(segment.base_offset) {
+            // The lost records may be its newest. The next segment stands in, if its age is known.
+            let next =
+                self.segments.range(segment.base_offset.plus(1)..).next().map(|(_, next)| next);
+            let next = next.filter(|next| next.has_cached_retention_timestamp());
+            return next.map_or(Ok(false), |next| self.is_expired(next, now));
+        }
         match self.config.retention_ms {
             Some(retention_ms) if self.config.delete => {
                 let latest = segment.retention_timestamp(&self.dir)?;

@@ -40,7 +40,8 @@ struct Roll {
     topic_partition: TopicPartition,
     has_unsynced_dir_changes: bool,
     log_end_offset: Offset,
-    producers: Vec<ProducerStateEntry>,
+    /// `None` if a hole has left the producer state incomplete. A snapshot would make that permanent.
+    producers: Option<Vec<ProducerStateEntry>>,
     obsolete_snapshots: Vec<Offset>,
     next: Segment,
     snapshot: Option<Arc<SegmentFile>>,
@@ -79,7 +80,9 @@ impl RollJob {
         }
         let snapshot_path = |offset| roll.path.join(file_name(offset, SNAPSHOT));
         let path = snapshot_path(roll.log_end_offset);
-        roll.snapshot = Some(write_snapshot_file(dir, path, &roll.producers)?);
+        if let Some(producers) = &roll.producers {
+            roll.snapshot = Some(write_snapshot_file(dir, path, producers)?);
+        }
         for offset in &roll.obsolete_snapshots {
             dir.remove_if_exists(&snapshot_path(*offset))?;
             roll.removed_snapshots.push(*offset);
@@ -161,6 +164,8 @@ impl Log {
                 self.segments.pop_last();
             }
             self.segments.insert(roll.next.base_offset, roll.next);
+            self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
+            self.checksum_changes.changed += 1;
         }
     }
 
@@ -217,7 +222,7 @@ impl Log {
             topic_partition: self.topic_partition.clone(),
             has_unsynced_dir_changes: self.dir_changes.changed != self.dir_changes.synced,
             log_end_offset: self.log_end_offset,
-            producers,
+            producers: (!self.has_incomplete_producer_state()).then_some(producers),
             obsolete_snapshots: self.snapshots_where(Self::is_snapshot_obsolete),
             next: Segment::new(&self.dir, &self.path, base_offset, now),
             snapshot: None,

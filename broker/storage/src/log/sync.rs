@@ -8,7 +8,7 @@ use std::{
 
 use protocol::{Offset, ProducerStateEntry, bug};
 
-use super::Log;
+use super::{ChecksumJob, Log};
 use crate::{
     Error, LogDir,
     disk::replace_file_unsynced,
@@ -23,11 +23,15 @@ use crate::{
 pub struct SyncJob {
     dir: Arc<LogDir>,
     path: PathBuf,
+    /// The `.log` files without known damage.
+    logs: Vec<Arc<SegmentFile>>,
+    /// The files that a repair or a check replaces if they are missing.
     files: Vec<Arc<SegmentFile>>,
     segments: Vec<SyncedSegment>,
     snapshots: Vec<Arc<SegmentFile>>,
     dir_changes: Option<u64>,
     epochs: Option<LeaderEpochCache>,
+    checksums: Option<ChecksumJob>,
     end: Offset,
     truncation_count: u64,
     is_first_after_recovery: bool,
@@ -52,8 +56,9 @@ impl SyncJob {
         if self.is_first_after_recovery && bug!(RecoveryPointAheadOfSync) {
             return Ok(());
         }
+        self.logs.iter().try_for_each(|file| file.sync())?;
         for file in self.files.iter().chain(&self.snapshots) {
-            file.sync()?;
+            file.sync().or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })?;
         }
         // Recovery rebuilds only the aborted transactions and the epochs above the recovery point, so
         // both must be written before the recovery point advances.
@@ -68,7 +73,8 @@ impl SyncJob {
             let replaced = replace_file_unsynced(self.dir.disk(), &path, text.as_bytes());
             self.dir.check(&path, replaced)?;
         }
-        if self.dir_changes.is_some() || has_new_file {
+        self.checksums.as_ref().map_or(Ok(()), ChecksumJob::run)?;
+        if self.dir_changes.is_some() || has_new_file || self.checksums.is_some() {
             self.dir.sync_dir(&self.path)?;
         }
         Ok(())
@@ -80,14 +86,15 @@ impl Log {
     pub fn begin_sync(&mut self) -> Option<SyncJob> {
         let names_changed = (self.dir_changes.changed != self.dir_changes.synced)
             .then_some(self.dir_changes.changed);
-        let mut files = Vec::new();
+        let (mut logs, mut files) = (Vec::new(), Vec::new());
         let mut segments = Vec::new();
         let active = self.active().base_offset;
         for (base_offset, segment) in self.segments.range(self.first_unsynced()..) {
             let indexes = *base_offset != active && !segment.indexes_synced;
             let aborted = segment.txn_index.begin_write();
             if !segment.is_synced() || indexes || aborted.is_some() {
-                files.push(Arc::clone(&segment.log));
+                let list = if self.has_holes_in(*base_offset) { &mut files } else { &mut logs };
+                list.push(Arc::clone(&segment.log));
                 let (base_offset, size) = (*base_offset, segment.size);
                 segments.push(SyncedSegment { base_offset, size, indexes, aborted });
             }
@@ -96,9 +103,11 @@ impl Log {
                 files.extend(segment.written_indexes().cloned());
             }
         }
-        let unchanged = files.is_empty()
+        let unchanged = logs.is_empty()
+            && files.is_empty()
             && names_changed.is_none()
             && self.snapshots_unsynced.is_empty()
+            && !self.has_unwritten_checksums()
             && self.recovery_point == self.log_end_offset;
         if unchanged {
             return None;
@@ -108,14 +117,18 @@ impl Log {
             self.checkpointed_epochs = None;
             self.epochs.clone()
         });
+        let checksums = (epochs.is_some() || self.has_unwritten_checksums())
+            .then(|| self.checksum_job(Some(&self.epochs)));
         Some(SyncJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
+            logs,
             files,
             segments,
             snapshots: self.snapshots_unsynced.clone(),
             dir_changes: names_changed,
             epochs,
+            checksums,
             end: self.log_end_offset,
             truncation_count: self.truncation_count.load(Ordering::Relaxed),
             is_first_after_recovery: self.needs_recovery_sync,
@@ -155,6 +168,9 @@ impl Log {
         if let Some(changed) = job.dir_changes {
             self.dir_changes.synced = self.dir_changes.synced.max(changed);
         }
+        if let Some(checksums) = &job.checksums {
+            self.finish_checksums(checksums);
+        }
         if let Some(epochs) = job.epochs {
             self.checkpointed_epochs = Some(epochs);
         }
@@ -185,6 +201,7 @@ impl Log {
             self.active_mut().finish_indexes()?;
         }
         self.write_snapshot(producers)?;
+        self.checksum_changes.changed += 1;
         if !has_indexes {
             self.active_mut().sync_indexes()?;
         }

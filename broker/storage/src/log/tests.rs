@@ -119,6 +119,7 @@ fn closed_log_matches_kafka_layout() {
             "00000000000000000006.timeindex",
             "00000000000000000012.snapshot",
             "leader-epoch-checkpoint",
+            "partition.checksums",
             "partition.metadata",
         ]
     );

@@ -1,6 +1,6 @@
 //! Finding records by timestamp.
 
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use protocol::{
@@ -11,12 +11,8 @@ use protocol::{
 use super::Log;
 use crate::{
     Error,
-    offset_index::OffsetEntry,
     scan::{Scan, Step},
     segment::{Segment, corrupt, max_record_timestamp},
-    segment_file::SegmentFile,
-    sparse_index::IndexView,
-    time_index::TimeEntry,
 };
 
 /// A record found by its timestamp.
@@ -35,7 +31,9 @@ pub struct TimestampOffset {
 pub struct TimestampSearch {
     target: Target,
     log_start_offset: Offset,
-    segments: Vec<SegmentView>,
+    segments: Vec<Segment>,
+    /// The end offset, the file and the position of each hole.
+    holes: Vec<(Offset, PathBuf, u64)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -44,18 +42,6 @@ enum Target {
     AtOrAfter(Timestamp),
     /// The first of the records with the largest timestamp.
     Max,
-}
-
-/// A search's view of one segment.
-#[derive(Debug)]
-struct SegmentView {
-    base_offset: Offset,
-    log: Arc<SegmentFile>,
-    size: u64,
-    /// `None` if it must be read from the time index.
-    max_timestamp: Option<TimeEntry>,
-    time_index: IndexView<TimeEntry>,
-    offset_index: IndexView<OffsetEntry>,
 }
 
 impl Log {
@@ -78,8 +64,9 @@ impl Log {
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
         let segments = self.segments.range(from..).map(|(_, segment)| segment);
-        let views = segments.filter(|segment| segment.size > 0).map(SegmentView::new).collect();
-        TimestampSearch { target, log_start_offset, segments: views }
+        let views = segments.filter(|segment| segment.size > 0).cloned().collect();
+        let holes = self.holes().map(|hole| (hole.offsets.end, self.path_of(&hole), hole.position));
+        TimestampSearch { target, log_start_offset, segments: views, holes: holes.collect() }
     }
 }
 
@@ -90,10 +77,21 @@ impl TimestampSearch {
     /// [`Error::Corrupt`], [`Error::Io`] (`NotFound` if retention has deleted a segment meanwhile),
     /// [`Error::LogDirOffline`].
     pub fn run(&self) -> Result<Option<TimestampOffset>, Error> {
+        let found = self.find()?;
+        match self.holes.iter().find(|(end, ..)| found.is_some_and(|found| found.offset == *end)) {
+            Some((_, path, position)) => {
+                let reason = "the first match may be among the lost records".to_owned();
+                Err(Error::Corrupt { path: path.clone(), position: *position, reason })
+            }
+            None => Ok(found),
+        }
+    }
+
+    fn find(&self) -> Result<Option<TimestampOffset>, Error> {
         match self.target {
             Target::AtOrAfter(timestamp) => self.first_at_or_after(timestamp, &self.segments),
             Target::Max => {
-                let mut max: Option<(Timestamp, &SegmentView)> = None;
+                let mut max: Option<(Timestamp, &Segment)> = None;
                 for segment in &self.segments {
                     let timestamp = self.max_timestamp(segment)?;
                     if timestamp > max.map_or_else(Timestamp::default, |(timestamp, _)| timestamp) {
@@ -109,7 +107,7 @@ impl TimestampSearch {
     fn first_at_or_after(
         &self,
         timestamp: Timestamp,
-        segments: &[SegmentView],
+        segments: &[Segment],
     ) -> Result<Option<TimestampOffset>, Error> {
         for segment in segments {
             if segment.max_timestamp()?.timestamp >= timestamp
@@ -122,7 +120,7 @@ impl TimestampSearch {
     }
 
     /// The largest timestamp among a segment's records at or above the log start offset.
-    fn max_timestamp(&self, segment: &SegmentView) -> Result<Timestamp, Error> {
+    fn max_timestamp(&self, segment: &Segment) -> Result<Timestamp, Error> {
         let segment_max = segment.max_timestamp()?;
         if segment.base_offset >= self.log_start_offset
             || self.is_batch_retained(segment, segment_max.offset)?
@@ -134,7 +132,7 @@ impl TimestampSearch {
         while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
             let mut latest = max_record_timestamp(&header);
             if header.base_offset < self.log_start_offset {
-                let batch = segment.read_batch(&mut scan, position, header)?;
+                let batch = read_batch(segment, &mut scan, position, header)?;
                 latest = self.max_timestamp_in_batch(&header, &batch).unwrap_or(latest);
             }
             max = max.max(latest);
@@ -143,7 +141,7 @@ impl TimestampSearch {
     }
 
     /// Whether the batch that ends at `last_offset` lies entirely at or above the log start offset.
-    fn is_batch_retained(&self, segment: &SegmentView, last_offset: Offset) -> Result<bool, Error> {
+    fn is_batch_retained(&self, segment: &Segment, last_offset: Offset) -> Result<bool, Error> {
         if last_offset < self.log_start_offset {
             return Ok(false);
         }
@@ -158,16 +156,16 @@ impl TimestampSearch {
 
     fn search_segment(
         &self,
-        segment: &SegmentView,
+        segment: &Segment,
         timestamp: Timestamp,
     ) -> Result<Option<TimestampOffset>, Error> {
-        let from = segment.last_offset_before(timestamp)?;
+        let from = last_offset_before(segment, timestamp)?;
         let mut scan = segment.scan_from(from.max(self.log_start_offset))?;
         while let Some((position, header)) = self.next_batch(segment, &mut scan)? {
             if header.max_timestamp < timestamp {
                 continue;
             }
-            let batch = segment.read_batch(&mut scan, position, header)?;
+            let batch = read_batch(segment, &mut scan, position, header)?;
             let found = self.first_in_batch(&header, &batch, timestamp);
             // A malformed batch that was stored without validation counts as its first record.
             let found = found.unwrap_or_else(|_| {
@@ -184,7 +182,7 @@ impl TimestampSearch {
     /// The next batch that ends at or above the log start offset, and its position.
     fn next_batch(
         &self,
-        segment: &SegmentView,
+        segment: &Segment,
         scan: &mut Scan,
     ) -> Result<Option<(u64, BatchHeader)>, Error> {
         loop {
@@ -242,50 +240,23 @@ fn timestamp_offset(header: &BatchHeader, timestamp: Timestamp, offset: Offset) 
     TimestampOffset { timestamp, offset, leader_epoch }
 }
 
-impl SegmentView {
-    fn new(segment: &Segment) -> Self {
-        Self {
-            base_offset: segment.base_offset,
-            log: Arc::clone(&segment.log),
-            size: segment.size,
-            max_timestamp: segment.cached_max_timestamp(),
-            time_index: segment.time_index.view(),
-            offset_index: segment.offset_index.view(),
-        }
-    }
+/// An offset below which all records of a segment are older than `timestamp`.
+fn last_offset_before(segment: &Segment, timestamp: Timestamp) -> Result<Offset, Error> {
+    // An entry's timestamp is the maximum up to its batch. One that does not match its batch is damaged.
+    Ok(match segment.time_index.view().floor(|entry| entry.timestamp < timestamp)? {
+        Some(entry) if segment.has_matching_batch(entry)? => entry.offset,
+        _ => segment.base_offset,
+    })
+}
 
-    fn max_timestamp(&self) -> Result<TimeEntry, Error> {
-        if let Some(max) = self.max_timestamp {
-            return Ok(max);
-        }
-        let none = TimeEntry { timestamp: Timestamp::default(), offset: self.base_offset };
-        Ok(self.time_index.last()?.unwrap_or(none))
-    }
-
-    /// An offset below which all records are older than `timestamp`.
-    fn last_offset_before(&self, timestamp: Timestamp) -> Result<Offset, Error> {
-        // The entry's timestamp is the maximum up to its batch, and all earlier batches are
-        // strictly older.
-        let entry = self.time_index.floor(|entry| entry.timestamp <= timestamp)?;
-        Ok(entry.map_or(self.base_offset, |entry| entry.offset))
-    }
-
-    /// A scan that starts at or before the batch that contains `offset`.
-    fn scan_from(&self, offset: Offset) -> Result<Scan, Error> {
-        let floor = self.offset_index.floor(|at| at.offset <= offset)?;
-        let position = Segment::checked_position(&self.log, self.size, floor)?;
-        Ok(Scan::new(&self.log, position, self.size))
-    }
-
-    /// Reads a batch and verifies its CRC. Its records may still be malformed.
-    fn read_batch(
-        &self,
-        scan: &mut Scan,
-        position: u64,
-        header: BatchHeader,
-    ) -> Result<Bytes, Error> {
-        let bytes = scan.read_validated(position, &header)?;
-        let bytes = bytes.expect("a blocking scan always completes");
-        bytes.map_err(|error| corrupt(&self.log, position, &error))
-    }
+/// Reads a batch and verifies its CRC. Its records may still be malformed.
+fn read_batch(
+    segment: &Segment,
+    scan: &mut Scan,
+    position: u64,
+    header: BatchHeader,
+) -> Result<Bytes, Error> {
+    let bytes = scan.read_validated(position, &header)?;
+    let bytes = bytes.expect("a blocking scan always completes");
+    bytes.map_err(|error| corrupt(&segment.log, position, &error))
 }

@@ -33,7 +33,7 @@ impl Log {
         let segments = segments.take_while(|(base_offset, _)| {
             **base_offset < offsets.end || !bug!(AbortedListOmitsLaterSegments)
         });
-        let indexes = segments.map(|(_, segment)| &segment.txn_index);
+        let indexes = segments.map(|(base_offset, segment)| (*base_offset, &segment.txn_index));
         AbortedLookup::new(indexes, offsets, self.watch_truncations())
     }
 }

@@ -19,8 +19,8 @@ use protocol::{LeaderEpoch, Offset, Timestamp, bug};
 
 use super::{Log, copy::copy_range};
 use crate::{
-    Error, disk::replace_file_unsynced, error::is_resource_exhausted, leader_epoch_cache,
-    segment::Segment, segment_file::SegmentFile,
+    Error, Hole, checksums, disk::replace_file_unsynced, error::is_resource_exhausted,
+    leader_epoch_cache, segment::Segment, segment_file::SegmentFile,
 };
 
 /// Detects whether a log was truncated after this value was created.
@@ -72,6 +72,14 @@ impl Log {
         std::mem::replace(self, copy)
     }
 
+    /// Like [`Log::finish_truncation`], for a copy that has only replayed the producer state. A leader may
+    /// have moved the log start offset meanwhile.
+    #[must_use]
+    pub fn finish_replay(&mut self, mut copy: Self) -> Self {
+        (copy.log_start_offset, copy.epochs) = (self.log_start_offset, self.epochs.clone());
+        self.finish_truncation(copy)
+    }
+
     /// Truncates the log before the batch that contains `offset`, and returns the new log end
     /// offset. An offset at or above the log end offset removes no records.
     ///
@@ -88,10 +96,8 @@ impl Log {
             self.truncate_fully_and_start_at(offset, now)?;
             return Ok(offset);
         }
-        let floor = self.segments.range(..=offset).next_back();
-        let (base_offset, segment) = floor.expect("the first segment starts before the offset");
-        let (base_offset, (position, end)) = (*base_offset, segment.truncation_point(offset)?);
-
+        let (base_offset, (position, end)) =
+            (self.floor_base_offset(offset), self.truncation_point(offset)?);
         self.lower_checkpoints(end, end)?;
         let copy = self.copy_if_shared(base_offset, position)?;
         self.is_partially_truncated = true;
@@ -116,6 +122,21 @@ impl Log {
         Ok(end)
     }
 
+    /// The position and the end offset of a truncation at `offset`. One within a hole removes the hole.
+    pub(super) fn truncation_point(&self, offset: Offset) -> Result<(u64, Offset), Error> {
+        let base_offset = self.floor_base_offset(offset);
+        let is_before =
+            |hole: &&Hole| hole.segment == Some(base_offset) && hole.offsets.start <= offset;
+        match self.damage.holes.iter().rfind(is_before) {
+            Some(hole) if offset <= hole.offsets.end => Ok((hole.position, hole.offsets.start)),
+            hole => {
+                let resume =
+                    hole.and_then(|hole| Some((hole.resume?.position.into(), hole.offsets.end)));
+                self.segments[&base_offset].truncation_point(offset, resume)
+            }
+        }
+    }
+
     /// Removes all records and restarts the log at `offset`. Used by a follower whose log lies
     /// entirely outside its leader's range.
     ///
@@ -129,6 +150,8 @@ impl Log {
         self.lower_checkpoints(Offset(0), offset)?;
         let copy = self.copy_if_shared(self.first_base_offset(), 0)?;
         self.is_partially_truncated = true;
+        // Its log start offset would make the new first segment look like the successor of a lost one.
+        self.remove_file(&self.path.join(checksums::FILE_NAME))?;
         self.empty_first_segment(copy)?;
         // Remove the emptied first segment last. While it exists, recovery drops the later
         // segments; without it, they would look like a valid log.
@@ -149,6 +172,8 @@ impl Log {
         self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.clear();
+        self.tombstones_removed_before = Offset(0);
+        self.forget_damage(|_| true);
         self.end_truncation(offset)?;
         self.recovery_point = offset;
         self.dir.set_recovery_point(&self.topic_partition, offset);
@@ -210,7 +235,7 @@ impl Log {
             return Ok(None);
         }
         let copy = log.temporary()?;
-        if let Err(error) = copy_range(log, &copy, 0, len).and_then(|()| copy.sync()) {
+        if let Err(error) = copy_range(log, &copy, 0..len, 0).and_then(|()| copy.sync()) {
             // After a failure to remove it, the next attempt or the next start does.
             let _removed = self.dir.remove_if_exists(copy.path());
             return Err(error);
@@ -218,11 +243,12 @@ impl Log {
         Ok(Some(copy))
     }
 
-    /// Whether a failed truncation only ran out of space or file descriptors before it removed
-    /// anything. The log is then intact, and the truncation can be retried.
+    /// Whether a failed truncation only met damage, or ran out of space or file descriptors, before it
+    /// removed anything. The log is then intact, and the truncation can be retried.
     #[must_use]
     pub fn can_retry_truncation(&self, error: &Error) -> bool {
-        error.is_resource_exhausted() && !self.is_partially_truncated
+        let is_damage = matches!(error, Error::Corrupt { .. }) || error.is_not_found();
+        (error.is_resource_exhausted() || is_damage) && !self.is_partially_truncated
     }
 
     /// Lowers the checkpoints. These writes need disk space, so they precede the removal of any
@@ -250,6 +276,9 @@ impl Log {
         self.recovery_point = self.recovery_point.min(end);
         self.log_start_offset = self.log_start_offset.min(end);
         self.epochs.truncate_from_end(end);
+        self.active_mut().end_gap = crate::walk::EndGap::Accepted;
+        self.forget_damage(|_| false);
+        self.checksum_changes.changed += 1;
         self.remove_snapshots(|_, at| at > end)?;
         self.sync_dir_entries()?;
         self.is_partially_truncated = false;

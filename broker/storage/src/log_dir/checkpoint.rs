@@ -1,19 +1,29 @@
 //! One offset checkpoint file of a log directory, with its current and its written offsets.
+//!
+//! Kafka's format has no checksum, so a copy with a CRC lies beside the file. The two differ after damage,
+//! after a crash between their renames, and after a rollback to a build that writes no copy. The lower
+//! offset is safe in each case.
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
-use protocol::{Offset, TopicPartition};
+use protocol::{Offset, TopicPartition, records::crc32c};
 
 use crate::{
     Error,
-    disk::{Disk, read_file, replace_file},
+    disk::{Disk, read_file, sync_replaced, write_temporary},
     error::lacks_space,
     no_wait::assert_may_wait,
     offset_checkpoint::{self, Offsets},
 };
+
+/// The suffix of the copy. Its first line is the CRC-32C of the rest, in hexadecimal.
+const COPY_SUFFIX: &str = ".checksum";
 
 #[derive(Debug)]
 pub(super) struct Checkpoint {
@@ -23,21 +33,54 @@ pub(super) struct Checkpoint {
     /// The file's content; `None` after a failed write that may have replaced the file. Locked
     /// during a write, which serializes writers.
     written: Mutex<Option<Offsets>>,
+    /// Whether the file and its copy differ.
+    needs_rewrite: AtomicBool,
+    /// The higher offsets that only one of the two has.
+    unconfirmed: Mutex<Offsets>,
 }
 
 impl Checkpoint {
-    /// Reads the file. A malformed file is treated as empty, and its parse error is returned as
-    /// well. That is safe because 0 is a valid value in every checkpoint.
-    pub(super) fn open(disk: &dyn Disk, path: PathBuf) -> Result<(Self, Option<Error>), Error> {
-        let bytes =
-            read_file(disk, &path).map_err(|source| Error::Io { path: path.clone(), source })?;
-        let parsed = bytes.map_or(Ok(Offsets::new()), |b| offset_checkpoint::parse(&path, &b));
-        let (written, damage) = match parsed {
+    /// Reads the file and its copy. A malformed file is treated as empty, and its parse error is returned
+    /// as well. That is safe because 0 is a valid value in every checkpoint. Without a copy, the offsets
+    /// count unless `needs_copy`.
+    pub(super) fn open(
+        disk: &dyn Disk,
+        path: PathBuf,
+        needs_copy: bool,
+    ) -> Result<(Self, Option<Error>), Error> {
+        let read = |path: &Path| {
+            read_file(disk, path).map_err(|source| Error::Io { path: path.to_owned(), source })
+        };
+        let parsed =
+            read(&path)?.map_or(Ok(Offsets::new()), |b| offset_checkpoint::parse(&path, &b));
+        let (found, damage) = match parsed {
             Ok(offsets) => (offsets, None),
             Err(error) => (Offsets::new(), Some(error)),
         };
-        let current = Mutex::new(written.clone());
-        Ok((Self { path, current, written: Mutex::new(Some(written)) }, damage))
+        let copy = read(&copy_path(&path))?.and_then(|bytes| parse_copy(&path, &bytes));
+        let needs_rewrite =
+            damage.is_some() || copy.as_ref().map_or(!found.is_empty(), |copy| *copy != found);
+        let copy = copy.unwrap_or_else(|| if needs_copy { Offsets::new() } else { found.clone() });
+        let (mut written, mut unconfirmed) = (Offsets::new(), Offsets::new());
+        for partition in found.keys().chain(copy.keys()) {
+            let (a, b) = (found.get(partition).copied(), copy.get(partition).copied());
+            written.extend(a.min(b).map(|offset| (partition.clone(), offset)));
+            unconfirmed
+                .extend(a.max(b).filter(|_| a != b).map(|offset| (partition.clone(), offset)));
+        }
+        let checkpoint = Self {
+            path,
+            current: Mutex::new(written.clone()),
+            written: Mutex::new(Some(written)),
+            needs_rewrite: needs_rewrite.into(),
+            unconfirmed: Mutex::new(unconfirmed),
+        };
+        Ok((checkpoint, damage))
+    }
+
+    /// The partition's higher offset, if the file and its copy differed. Only the first call has it.
+    pub(super) fn take_unconfirmed(&self, partition: &TopicPartition) -> Option<Offset> {
+        lock(&self.unconfirmed).remove(partition)
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -61,7 +104,14 @@ impl Checkpoint {
 
     /// Writes the file if an offset has changed.
     pub(super) fn write(&self, disk: &dyn Disk) -> std::io::Result<()> {
-        self.write_if_changed(disk, &mut self.lock_written())
+        let mut written = self.lock_written();
+        self.write_if_changed(disk, &mut written)?;
+        match written.as_ref().filter(|_| self.needs_rewrite.load(Ordering::Relaxed)) {
+            Some(offsets) => self
+                .replace(disk, offsets)
+                .or_else(|error| if lacks_space(&error) { Ok(()) } else { Err(error) }),
+            None => Ok(()),
+        }
     }
 
     /// Ensures that the file has at most `offset` for the partition, so that a crash during the
@@ -121,6 +171,7 @@ impl Checkpoint {
     /// Removes the partition's entry in memory, for the next write.
     pub(super) fn remove_in_memory(&self, partition: &TopicPartition) {
         lock(&self.current).remove(partition);
+        lock(&self.unconfirmed).remove(partition);
     }
 
     /// The holder of this lock may be waiting for the device.
@@ -138,8 +189,7 @@ impl Checkpoint {
         if written.as_ref() == Some(&current) {
             return Ok(());
         }
-        let replaced =
-            replace_file(disk, &self.path, offset_checkpoint::format(&current).as_bytes());
+        let replaced = self.replace(disk, &current);
         match &replaced {
             Ok(()) => *written = Some(current),
             // Out of space: the old file is intact.
@@ -148,6 +198,41 @@ impl Checkpoint {
         }
         replaced
     }
+
+    /// Replaces the file and its copy. Both are written before either is renamed, so that a full disk
+    /// leaves both as they are.
+    fn replace(&self, disk: &dyn Disk, offsets: &Offsets) -> std::io::Result<()> {
+        let text = offset_checkpoint::format(offsets);
+        let (copy_path, copy) = checkpoint_copy(&self.path, &text);
+        let (temporary, file) = write_temporary(disk, &self.path, text.as_bytes())?;
+        let (temporary_copy, copy_file) = write_temporary(disk, &copy_path, copy.as_bytes())?;
+        file.sync_data()?;
+        copy_file.sync_data()?;
+        disk.rename(&temporary_copy, &copy_path)?;
+        disk.rename(&temporary, &self.path)?;
+        sync_replaced(disk, &self.path)?;
+        self.needs_rewrite.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// The path and the content of the copy that confirms a checkpoint with this text.
+#[must_use]
+pub fn checkpoint_copy(path: &Path, text: &str) -> (PathBuf, String) {
+    (copy_path(path), format!("{:08x}\n{text}", crc32c(text.as_bytes())))
+}
+
+fn copy_path(path: &Path) -> PathBuf {
+    let mut path = path.as_os_str().to_owned();
+    path.push(COPY_SUFFIX);
+    path.into()
+}
+
+/// `None` if the copy is damaged.
+fn parse_copy(path: &Path, bytes: &[u8]) -> Option<Offsets> {
+    let (crc, text) = std::str::from_utf8(bytes).ok()?.split_once('\n')?;
+    let is_intact = u32::from_str_radix(crc, 16) == Ok(crc32c(text.as_bytes()));
+    offset_checkpoint::parse(path, text.as_bytes()).ok().filter(|_| is_intact)
 }
 
 /// Ignores poisoning: each update is a single call, so a panic cannot leave a map inconsistent.

@@ -34,6 +34,19 @@ impl AbortedTxn {
         self.last_offset >= offsets.start && self.first_offset < offsets.end
     }
 
+    /// A checksum of the entry and its index in the file.
+    pub(super) fn checksum(&self, index: u64) -> u32 {
+        let Self { producer_id, first_offset, last_offset, last_stable_offset } = self;
+        let fields = [
+            index.cast_signed(),
+            producer_id.0,
+            first_offset.0,
+            last_offset.0,
+            last_stable_offset.0,
+        ];
+        protocol::records::crc32c(fields.map(i64::to_be_bytes).as_flattened())
+    }
+
     /// `None` if the entry is incomplete, of another version, or inconsistent.
     fn decode(mut bytes: &[u8]) -> Option<Self> {
         let version = bytes.try_get_i16().ok()?;

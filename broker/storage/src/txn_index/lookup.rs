@@ -5,7 +5,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::Offset;
+use protocol::{Offset, bug};
 
 use super::{AbortedTxn, ENTRIES_PER_READ, ENTRY_SIZE, Summary, TxnIndex, entry};
 use crate::{
@@ -25,25 +25,34 @@ pub struct AbortedLookup {
     files: Vec<(Arc<SegmentFile>, Summary)>,
     unwritten: Vec<AbortedTxn>,
     truncation_watch: TruncationWatch,
+    /// The base offset of the first segment whose index the search needs, and is not verified.
+    pub(crate) unverified: Option<Offset>,
 }
 
 impl AbortedLookup {
     /// Prepares searches within `offsets`. `indexes` start with that of the range's first segment.
     pub(crate) fn new<'a>(
-        indexes: impl Iterator<Item = &'a TxnIndex>,
+        indexes: impl Iterator<Item = (Offset, &'a TxnIndex)>,
         offsets: &Range<Offset>,
         truncation_watch: TruncationWatch,
     ) -> Self {
-        let mut lookup = Self { files: Vec::new(), unwritten: Vec::new(), truncation_watch };
-        for index in indexes {
-            if let Some(written) = index.written.filter(|written| written.may_overlap(offsets)) {
-                lookup.files.push((Arc::clone(&index.file), written));
+        let mut lookup =
+            Self { files: Vec::new(), unwritten: Vec::new(), truncation_watch, unverified: None };
+        for (base_offset, index) in indexes {
+            if !index.is_verified {
+                lookup.unverified.get_or_insert(base_offset);
+            }
+            if let Some(written) =
+                index.written.as_ref().filter(|written| written.may_overlap(offsets))
+            {
+                lookup.files.push((Arc::clone(&index.file), written.clone()));
             }
             let start = index.unwritten.partition_point(|entry| entry.last_offset < offsets.start);
             let unwritten = index.unwritten[start..].iter();
             lookup.unwritten.extend(unwritten.filter(|entry| entry.overlaps(offsets)));
-            let last = index.unwritten.last().copied().or_else(|| Some(index.written?.last));
-            if last.is_some_and(|last| last.last_stable_offset >= offsets.end) {
+            let last =
+                index.unwritten.last().copied().or_else(|| Some(index.written.as_ref()?.last));
+            if last.map(|last| last.last_stable_offset).max(index.stable_end) >= Some(offsets.end) {
                 break;
             }
         }
@@ -68,6 +77,13 @@ impl AbortedLookup {
         self.search(offsets, Reader { mode: ReadMode::CacheOnly, reads: 0 })
     }
 
+    /// Whether the indexes are known to match the log. If not, a result may be wrong: see
+    /// [`Log::verify_for`](crate::Log::verify_for).
+    #[must_use]
+    pub fn is_verified(&self) -> bool {
+        self.unverified.is_none()
+    }
+
     /// Whether the log was truncated after the view was taken. Any result, also an error, that was
     /// returned before this is true must be discarded.
     #[must_use]
@@ -85,17 +101,13 @@ impl AbortedLookup {
             if !written.may_overlap(offsets) {
                 continue;
             }
-            let Some(mut at) = reader.seek(file, written.count, offsets.start)? else {
-                return Ok(None);
-            };
-            while at < written.count {
-                let end = written.count.min(at + ENTRIES_PER_READ);
-                let Some(entries) = reader.read(file, at..end)? else { return Ok(None) };
+            let Some(first) = reader.seek(file, written, offsets.start)? else { return Ok(None) };
+            for block in first..written.blocks.len() {
+                let Some(entries) = reader.read(file, written, block)? else { return Ok(None) };
                 found.extend(entries.iter().filter(|entry| entry.overlaps(offsets)));
                 if entries.iter().any(|entry| entry.last_stable_offset >= offsets.end) {
                     break 'files;
                 }
-                at = end;
             }
         }
         found.extend(self.unwritten.iter().filter(|entry| entry.overlaps(offsets)));
@@ -117,19 +129,19 @@ struct Reader {
 }
 
 impl Reader {
-    /// An index at most one read before the first entry whose marker is at or above `offset`.
+    /// The last block whose first marker is below `offset`, or else the first block.
     fn seek(
         &mut self,
         file: &SegmentFile,
-        count: u64,
+        written: &Summary,
         offset: Offset,
-    ) -> Result<Option<u64>, Error> {
-        let (mut low, mut high) = (0, count);
-        while high - low > ENTRIES_PER_READ {
+    ) -> Result<Option<usize>, Error> {
+        let (mut low, mut high) = (0, written.blocks.len());
+        while high - low > 1 {
             let middle = low.midpoint(high);
-            let Some(entries) = self.read(file, middle..middle + 1)? else { return Ok(None) };
+            let Some(entries) = self.read(file, written, middle)? else { return Ok(None) };
             if entries[0].last_offset < offset {
-                low = middle + 1;
+                low = middle;
             } else {
                 high = middle;
             }
@@ -137,20 +149,30 @@ impl Reader {
         Ok(Some(low))
     }
 
+    /// Reads and verifies one block.
     fn read(
         &mut self,
         file: &SegmentFile,
-        indexes: Range<u64>,
+        written: &Summary,
+        block: usize,
     ) -> Result<Option<Vec<AbortedTxn>>, Error> {
         self.reads += 1;
         if self.mode == ReadMode::CacheOnly && self.reads > CACHED_READS_MAX {
             return Ok(None);
         }
-        let Some(entries) = entry::read(file, self.mode, indexes.clone())? else { return Ok(None) };
-        let reason = "malformed transaction index entry; a restart rebuilds the index";
-        let check = |(entry, index): (Option<AbortedTxn>, u64)| {
-            entry.ok_or_else(|| corrupt(file, index * ENTRY_SIZE as u64, &reason))
+        let start = block as u64 * ENTRIES_PER_READ;
+        let indexes = start..written.count.min(start + ENTRIES_PER_READ);
+        let Some(entries) = entry::read(file, self.mode, indexes)? else { return Ok(None) };
+        let is_intact = |entries: &Vec<AbortedTxn>| {
+            let checksums = entries.iter().zip(start..).map(|(entry, index)| entry.checksum(index));
+            checksums.fold(0, u32::wrapping_add) == written.blocks[block]
+                || bug!(TransactionIndexNotVerified)
         };
-        entries.into_iter().zip(indexes).map(check).collect::<Result<_, _>>().map(Some)
+        match entries.into_iter().collect::<Option<_>>().filter(is_intact) {
+            Some(entries) => Ok(Some(entries)),
+            None => {
+                Err(corrupt(file, start * ENTRY_SIZE as u64, &"the entries fail their checksum"))
+            }
+        }
     }
 }

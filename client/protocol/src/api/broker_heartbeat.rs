@@ -6,7 +6,7 @@
 //! | 1 | offline log directories (KIP-858) |
 //! | 2 | cordoned log directories (KIP-1066) |
 
-use crate::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset};
+use crate::{BrokerEpoch, BrokerId, DirectoryId, ErrorCode, Offset, PartitionIndex, TopicId};
 
 crate::api! {
     key BrokerHeartbeat, versions 0..=2, flexible 0..;
@@ -29,6 +29,9 @@ crate::api! {
         /// Ottla's extension: the latency of each log directory's device. The controller moves
         /// leadership off a slow one.
         log_dir_latencies: Vec<LogDirLatency> { 1.., tag 10160 },
+        /// Ottla's extension: the partitions of coordinators whose view is being rebuilt. Elections
+        /// prefer other replicas.
+        loading_partitions: Vec<LoadingPartition> { 1.., tag 10410 },
     }
 
     /// The broker's state at the controller.
@@ -39,6 +42,12 @@ crate::api! {
         is_fenced: bool { 0.., default true },
         /// Controlled shutdown is complete: the broker leads no partitions.
         should_shut_down: bool { 0.. },
+    }
+
+    /// A partition of a coordinator's topic.
+    struct LoadingPartition {
+        topic_id: TopicId { 0.. },
+        partition_index: PartitionIndex { 0.. },
     }
 
     /// The duration of a small synced write in one log directory.

@@ -41,6 +41,10 @@ crate::api! {
         epochs: Vec<EpochStart> { 0.. },
         /// On the leader, the followers that have fetched in its epoch.
         followers: Vec<FollowerPosition> { 0.. },
+        /// The end of the part of the log that compaction has changed.
+        cleaned_end: Offset { 0.., tag 0 },
+        /// The size of the log's segments.
+        size_bytes: i64 { 0.., tag 1 },
     }
 
     struct EpochStart {

@@ -138,6 +138,9 @@ crate::api! {
         /// Ottla's extension, for a replica that a reassignment is adding: a counter of the bytes that
         /// producers have appended on this leader. -1 = not reported.
         produced_bytes: i64 { 15.., tag 10110, default -1 },
+        /// Ottla's extension, for a follower: the offset after the last tombstone or transaction marker
+        /// that compaction has removed. 0 if that is not above the fetch offset.
+        tombstones_removed_before: Offset { 15.., tag 10410 },
     }
 
     struct EpochEndOffset {

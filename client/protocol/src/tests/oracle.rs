@@ -100,8 +100,10 @@ where
     }
     // The oracle preserves Ottla's own tagged fields as unknown tags.
     names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
-    // `stalled_partitions` is the last field of its message, so drop it with its nested fields.
-    if let Some(at) = names.iter().position(|name| name == "stalled_partitions") {
+    // Each of these is the last field of its message, so drop it with its nested fields.
+    if let Some(at) =
+        names.iter().position(|name| name == "stalled_partitions" || name == "loading_partitions")
+    {
         names.truncate(at);
     }
     assert_eq!(field_names(&theirs), names, "{name}: field names");
@@ -138,6 +140,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "catch_up",
     "is_stale",
     "produced_bytes",
+    "tombstones_removed_before",
     "sequence",
     "leader_epochs",
     "software_version",

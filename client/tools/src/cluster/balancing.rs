@@ -17,12 +17,12 @@ use client::{
 };
 use metadata::balance::Goals;
 
-use self::throttle::{Rate, ThrottleOverride};
+use self::throttle::ThrottleOverride;
 pub(super) use self::{
     execute::Execution,
     report::Report,
     survey::{Survey, describe_balancer},
-    throttle::set_config,
+    throttle::{Rate, set_config},
 };
 use crate::{
     Context, Error,

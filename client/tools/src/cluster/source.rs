@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use client::{Cluster, admin::Quorum};
-use metadata::MetadataRecord;
+use metadata::{MetadataRecord, record::PartitionRecord};
 use protocol::{
     TopicName,
     api::{describe_cluster::DescribeClusterResponse, describe_metadata::DescribeMetadataRequest},
@@ -32,6 +32,21 @@ pub(crate) struct DescribedMetadata {
     pub(crate) indexes: (i64, i64),
 }
 
+impl DescribedMetadata {
+    /// Each partition, with the name of its topic.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (&TopicName, &PartitionRecord)> {
+        let mut name = None;
+        self.records.iter().filter_map(move |record| match record {
+            MetadataRecord::Partition(partition) => Some((name?, partition)),
+            MetadataRecord::Topic(topic) => {
+                name = Some(&topic.name);
+                None
+            }
+            _ => None,
+        })
+    }
+}
+
 impl MetadataSource {
     /// Looks for an up-to-date broker for at most `limit`.
     pub(crate) async fn find(connect: &Connect, limit: Duration) -> Result<Self, Error> {
@@ -53,27 +68,35 @@ impl MetadataSource {
         &self,
         topics: Option<Vec<TopicName>>,
     ) -> Result<DescribedMetadata, Error> {
-        let connection = self.cluster.any().await?;
-        let mut request = DescribeMetadataRequest { topics, first_topic: None };
-        let (mut records, mut first_index) = (Vec::new(), None);
-        loop {
-            let response = connection.call(&request).await?;
-            if !response.error_code.is_none() {
-                let (subject, code) = ("DescribeMetadata".into(), response.error_code);
-                return Err(client::Error::Answer { subject, code, message: None }.into());
-            }
-            for bytes in response.records {
-                records.push(MetadataRecord::read(bytes).map_err(|error| {
-                    Error::Cluster(format!("cannot decode a metadata record: {error}"))
-                        .with_tip("use the version of ottla that the cluster runs")
-                })?);
-            }
-            let indexes = (*first_index.get_or_insert(response.index), response.index);
-            // `None` sorts first, so this also ends the loop for a cursor that does not advance.
-            if response.next_topic <= request.first_topic {
-                return Ok(DescribedMetadata { records, indexes });
-            }
-            request.first_topic = response.next_topic;
+        describe_metadata(&self.cluster, topics).await
+    }
+}
+
+/// As [`MetadataSource::describe_metadata`], from any broker of `cluster`.
+pub(crate) async fn describe_metadata(
+    cluster: &Cluster,
+    topics: Option<Vec<TopicName>>,
+) -> Result<DescribedMetadata, Error> {
+    let connection = cluster.any().await?;
+    let mut request = DescribeMetadataRequest { topics, first_topic: None };
+    let (mut records, mut first_index) = (Vec::new(), None);
+    loop {
+        let response = connection.call(&request).await?;
+        if !response.error_code.is_none() {
+            let (subject, code) = ("DescribeMetadata".into(), response.error_code);
+            return Err(client::Error::Answer { subject, code, message: None }.into());
         }
+        for bytes in response.records {
+            records.push(MetadataRecord::read(bytes).map_err(|error| {
+                Error::Cluster(format!("cannot decode a metadata record: {error}"))
+                    .with_tip("use the version of ottla that the cluster runs")
+            })?);
+        }
+        let indexes = (*first_index.get_or_insert(response.index), response.index);
+        // `None` sorts first, so this also ends the loop for a cursor that does not advance.
+        if response.next_topic <= request.first_topic {
+            return Ok(DescribedMetadata { records, indexes });
+        }
+        request.first_topic = response.next_topic;
     }
 }

@@ -9,11 +9,15 @@ mod probe;
 mod transactions;
 mod versions;
 
-use std::{collections::BTreeMap, num::NonZeroUsize, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroUsize,
+    time::Duration,
+};
 
 use clap::Args;
 use client::{Admin, Cluster};
-use futures_util::future::{join_all, join5};
+use futures_util::future::{join, join_all, join5};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
@@ -28,6 +32,7 @@ use super::{
     super::{
         Context, Error, access,
         connect::Connect,
+        damage::{self, Damage},
         output::{Output, Table, ignore_broken_pipe, optional_cell},
         reassignments::Reassignments,
         txn::find_hanging::Hanging,
@@ -56,7 +61,7 @@ pub(super) struct Status {
     /// List at most this many degraded partitions, the worst first.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     limit: usize,
-    /// Exit with code 1 if anything is degraded: a node, a log directory, a partition or a transaction.
+    /// Exit with code 1 if anything is degraded: a node, a log directory, a partition, a replica or a transaction.
     ///
     /// Without an active controller, the exit code is 1 in any case.
     #[arg(long)]
@@ -84,6 +89,9 @@ struct StatusView {
     brokers: Vec<BrokerStatus>,
     /// The most degraded partitions, up to `--limit`.
     worst: Vec<DegradedPartition>,
+    /// The ranges that replicas have lost. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    damage: Vec<Damage>,
     /// `None` if the search failed, or the brokers do not support it.
     hanging_transactions: Option<Vec<Hanging>>,
     /// No broker reaches an active controller, so brokers and partitions are as last known.
@@ -135,7 +143,7 @@ struct BrokerStatus {
 impl Status {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let (view, degraded_count) = self.collect(&mut context).await?;
-        let text = |view: &StatusView| view.text(degraded_count);
+        let text = |view: &StatusView| view.text(degraded_count, self.limit);
         ignore_broken_pipe(self.output.print_text(&mut *context.output, &view, text))?;
         if view.stale {
             return Err(no_active_controller());
@@ -205,8 +213,10 @@ impl Status {
         let balancer = Box::pin(async {
             if stale { None } else { BalancerView::fetch(&cluster, limit).await }
         });
-        let (probes, min_isr_by_topic, hanging, versions, balancer) =
-            join5(join_all(probes), min_isr_by_topic, hanging, versions, balancer).await;
+        let damage = Box::pin(timeout(limit, damage::list(&cluster, None)));
+        let (probes, min_isr_by_topic, hanging, versions, (balancer, damage)) =
+            join5(join_all(probes), min_isr_by_topic, hanging, versions, join(balancer, damage))
+                .await;
         let hanging_transactions = hanging.unwrap_or_else(|cause| {
             context.warn(format!("the search for hanging transactions failed: {cause}"));
             None
@@ -225,6 +235,8 @@ impl Status {
             reassigning_partitions: NonZeroUsize::new(health.reassigning),
             brokers: brokers(&described.brokers, &probes, &health, &versions),
             worst: health.worst(self.limit),
+            // Apache Kafka does not describe its metadata.
+            damage: damage.ok().and_then(Result::ok).unwrap_or_default(),
             hanging_transactions,
             stale,
             problems: Vec::new(),
@@ -344,6 +356,19 @@ impl StatusView {
                 problems.push(format!("{} {state}", counted(count, "partition")));
             }
         }
+        let (lost, repairable): (Vec<_>, Vec<_>) =
+            self.damage.iter().partition(|it| it.state == damage::State::NoCopy);
+        let lost = BTreeSet::from_iter(lost.iter().map(|it| (&it.topic, it.partition)));
+        if !lost.is_empty() {
+            let partitions = counted(lost.len(), "partition");
+            problems
+                .push(format!("{partitions} with unreadable records: see `ottla topic explain`"));
+        }
+        let repairable =
+            BTreeSet::from_iter(repairable.iter().map(|it| (&it.topic, it.partition, it.broker)));
+        if !repairable.is_empty() {
+            problems.push(format!("{} under repair", counted(repairable.len(), "damaged replica")));
+        }
         if let Some(count @ 1..) = self.hanging_transactions.as_ref().map(Vec::len) {
             let hanging = counted(count, "hanging transaction");
             problems.push(format!("{hanging}: see `ottla txn find-hanging`"));
@@ -351,7 +376,7 @@ impl StatusView {
         problems
     }
 
-    fn text(&self, degraded_count: usize) -> String {
+    fn text(&self, degraded_count: usize, limit: usize) -> String {
         let features =
             self.features.iter().map(|feature| format!(", {} {}", feature.name, feature.level));
         let mut text = format!("cluster {}{}\n", self.cluster_id, features.collect::<String>());
@@ -392,6 +417,12 @@ impl StatusView {
         }
         let more = degraded_count - self.worst.len();
         if more > 0 {
+            text.push_str(&format!("and {more} more: raise --limit to see them\n"));
+        }
+        if let shown @ [_, ..] = &self.damage[..limit.min(self.damage.len())] {
+            text.push_str(&format!("\n{}", damage::table(shown)));
+        }
+        if let more @ 1.. = self.damage.len().saturating_sub(limit) {
             text.push_str(&format!("and {more} more: raise --limit to see them\n"));
         }
         if !self.problems.is_empty() {

@@ -175,8 +175,8 @@ impl<'a> TopicContext<'a> {
         }
         let may_lead =
             |id| ElectionTrigger::Reevaluate.may_lead(self.image.brokers(), partition, id);
-        let mut outcome =
-            Election::new(partition, &self.config, &may_lead).elect_leader(change.ids(), None);
+        let mut outcome = Election::new(self.image, partition, &self.config, &may_lead)
+            .elect_leader(change.ids(), None);
         if outcome.leader == partition.leader {
             outcome.leader_recovery_state = leader_recovery_state;
         }
@@ -212,12 +212,14 @@ impl<'a> TopicContext<'a> {
     /// Whether a replica may be in the ISR. Its broker must be active and have the epoch that the
     /// leader saw, because a new incarnation may have lost its log (KIP-903). Its log directory
     /// must be online, so a replica that lost its directory is ineligible until its broker assigns
-    /// a new one.
+    /// a new one. A damaged replica is ineligible until it is repaired.
     fn is_eligible_for_isr(&self, partition: &Partition, member: &BrokerState) -> bool {
         let matches_epoch = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
         let directory = partition.directory(member.broker_id).unwrap_or_default();
-        self.image.brokers().get(member.broker_id).is_some_and(|broker| {
+        let id = member.broker_id;
+        self.image.brokers().get(id).is_some_and(|broker| {
             broker.is_active()
+                && (!partition.is_damaged(id) || partition.isr.contains(&id))
                 && broker.has_online(directory)
                 && (matches_epoch(broker.epoch) || bug!(StaleBrokerEpochJoinsIsr))
         })

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
-    ErrorCode, PartitionIndex, TopicName,
+    ErrorCode, PartitionIndex, TopicId, TopicName,
     api::elect_leaders::{
         ELECTION_PREFERRED, ELECTION_UNCLEAN, ElectLeadersPartitionResult, ElectLeadersRequest,
         ElectLeadersResponse, ElectLeadersTopicResult,
@@ -16,9 +16,12 @@ use super::{
     full_log_dirs::{FullLogDirs, has_free_space},
 };
 use crate::{
-    ClusterImage, MetadataRecord, Partition, Topic,
-    election::{Election, ElectionResult, ElectionTrigger},
-    record::PartitionChangeRecord,
+    ClusterImage, MetadataRecord, Partition,
+    config::TopicConfig,
+    election::{Election, ElectionTrigger},
+    generation::{LogReports, reports::Survey},
+    log_comparison::Reports,
+    record::{LogComparison, PartitionChangeRecord},
 };
 
 /// The maximum number of leader changes in one balancing round, as in Kafka. Each change makes the
@@ -26,12 +29,12 @@ use crate::{
 pub const ELECTIONS_PER_ROUND_MAX: usize = 1000;
 
 /// The election type of an ElectLeaders request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ElectionType {
+#[derive(Clone, Copy)]
+enum ElectionType<'a> {
     /// Elect the first replica.
     Preferred,
-    /// Elect any available replica, even one that lacks acknowledged records.
-    Unclean,
+    /// Elect the available replica with the most complete log, even if it lacks acknowledged records.
+    Unclean(&'a Survey<'a>),
 }
 
 impl ClusterImage {
@@ -40,12 +43,14 @@ impl ClusterImage {
     pub fn elect_leaders(
         &self,
         request: &ElectLeadersRequest,
+        reports: &LogReports,
         settings: &Settings,
     ) -> Decision<ElectLeadersResponse> {
+        let survey = Survey::new(self, reports);
         let mut decision = Decision::unchanged(ElectLeadersResponse::default());
         let election_type = match request.election_type {
             ELECTION_PREFERRED => ElectionType::Preferred,
-            ELECTION_UNCLEAN => ElectionType::Unclean,
+            ELECTION_UNCLEAN => ElectionType::Unclean(&survey),
             _ => {
                 decision.response.error_code = ErrorCode::InvalidRequest;
                 return decision;
@@ -131,7 +136,7 @@ impl ClusterImage {
         &self,
         name: &TopicName,
         index: PartitionIndex,
-        election_type: ElectionType,
+        election_type: ElectionType<'_>,
         settings: &Settings,
     ) -> Result<PartitionChangeRecord, Refusal> {
         let unknown = |what| Refusal::new(ErrorCode::UnknownTopicOrPartition, what);
@@ -142,7 +147,7 @@ impl ClusterImage {
             partition.ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
         let is_needed = match election_type {
             ElectionType::Preferred => !partition.has_preferred_leader(),
-            ElectionType::Unclean => partition.leader.is_none(),
+            ElectionType::Unclean(_) => partition.leader.is_none(),
         };
         if !is_needed {
             return Err(Refusal::new(
@@ -150,50 +155,59 @@ impl ClusterImage {
                 "Leader election not needed for topic partition.",
             ));
         }
-        let is_too_slow =
-            |id: &_| self.is_too_slow_to_lead(&ElectionTrigger::Reevaluate, partition, *id);
-        if election_type == ElectionType::Preferred
-            && partition.replicas.first().is_some_and(is_too_slow)
-        {
-            return Err(Refusal::new(
-                ErrorCode::PreferredLeaderNotAvailable,
-                "The preferred leader's log directory is slow.",
-            ));
-        }
-        self.run_election(topic, partition, election_type, settings)
-            .and_then(|outcome| outcome.into_record(topic.id, index, partition))
-            .ok_or_else(|| not_available(election_type))
+        let (key, config) = ((topic.id, index), self.topic_config(topic, settings));
+        let record = match election_type {
+            ElectionType::Preferred => self.elect_preferred(key, partition, &config)?,
+            ElectionType::Unclean(survey) => self.elect_uncleanly(key, partition, &config, survey),
+        };
+        record.ok_or_else(|| not_available(election_type))
     }
 
-    /// Runs the election. Returns `None` if no suitable replica is available.
-    fn run_election(
+    fn elect_preferred(
         &self,
-        topic: &Topic,
+        key: (TopicId, PartitionIndex),
         partition: &Partition,
-        election_type: ElectionType,
-        settings: &Settings,
-    ) -> Option<ElectionResult> {
-        let may_lead = |id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
-        let config = self.topic_config(topic, settings);
-        let election = Election::new(partition, &config, &may_lead);
-        match election_type {
-            ElectionType::Preferred => election.elect_preferred(),
-            ElectionType::Unclean => {
-                let election = Election { unclean: true, ..election };
-                let outcome = election.elect_leader(partition.isr.clone(), None);
-                outcome.leader.is_some().then_some(outcome)
-            }
+        config: &TopicConfig,
+    ) -> Result<Option<PartitionChangeRecord>, Refusal> {
+        let trigger = ElectionTrigger::Reevaluate;
+        let preferred = partition.replicas.first().copied();
+        if let Some(id) = preferred.filter(|id| self.is_passed_over(&trigger, key, partition, *id))
+        {
+            let message = match self.is_in_slow_dir(partition, id) {
+                true => "The preferred leader's log directory is slow.",
+                false => {
+                    "The preferred leader is catching up with the metadata or a coordinator's view."
+                }
+            };
+            return Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message));
         }
+        let may_lead = |id| trigger.may_lead(self.brokers(), partition, id);
+        let outcome = Election::new(self, partition, config, &may_lead).elect_preferred();
+        Ok(outcome.and_then(|outcome| outcome.into_record(key.0, key.1, partition)))
+    }
+
+    /// Without a report of an available replica, this falls back on the order of the assignment.
+    fn elect_uncleanly(
+        &self,
+        key: (TopicId, PartitionIndex),
+        partition: &Partition,
+        config: &TopicConfig,
+        survey: &Survey<'_>,
+    ) -> Option<PartitionChangeRecord> {
+        let may_lead = |id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id);
+        let reported = Reports::of(survey, key, partition).best_available(self, partition);
+        let leader = reported.or_else(|| partition.unclean_election_winner(&may_lead))?;
+        self.elect_incomplete(key, partition, config, leader, LogComparison::None)
     }
 }
 
-fn not_available(election_type: ElectionType) -> Refusal {
+fn not_available(election_type: ElectionType<'_>) -> Refusal {
     match election_type {
         ElectionType::Preferred => Refusal::new(
             ErrorCode::PreferredLeaderNotAvailable,
             "The preferred leader was not available.",
         ),
-        ElectionType::Unclean => Refusal::new(
+        ElectionType::Unclean(_) => Refusal::new(
             ErrorCode::EligibleLeadersNotAvailable,
             "Eligible topic partition leaders are not available.",
         ),

@@ -3,7 +3,7 @@
 //! The controller decides which directories are slow, and records them in their broker's
 //! registration. A replica there stays in the ISR, and leads only if no other ISR member can.
 
-use protocol::{BrokerEpoch, BrokerId, DirectoryId};
+use protocol::{BrokerEpoch, BrokerId, DirectoryId, PartitionIndex, TopicId};
 
 use super::{
     Decision,
@@ -79,30 +79,29 @@ impl ClusterImage {
         Decision { records, response }
     }
 
-    /// Whether an election passes over replica `id`, because its directory is slow and another ISR
-    /// member can lead. The current leader is replaced only by [`Self::move_leaders_off_slow_dirs`],
-    /// which also knows the full directories.
-    pub(crate) fn is_too_slow_to_lead(
+    /// Whether an election passes over replica `id`, because its directory is slow or its broker lags,
+    /// and another ISR member can lead. The current leader is replaced only by
+    /// [`Self::move_leaders_off_slow_dirs`], which also knows the full directories.
+    pub(crate) fn is_passed_over(
         &self,
         trigger: &ElectionTrigger,
+        key: (TopicId, PartitionIndex),
         partition: &Partition,
         id: BrokerId,
     ) -> bool {
+        let is_better = |other: &BrokerId| {
+            self.is_fast_candidate(trigger, partition, *other) && !self.lags(*other, key)
+        };
         partition.leader != Some(id)
-            && self.is_in_slow_dir(partition, id)
-            && partition.isr.iter().any(|other| self.is_fast_candidate(trigger, partition, *other))
+            && (self.is_in_slow_dir(partition, id) || self.lags(id, key))
+            && partition.isr.iter().any(is_better)
     }
 
     /// Whether broker `id` keeps its replica of the partition in a slow directory.
     #[must_use]
     pub fn is_in_slow_dir(&self, partition: &Partition, id: BrokerId) -> bool {
         let Some(broker) = self.brokers().get(id) else { return false };
-        let is_slow = |directory: &DirectoryId| broker.slow_log_dirs.contains(directory);
-        match partition.directory(id).filter(|directory| *directory != DirectoryId::ZERO) {
-            Some(directory) => is_slow(&directory),
-            // The broker has not reported where the replica is.
-            None => !broker.slow_log_dirs.is_empty() && broker.log_dirs.iter().all(is_slow),
-        }
+        self.is_in_dirs(partition, id, &|directory| broker.slow_log_dirs.contains(&directory))
     }
 
     fn is_fast_candidate(

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use protocol::{BrokerEpoch, BrokerId};
 
 use super::{Decision, Settings};
-use crate::{ClusterImage, MetadataVersion, record::FenceReason};
+use crate::{
+    ClusterImage, LeaderChange, MetadataVersion, election::ElectionTrigger, record::FenceReason,
+};
 
 /// The outcome of [`ClusterImage::fence_unresponsive_broker`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,11 +49,29 @@ impl ClusterImage {
         if records.is_empty() {
             return Decision::unchanged(EarlyFencing::NotApplicable);
         }
-        let mut elected = records.iter().filter_map(|record| self.leader_change(record)?.to);
-        if elected.any(|(_, kind)| kind.may_lose_records()) {
+        let mut changes = records.iter().filter_map(|record| self.leader_change(record));
+        if changes.any(|change| self.leads_to_unclean_election(&change, id, settings)) {
             return Decision::unchanged(EarlyFencing::WouldLoseRecords);
         }
         Decision { records, response: EarlyFencing::Fenced }
+    }
+
+    /// Whether the change elects a leader that may lack records, or the log reports then will.
+    fn leads_to_unclean_election(
+        &self,
+        change: &LeaderChange,
+        fenced: BrokerId,
+        settings: &Settings,
+    ) -> bool {
+        if let Some((_, kind)) = change.to {
+            return kind.may_lose_records();
+        }
+        let Some(topic) = self.topics().get(change.topic.as_str()) else { return false };
+        let trigger = ElectionTrigger::BrokerInactive(fenced);
+        self.topic_config(topic, settings).unclean_leader_election_enable
+            && topic.partition(change.partition).is_some_and(|partition| {
+                partition.replicas.iter().any(|id| trigger.may_lead(self.brokers(), partition, *id))
+            })
     }
 }
 

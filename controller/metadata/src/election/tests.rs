@@ -15,6 +15,9 @@ fn partition(isr: &[i32], elr: &[i32], last_known: &[i32], leader: Option<i32>) 
         isr: brokers(isr),
         elr: brokers(elr),
         last_known_elr: brokers(last_known),
+        former_elr: Vec::new(),
+        damage: Vec::new(),
+        lossy_epoch: LeaderEpoch(-1),
         leader: leader.map(BrokerId),
         leader_epoch: LeaderEpoch(0),
         partition_epoch: PartitionEpoch(0),
@@ -96,6 +99,7 @@ fn election_results_match_the_table() {
             partition: &case.before,
             min_insync_replicas: case.min,
             unclean: case.unclean,
+            compares_logs: false,
             may_lead: &may_lead,
         };
         let outcome = election.elect_leader(brokers(case.isr), case.excluded_from_elr.map(BrokerId));
@@ -104,6 +108,7 @@ fn election_results_match_the_table() {
             isr: brokers(isr),
             elr: brokers(elr),
             last_known_elr: brokers(last_known),
+            former_elr: Vec::new(),
             leader: leader.map(BrokerId),
             leader_recovery_state: if case.recovering {
                 LeaderRecoveryState::Recovering

@@ -119,6 +119,8 @@ fn reset(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError
     let isr = std::mem::take(&mut partition.isr);
     partition.elr = if bug!(RecoveryTrustsStaleIsr) { isr } else { Vec::new() };
     partition.last_known_elr.clear();
+    partition.former_elr.clear();
+    partition.damage.clear();
     partition.leader = BrokerId::default();
     partition.leader_recovery_state = LeaderRecoveryState::Recovered;
     Ok(())

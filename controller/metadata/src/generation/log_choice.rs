@@ -42,7 +42,7 @@ impl LogPosition {
 }
 
 /// The rank of the most complete logs. Logs of equal rank have the same records.
-pub(super) fn best_rank(logs: &[LogPosition]) -> Option<(LeaderEpoch, Offset)> {
+pub(crate) fn best_rank(logs: &[LogPosition]) -> Option<(LeaderEpoch, Offset)> {
     let is_complete = |log: &&LogPosition| !logs.iter().any(|other| log.lacks_committed_of(other));
     let best = logs.iter().filter(is_complete).map(LogPosition::rank).max();
     best.or_else(|| logs.iter().map(LogPosition::rank).max())

@@ -7,7 +7,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use protocol::{BrokerEpoch, BrokerId, DirectoryId, Offset, PartitionIndex, TopicId, TopicName};
+use protocol::{
+    BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName,
+    api::describe_replicas::EpochStart,
+};
 
 use super::{
     advance::sorted,
@@ -19,7 +22,7 @@ use crate::{
 };
 
 /// The limit on the elections of one decision. The next report continues with the rest.
-const ELECTIONS_PER_DECISION_MAX: usize = 5000;
+pub(crate) const ELECTIONS_PER_DECISION_MAX: usize = 5000;
 
 /// Kafka's internal topics. Clients cannot use their names, so their kept logs are always adopted.
 pub(super) const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
@@ -35,6 +38,13 @@ protocol::wire_struct! {
         is_kept: bool { 0.. },
         /// Null if the broker cannot read the log.
         position: Option<LogPosition> { 0.. },
+        /// The partition's leader epoch when the position was taken; -1 for a kept log.
+        leader_epoch: LeaderEpoch { 0.., tag 0 },
+        /// The latest epochs that have records, oldest first.
+        epochs: Vec<EpochStart> { 0.., tag 1 },
+        /// The highest offset that the replica knows to be committed. It is beyond the log end
+        /// offset if the replica has lost committed records.
+        committed_end: Offset { 0.., tag 2 },
     }
 }
 
@@ -64,16 +74,16 @@ impl LogReports {
 }
 
 /// The logs of one partition, each with its broker.
-pub(super) type Holders<'a> = Vec<(BrokerId, &'a ReportedLog)>;
+pub(crate) type Holders<'a> = Vec<(BrokerId, &'a ReportedLog)>;
 
 /// The current reports, by partition.
-pub(super) struct Survey<'a> {
+pub(crate) struct Survey<'a> {
     pub(super) reporters: Vec<BrokerId>,
-    pub(super) logs: BTreeMap<(TopicId, PartitionIndex), Holders<'a>>,
+    pub(crate) logs: BTreeMap<(TopicId, PartitionIndex), Holders<'a>>,
 }
 
 impl<'a> Survey<'a> {
-    pub(super) fn new(image: &ClusterImage, reports: &'a LogReports) -> Self {
+    pub(crate) fn new(image: &ClusterImage, reports: &'a LogReports) -> Self {
         let mut survey = Self { reporters: Vec::new(), logs: BTreeMap::new() };
         let discarded = &image.recovery().discarded_topics;
         for (broker, logs) in reports.current(image) {

@@ -45,6 +45,7 @@ impl Recovered {
                 directory: directory(id, 1),
                 is_kept: partition.is_none_or(|it| !it.replicas.contains(&BrokerId(id))),
                 position: (end >= 0).then_some(position),
+                ..ReportedLog::default()
             }
         };
         let logs = logs.iter().map(log).collect();

@@ -7,7 +7,7 @@ use protocol::{BrokerEpoch, BrokerId, DirectoryId, Uuid};
 use crate::{
     MetadataVersion,
     record::{
-        BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, FenceReason,
+        BrokerEndpoint, BrokerFeature, BrokerLag, BrokerRegistrationChangeRecord, FenceReason,
         LastBrokerEpochRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
     },
 };
@@ -50,6 +50,8 @@ pub struct BrokerRegistration {
     pub cordoned_log_dirs: Vec<DirectoryId>,
     /// The log directories whose device is too slow for a leader, sorted by id.
     pub slow_log_dirs: Vec<DirectoryId>,
+    /// The work that would delay the broker as a new leader.
+    pub lag: BrokerLag,
 }
 
 impl BrokerRegistration {
@@ -87,6 +89,7 @@ impl BrokerRegistration {
             log_dirs: self.log_dirs.clone(),
             cordoned_log_dirs: self.cordoned_log_dirs.clone(),
             slow_log_dirs: self.slow_log_dirs.clone(),
+            lag: self.lag.clone(),
         }
     }
 }
@@ -107,6 +110,7 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
             log_dirs: record.log_dirs.clone(),
             cordoned_log_dirs: record.cordoned_log_dirs.clone(),
             slow_log_dirs: record.slow_log_dirs.clone(),
+            lag: record.lag.clone(),
         }
     }
 }
@@ -205,6 +209,9 @@ impl Brokers {
         if let Some(slow) = &record.slow_log_dirs {
             broker.slow_log_dirs.clone_from(slow);
         }
+        if let Some(lag) = &record.lag {
+            broker.lag.clone_from(lag);
+        }
     }
 
     /// Clears the fields that `level` cannot encode, after a downgrade.
@@ -224,6 +231,9 @@ impl Brokers {
             }
             if level < MetadataVersion::FAST_FAILOVER && !broker.slow_log_dirs.is_empty() {
                 Arc::make_mut(broker).slow_log_dirs.clear();
+            }
+            if level < MetadataVersion::REPLICA_REPAIR && broker.lag != BrokerLag::default() {
+                Arc::make_mut(broker).lag = BrokerLag::default();
             }
         }
     }

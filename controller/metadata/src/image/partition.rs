@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 use protocol::{BrokerId, DirectoryId, LeaderEpoch, PartitionEpoch, PartitionIndex, TopicId};
 
 use crate::{
+    MetadataVersion,
     config::TopicConfig,
-    record::{LeaderRecoveryState, PartitionChangeRecord, PartitionRecord},
+    record::{
+        DamageKind, LeaderRecoveryState, PartitionChangeRecord, PartitionRecord, ReplicaDamage,
+    },
 };
 
 /// The state of a partition.
@@ -35,6 +38,14 @@ pub struct Partition {
     /// The last known leader, recorded when the ISR became empty. If that replica has since lost
     /// its log, this lists all replicas in the order in which they may be elected instead.
     pub last_known_elr: Vec<BrokerId>,
+    /// The replicas that left the ISR or the ELR, below the minimum ISR, because they may have lost
+    /// data. Each had all committed records, so a record that conflicts with its log is uncommitted.
+    pub former_elr: Vec<BrokerId>,
+    /// The records that replicas know they lack, ordered by broker.
+    pub damage: Vec<ReplicaDamage>,
+    /// The epoch of the last leader that was elected although it may lack records, with unclean
+    /// election disabled; -1 if none. A replica that truncates older records sets them aside.
+    pub lossy_epoch: LeaderEpoch,
     /// The leader, or `None` if the partition is offline.
     pub leader: Option<BrokerId>,
     /// Incremented by every record that sets the leader.
@@ -80,6 +91,18 @@ impl Partition {
     pub(crate) fn replicas_with_empty_last(&self) -> impl Iterator<Item = BrokerId> {
         let others = self.replicas.iter().filter(|id| !self.empty_replicas.contains(id));
         others.chain(&self.empty_replicas).copied()
+    }
+
+    /// Whether a replica lacks records that another may have. It cannot join the ISR then.
+    #[must_use]
+    pub fn is_damaged(&self, broker: BrokerId) -> bool {
+        self.damage.iter().any(|it| it.broker == broker && it.kind != DamageKind::NoCopy)
+    }
+
+    /// Whether no replica is known to have all committed records.
+    #[must_use]
+    pub fn has_no_complete_replica(&self) -> bool {
+        self.leader.is_none() && self.isr.is_empty() && self.elr.is_empty()
     }
 
     /// Whether a reassignment is in progress.
@@ -137,12 +160,36 @@ impl Partition {
         if let Some(last_known_elr) = &record.last_known_elr {
             self.last_known_elr.clone_from(last_known_elr);
         }
+        if let Some(former_elr) = &record.former_elr {
+            self.former_elr.clone_from(former_elr);
+        }
+        if let Some(damage) = &record.damage {
+            self.damage.clone_from(damage);
+        }
+        self.former_elr.retain(|id| self.replicas.contains(id));
+        self.damage.retain(|damage| self.replicas.contains(&damage.broker));
+        self.lossy_epoch = record.lossy_epoch.unwrap_or(self.lossy_epoch);
         if let Some(leader) = record.leader {
             self.leader = some_broker(leader);
             self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
         }
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
         self.check();
+    }
+
+    /// The partition without the fields that `level` cannot encode.
+    #[must_use]
+    pub fn downgraded(&self, level: MetadataVersion) -> Self {
+        let mut partition = self.clone();
+        if level < MetadataVersion::REASSIGNMENT {
+            partition.empty_replicas.clear();
+        }
+        if level < MetadataVersion::REPLICA_REPAIR {
+            partition.former_elr.clear();
+            partition.damage.clear();
+            partition.lossy_epoch = LeaderEpoch::default();
+        }
+        partition
     }
 
     /// Asserts the partition's invariants.
@@ -197,6 +244,9 @@ impl Partition {
             leader_recovery_state: self.leader_recovery_state,
             elr: self.elr.clone(),
             last_known_elr: self.last_known_elr.clone(),
+            former_elr: self.former_elr.clone(),
+            damage: self.damage.clone(),
+            lossy_epoch: self.lossy_epoch,
         }
     }
 }
@@ -213,6 +263,9 @@ impl From<&PartitionRecord> for Partition {
             isr: record.isr.clone(),
             elr: record.elr.clone(),
             last_known_elr: record.last_known_elr.clone(),
+            former_elr: record.former_elr.clone(),
+            damage: record.damage.clone(),
+            lossy_epoch: record.lossy_epoch,
             leader: some_broker(record.leader),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,

@@ -127,13 +127,13 @@ impl Topics {
         Arc::make_mut(partition).change(record);
     }
 
-    /// Clears `empty_replicas`, after a downgrade to a `metadata.version` that cannot encode them.
-    pub(super) fn clear_empty_replicas(&mut self) {
-        let has_any = |partition: &Arc<Partition>| !partition.empty_replicas.is_empty();
-        for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(has_any))
+    /// Drops the fields of partitions that `level` cannot encode.
+    pub(super) fn downgrade(&mut self, level: crate::MetadataVersion) {
+        let changes = |partition: &Arc<Partition>| partition.downgraded(level) != **partition;
+        for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(changes))
         {
-            for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| has_any(of)) {
-                Arc::make_mut(partition).empty_replicas.clear();
+            for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| changes(of)) {
+                *partition = Arc::new(partition.downgraded(level));
             }
         }
     }

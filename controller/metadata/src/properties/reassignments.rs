@@ -88,6 +88,7 @@ fn event() -> impl Strategy<Value = Event> {
 #[test]
 fn reassignment_completes_when_the_only_original_replica_restarts_empty() {
     let mut cluster = TestCluster::with_brokers(BROKERS);
+    cluster.stop_comparing_logs();
     cluster.create_with(TOPICS[0], &[&[1]], &[]);
     let mut history = History::default();
     for event in [

@@ -47,7 +47,9 @@ fn elect_unclean(cluster: &mut TestCluster) {
         topic_partitions: None,
         ..Default::default()
     };
-    cluster.decide(|image, context| image.elect_leaders(&request, context.settings));
+    cluster.decide(|image, context| {
+        image.elect_leaders(&request, &Default::default(), context.settings)
+    });
 }
 
 #[test]
@@ -220,6 +222,7 @@ fn return_to_the_original_replicas_waits_like_a_cancellation() {
 #[test]
 fn replica_with_records_is_elected_before_two_emptied_ones() {
     let mut cluster = cluster(&[1, 2, 3], "2");
+    cluster.stop_comparing_logs();
     cluster.register(3, BrokerEpoch(-1)).unwrap();
     let topic_id = cluster.image.topics().get("t").unwrap().id;
     for id in [2, 1] {

@@ -4,12 +4,13 @@ use std::fmt;
 
 use protocol::{
     BrokerEpoch, BrokerId, Context, DecodeError, DirectoryId, Reader, Sink, Uuid, Wire,
+    api::broker_heartbeat::LoadingPartition,
 };
 
 protocol::stored! {
     /// Registers a broker or a new incarnation of it. In a snapshot, it holds the broker's whole
     /// state.
-    type 1, versions 0..=2;
+    type 1, versions 0..=3;
     RegisterBrokerRecord {
         broker_id: BrokerId { 0.. },
         /// A random id that the broker process generates at startup.
@@ -32,6 +33,7 @@ protocol::stored! {
         cordoned_log_dirs: Vec<DirectoryId> { 2.., tag 1 },
         /// The log directories whose device is too slow for a leader, in ascending order of id.
         slow_log_dirs: Vec<DirectoryId> { 2.., tag 2 },
+        lag: BrokerLag { 3.., tag 3 },
     }
 
     /// Permanently removes a broker.
@@ -42,7 +44,7 @@ protocol::stored! {
     }
 
     /// A change to a registration. Null fields are unchanged.
-    type 3, versions 0..=2;
+    type 3, versions 0..=3;
     BrokerRegistrationChangeRecord {
         broker_id: BrokerId { 0.. },
         broker_epoch: BrokerEpoch { 0.. },
@@ -54,6 +56,7 @@ protocol::stored! {
         fence_reason: FenceReason { 1.., tag 3 },
         cordoned_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 4 },
         slow_log_dirs: Option<Vec<DirectoryId>> { 2.., tag 5 },
+        lag: Option<BrokerLag> { 3.., tag 6 },
     }
 
     /// The highest broker epoch assigned so far, so that the epoch of an unregistered broker is
@@ -85,6 +88,17 @@ protocol::wire_struct! {
     }
 }
 
+protocol::wire_struct! {
+    /// The work that a broker has to finish before it can lead without delay.
+    BrokerLag {
+        /// Whether its metadata lags behind the controller's.
+        metadata: bool { 0.. },
+        /// The partitions of coordinators whose view it is rebuilding.
+        views: Vec<LoadingPartition> { 0.. },
+    }
+}
+
+impl Eq for BrokerLag {}
 impl Eq for BrokerEndpoint {}
 impl Eq for BrokerFeature {}
 

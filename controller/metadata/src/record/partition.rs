@@ -5,9 +5,11 @@ use protocol::{
     Reader, Sink, TopicId, Wire,
 };
 
+use super::ReplicaDamage;
+
 protocol::stored! {
     /// A new partition. In a snapshot, it holds the partition's whole state.
-    type 11, versions 0..=1;
+    type 11, versions 0..=2;
     PartitionRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
@@ -33,12 +35,17 @@ protocol::stored! {
         previous_replicas: Vec<BrokerId> { 1.., tag 4 },
         /// The replicas that started with an empty log and have not been in the ISR since.
         empty_replicas: Vec<BrokerId> { 1.., tag 5 },
+        /// The replicas that left the ISR or the ELR, below the minimum ISR, for a possible loss.
+        former_elr: Vec<BrokerId> { 2.., tag 6 },
+        damage: Vec<ReplicaDamage> { 2.., tag 7 },
+        /// The epoch of the last leader that may lack records which are to be set aside; -1 if none.
+        lossy_epoch: LeaderEpoch { 2.., tag 8 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
     /// epoch. A record that sets `leader`, even to the same broker, also increments the leader
     /// epoch.
-    type 12, versions 0..=1;
+    type 12, versions 0..=2;
     PartitionChangeRecord {
         topic_id: TopicId { 0.. },
         partition: PartitionIndex { 0.. },
@@ -56,6 +63,11 @@ protocol::stored! {
         previous_replicas: Option<Vec<BrokerId>> { 1.., tag 9 },
         /// Also without this field, a replica that joins the ISR leaves the list.
         empty_replicas: Option<Vec<BrokerId>> { 1.., tag 10 },
+        former_elr: Option<Vec<BrokerId>> { 2.., tag 11 },
+        damage: Option<Vec<ReplicaDamage>> { 2.., tag 12 },
+        lossy_epoch: Option<LeaderEpoch> { 2.., tag 13 },
+        /// The comparison that chose `leader`. It is informational, and not part of the image.
+        comparison: LogComparison { 2.., tag 14 },
     }
 }
 
@@ -66,6 +78,33 @@ impl PartitionChangeRecord {
         let nothing =
             Self { topic_id: self.topic_id, partition: self.partition, ..Self::default() };
         *self == nothing
+    }
+}
+
+/// The logs that an election compared, when no replica was known to be complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum LogComparison {
+    /// The election was of another kind.
+    #[default]
+    None = 0,
+    /// All replicas reported, and none knows of a committed record that the leader lacks.
+    Complete = 1,
+    /// A replica did not report in time, or knows of committed records that all have lost.
+    Incomplete = 2,
+}
+
+impl Wire for LogComparison {
+    fn encode(&self, out: &mut impl Sink, cx: Context) {
+        (*self as i8).encode(out, cx);
+    }
+
+    fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
+        match i8::decode(from, cx)? {
+            0 => Ok(Self::None),
+            1 => Ok(Self::Complete),
+            2 => Ok(Self::Incomplete),
+            _ => Err(DecodeError::Invalid("unknown log comparison")),
+        }
     }
 }
 

@@ -9,6 +9,9 @@ const ID: TopicId = Uuid([7; 16]);
 
 /// One record of each kind, with every field set.
 fn samples() -> Vec<MetadataRecord> {
+    let damage =
+        ReplicaDamage { broker: BrokerId(2), kind: DamageKind::NoCopy, ..Default::default() };
+    let lag = BrokerLag { metadata: true, views: vec![Default::default()] };
     let partition = PartitionRecord {
         topic_id: ID,
         partition: PartitionIndex(3),
@@ -22,6 +25,9 @@ fn samples() -> Vec<MetadataRecord> {
         removing_replicas: vec![BrokerId(1)],
         previous_replicas: vec![BrokerId(1)],
         empty_replicas: vec![BrokerId(2)],
+        former_elr: vec![BrokerId(2)],
+        damage: vec![damage],
+        lossy_epoch: protocol::LeaderEpoch(4),
         leader_recovery_state: LeaderRecoveryState::Recovering,
         ..PartitionRecord::default()
     };
@@ -39,6 +45,10 @@ fn samples() -> Vec<MetadataRecord> {
         previous_replicas: Some(vec![BrokerId(1)]),
         empty_replicas: Some(vec![BrokerId(2)]),
         directories: Some(partition.directories.clone()),
+        former_elr: Some(Vec::new()),
+        damage: Some(vec![damage]),
+        lossy_epoch: Some(protocol::LeaderEpoch(4)),
+        comparison: LogComparison::Incomplete,
     };
     let broker = RegisterBrokerRecord {
         broker_id: BrokerId(1),
@@ -63,6 +73,7 @@ fn samples() -> Vec<MetadataRecord> {
         log_dirs: vec![ID],
         cordoned_log_dirs: vec![ID],
         slow_log_dirs: vec![ID],
+        lag: lag.clone(),
     };
     let broker_change = BrokerRegistrationChangeRecord {
         broker_id: BrokerId(1),
@@ -72,6 +83,7 @@ fn samples() -> Vec<MetadataRecord> {
         log_dirs: Some(Vec::new()),
         cordoned_log_dirs: Some(vec![ID]),
         slow_log_dirs: Some(Vec::new()),
+        lag: Some(lag),
         fence_reason: FenceReason::ShutDown,
     };
     let config = ConfigRecord {
@@ -94,6 +106,7 @@ fn samples() -> Vec<MetadataRecord> {
         FeatureLevelRecord { name: "f".to_owned(), level: 2 }.into(),
         ProducerIdsRecord { next_producer_id: ProducerId(1000), ..ProducerIdsRecord::default() }
             .into(),
+        HistoryRecord { epochs: vec![Default::default()], length: 7 }.into(),
         NoOpRecord {}.into(),
     ]
 }
@@ -123,7 +136,10 @@ fn no_two_records_share_a_type() {
 fn every_record_can_be_written_at_every_level() {
     for level in MetadataVersion::MIN.level()..=MetadataVersion::LATEST.level() {
         let level = MetadataVersion::from_level(level).unwrap();
-        for record in samples() {
+        let exists = |record: &_| {
+            level >= MetadataVersion::HISTORY || !matches!(record, MetadataRecord::History(_))
+        };
+        for record in samples().into_iter().filter(exists) {
             record.write(level, &mut BytesMut::new());
         }
     }

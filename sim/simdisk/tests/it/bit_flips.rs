@@ -11,12 +11,12 @@ use crate::model::{DIR, Model, append, config, open_log, read};
 /// Enough batches to fill more than one segment.
 const BATCHES: usize = 20;
 
-fn log_file(base_offset: Offset) -> PathBuf {
+pub(crate) fn log_file(base_offset: Offset) -> PathBuf {
     PathBuf::from(DIR).join("orders-0").join(format!("{:020}.log", base_offset.0))
 }
 
 /// Writes and cleanly closes a log. Returns its model and its segments' base offsets.
-fn write_closed_log(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
+pub(crate) fn write_closed_log(disk: &SimDisk, appends: usize) -> (Model, Vec<Offset>) {
     let mut rng = Rng::new(7);
     let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
     let (mut log, _) = open_log(disk, config()).unwrap();
@@ -101,7 +101,7 @@ fn flipped_bit_in_a_batch_is_never_served() {
 }
 
 /// Opens a log with one bit of a batch's base offset flipped. An unsynced log is truncated before
-/// that batch. In a cleanly closed log, the open or a read reports the corruption.
+/// that batch. In a cleanly closed log, a read reports the corruption, or the open a lost end.
 fn open_with_corrupt_base_offset(is_closed: bool, compact: bool, batch: usize, bit: usize) {
     let config = || LogConfig { compact, ..config() };
     let disk = SimDisk::new(1);
@@ -124,12 +124,12 @@ fn open_with_corrupt_base_offset(is_closed: bool, compact: bool, batch: usize, b
     let position: usize = model.batches.range(segment..damaged).map(|(_, batch)| batch.len()).sum();
     disk.flip_bit(&log_file(segment), position * 8 + bit).unwrap();
 
-    let log = match open_log(&disk, config()) {
-        Ok((log, _)) => log,
-        Err(Error::Corrupt { .. }) if is_closed => return,
-        Err(error) => panic!("{error}"),
-    };
+    let (log, _) = open_log(&disk, config()).unwrap();
     let end = log.log_end_offset();
+    if let Some(lost) = log.lost_tail() {
+        assert!(is_closed && batch == BATCHES - 1, "batch {batch}, bit {bit}");
+        return assert_eq!(lost, damaged..model.end());
+    }
     assert_eq!(end, if is_closed { model.end() } else { damaged }, "batch {batch}, bit {bit}");
     let is_found = reads_find_corruption(&log, &model, Offset(0)..end);
     assert_eq!(is_found, is_closed, "batch {batch}, bit {bit}");
@@ -187,7 +187,7 @@ fn flipped_bit_in_an_index_does_not_affect_reads() {
 }
 
 #[test]
-fn corruption_below_recovery_point_fails_open_without_truncating() {
+fn corruption_below_recovery_point_is_a_hole_and_truncates_nothing() {
     let disk = SimDisk::new(1);
     let mut rng = Rng::new(7);
     let mut model = Model { epoch: LeaderEpoch(3), ..Model::default() };
@@ -202,19 +202,23 @@ fn corruption_below_recovery_point_fails_open_without_truncating() {
     disk.crash(Crash::Power);
     let disk = disk.reopen();
     disk.flip_bit(&log_file(Offset(0)), 16 * 8).unwrap();
-    assert!(matches!(open_log(&disk, config()), Err(Error::Corrupt { .. })));
+    let (log, _) = open_log(&disk, config()).unwrap();
+    assert_eq!((log.holes().count(), log.log_end_offset()), (1, model.end()));
+    drop(log);
+    disk.crash(Crash::Process);
+    let disk = disk.reopen();
     disk.flip_bit(&log_file(Offset(0)), 16 * 8).unwrap();
     let (log, _) = open_log(&disk, config()).unwrap();
     model.check(&log, &mut rng);
 }
 
 #[test]
-fn truncation_that_hits_corruption_is_not_retriable() {
+fn truncation_that_hits_corruption_is_retriable_after_a_repair() {
     let disk = SimDisk::new(1);
     write_closed_log(&disk, 3);
     let (mut log, _) = open_log(&disk, config()).unwrap();
     disk.flip_bit(&log_file(Offset(0)), 16 * 8).unwrap();
     let error = log.truncate_to(Offset(1), Timestamp(1)).unwrap_err();
     assert!(matches!(error, Error::Corrupt { .. }));
-    assert!(!log.can_retry_truncation(&error));
+    assert!(log.can_retry_truncation(&error));
 }

@@ -290,6 +290,7 @@ impl Run {
         crash_after: Option<u64>,
     ) -> Result<(), Error> {
         if self.cleaner.is_none() {
+            crate::model::run_due_checks(log)?;
             let to_clean = log.log_to_clean(Timestamp(self.now), self.high_watermark)?;
             let Some(to_clean) = to_clean else { return Ok(()) };
             let producers = self.snapshot();

@@ -42,8 +42,8 @@ fn failed_sync_takes_the_log_dir_offline_and_is_never_retried() {
 
 #[test]
 fn enospc_on_checkpoint_dir_sync_takes_the_log_dir_offline() {
-    // The first sync is the temporary file's, and the second is the directory's.
-    for (syncs_before, goes_offline) in [(0, false), (1, true)] {
+    // The first two syncs are those of the temporary files, and the third is the directory's.
+    for (syncs_before, goes_offline) in [(0, false), (1, false), (2, true)] {
         let disk = SimDisk::new(1);
         let (mut log, ..) = populated_log(&disk);
         let job = log.begin_sync().unwrap();

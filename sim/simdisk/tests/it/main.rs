@@ -11,4 +11,5 @@ mod model;
 mod moves;
 mod read_committed;
 mod recovery_sync;
+mod repair;
 mod zero_copy;

@@ -9,7 +9,9 @@ use protocol::{
     records::{Batch, BatchBuilder, BatchHeader, BatchOptions, Compression},
 };
 use simdisk::{Rng, SimDisk};
-use storage::{Error, FirstBatch, Log, LogConfig, LogDir, Replay, TimestampOffset};
+use storage::{
+    CheckOutcome, Error, FirstBatch, Log, LogConfig, LogDir, Replay, SegmentCheck, TimestampOffset,
+};
 
 pub(crate) const DIR: &str = "/data";
 
@@ -286,6 +288,24 @@ pub(crate) fn open_log_unsynced(disk: &SimDisk) -> Result<(Log, Producers), Erro
     let (dir, mut replayed) = (open_dir(disk)?, Replayed::default());
     let log = dir.open_log_unsynced(&partition(), None, config(), Timestamp(0), &mut replayed)?;
     Ok((log, replayed.0))
+}
+
+/// Runs one check of a segment to its end, as the broker does in the background.
+pub(crate) fn run_check(log: &mut Log, mut check: SegmentCheck) -> Result<CheckOutcome, Error> {
+    let mut replayed = Replayed::default();
+    assert!(log.resume_check(&mut check));
+    while check.step(&mut replayed)?.is_some() {}
+    check.rebuild(&replayed)?;
+    Ok(log.finish_check(&mut check, Timestamp(0)))
+}
+
+/// Verifies the transaction indexes that no checksum confirms, and runs the other checks that are due.
+pub(crate) fn run_due_checks(log: &mut Log) -> Result<(), Error> {
+    log.verify_txn_indexes_in(&(Offset(0)..Offset(i64::MAX)));
+    while let Some(check) = log.begin_due_check() {
+        run_check(log, check)?;
+    }
+    Ok(())
 }
 
 /// Appends a batch to a log and its model.

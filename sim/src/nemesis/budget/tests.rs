@@ -28,20 +28,20 @@ fn is_allowed(world: &World, fault: FaultKind, target: i32) -> bool {
 }
 
 #[test]
-fn no_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
+fn no_delayed_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
     run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
             world.machine(BrokerId(1)).kill();
             assert!(world.cast.is_fully_replicated(), "the controller has not noticed the kill");
-            assert!(!is_allowed(&world, FaultKind::Wipe, 2));
+            assert!(!is_allowed(&world, FaultKind::BitRot, 2));
             Ok(())
         })
     });
 }
 
 #[test]
-fn no_loss_is_allowed_during_a_fault_on_another_broker() {
+fn no_delayed_loss_is_allowed_during_a_fault_on_another_broker() {
     run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
@@ -55,23 +55,16 @@ fn no_loss_is_allowed_during_a_fault_on_another_broker() {
 }
 
 #[test]
-fn no_unclean_shutdown_elsewhere_until_a_loss_is_repaired() {
+fn losses_are_allowed_as_long_as_one_copy_stays_intact() {
     run_on_three_nodes(|world| {
         Box::pin(async move {
             replicated(&world).await?;
-            assert!(is_allowed(&world, FaultKind::Wipe, 2));
-            world.machine(BrokerId(2)).wipe()?;
-            assert!(
-                !is_allowed(&world, FaultKind::Kill, 1)
-                    && !is_allowed(&world, FaultKind::FullDisk, 1)
-            );
-            assert!(
-                is_allowed(&world, FaultKind::Kill, 2) && is_allowed(&world, FaultKind::Restart, 1)
-            );
-            world.machine(BrokerId(2)).start();
-            world.wait_until_all_serve().await?;
-            world.wait_for("full replication", || world.cast.is_fully_replicated()).await?;
-            assert!(is_allowed(&world, FaultKind::FullDisk, 1));
+            for id in [1, 2] {
+                assert!(is_allowed(&world, FaultKind::Wipe, id));
+                world.machine(BrokerId(id)).wipe()?;
+            }
+            assert!(is_allowed(&world, FaultKind::Kill, 3));
+            assert!(!is_allowed(&world, FaultKind::PowerLoss, 3));
             Ok(())
         })
     });

@@ -5,7 +5,7 @@
 //! `CompactionDropsEpoch`. A follower may truncate in several steps, and `log-matching` detects an
 //! append before the last step. After an unclean election, the new leader's log defines the
 //! committed records. A replica of a compacted topic outside the ISR and the ELR may discard its
-//! whole log.
+//! whole log, and a damaged one outside them any part.
 
 use broker::observer::Event;
 use protocol::Offset;
@@ -26,6 +26,10 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         "broker {broker} truncates its log to {end} as leader"
     );
     if end <= replica.log.start() && context.may_discard_log() {
+        return Ok(());
+    }
+    // A truncation into a hole goes on to its start. The model does not know the holes.
+    if context.model.is_under_repair(*broker) && !partition.may_elect(*broker) {
         return Ok(());
     }
     let leader = context.leader();

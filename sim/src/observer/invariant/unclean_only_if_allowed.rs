@@ -1,6 +1,6 @@
-//! `unclean-only-if-allowed`: the controller elects only members of the ISR or the ELR, or the last
-//! known leader if both are empty (KIP-966), unless the topic currently allows unclean elections or
-//! an operator requested one.
+//! `unclean-only-if-allowed`: the controller elects only members of the ISR or the ELR, or, if both
+//! are empty, the last known leader or the winner of a comparison of logs (KIP-966), unless the topic
+//! currently allows unclean elections or an operator requested one.
 //!
 //! Planted bug `UncleanElectionWhileDisabled`.
 

@@ -8,14 +8,15 @@ mod partitions;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use client::Connection;
-use metadata::{ClusterImage, Partition};
+use client::{Connection, admin::NewLevel};
+use metadata::{ClusterImage, MetadataVersion, Partition};
 use protocol::{BrokerId, PartitionIndex, Request, TopicName};
 
 use self::model::{Brokers, Model, State};
 use super::{raw_client::RawClient, scripted_broker::ScriptedBroker};
 use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
+    scenario::failure_detection::set_level,
     world::World,
 };
 
@@ -49,6 +50,13 @@ struct Run {
 
 pub(in crate::scenario) async fn controller_conforms_to_model(world: World) -> Result<()> {
     world.start().await?;
+    if chance(0.5) {
+        set_level(
+            &world.client().await?,
+            NewLevel::SafeDowngrade(MetadataVersion::SECURITY.level()),
+        )
+        .await?;
+    }
     let controller = RawClient::of_controller(&world)?;
     let mut brokers = Vec::new();
     for (id, log_dirs) in [(0, 1), (12, 1), (13, 1), (14, 2), (15, 2)] {
@@ -91,7 +99,9 @@ impl Run {
             let min_isr =
                 if name.topic.as_str() == CHANGING_TOPIC { self.min_isr } else { min_isr };
             let (state, available) = (State::from(&before), self.available(&before));
-            let model = Model { state, before, min_isr, is_unclean_allowed, available };
+            let compares_logs = self.image.compares_logs();
+            let model =
+                Model { state, before, min_isr, is_unclean_allowed, compares_logs, available };
             Some(((name.topic, name.partition), model))
         };
         self.models = partitions.filter_map(model).collect();

@@ -121,6 +121,7 @@ impl Run {
             directory: broker.registration.log_dirs[0],
             is_kept,
             position,
+            ..ReportedLog::default()
         };
         let mut logs = Vec::new();
         for (model, index) in self.partitions.iter().zip(0..) {
@@ -137,7 +138,12 @@ impl Run {
                 logs.push(log(name, Uuid([number; 16]), 0, true, Some(any_position())));
             }
         }
-        let request = ReportLogsRequest { broker_id: id, broker_epoch: broker.epoch, logs };
+        let request = ReportLogsRequest {
+            broker_id: id,
+            broker_epoch: broker.epoch,
+            logs,
+            ..Default::default()
+        };
         expect!(self.controller.call(&request, 0).await?.error_code, ErrorCode::None);
         Ok(())
     }

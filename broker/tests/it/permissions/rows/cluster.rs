@@ -271,6 +271,22 @@ pub(super) fn manage_recovery() -> Vec<Row> {
     ]
 }
 
+pub(super) fn scrub_replica() -> Vec<Row> {
+    vec![
+        row("", api::scrub_replica::ScrubReplicaRequest::default())
+            .needs(Alter, Cluster)
+            .may_fail(),
+    ]
+}
+
+pub(super) fn discard_damage() -> Vec<Row> {
+    vec![
+        row("", api::discard_damage::DiscardDamageRequest::default())
+            .needs(Alter, Cluster)
+            .may_fail(),
+    ]
+}
+
 pub(super) fn describe_balancer() -> Vec<Row> {
     let request = api::describe_balancer::DescribeBalancerRequest::default();
     vec![row("", request).needs(Describe, Cluster)]

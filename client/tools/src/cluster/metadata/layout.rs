@@ -152,7 +152,10 @@ fn partition(record: &PartitionRecord) -> Node {
         LeaderRecoveryState::Recovered => "recovered",
         LeaderRecoveryState::Recovering => "recovering",
     };
-    Node::fields([
+    let damage = record.damage.iter().map(|it| format!("broker {}: {it}", it.broker));
+    let damage =
+        (!record.damage.is_empty()).then(|| ("damage", Node::value(Vec::from_iter(damage))));
+    let fields = [
         ("leader", Node::value(leader)),
         ("leader_epoch", Node::value(record.leader_epoch.0)),
         ("partition_epoch", Node::value(record.partition_epoch.0)),
@@ -162,8 +165,8 @@ fn partition(record: &PartitionRecord) -> Node {
         ("last_known_elr", Node::value(ids(&record.last_known_elr))),
         ("directories", uuids(&record.directories)),
         ("leader_recovery_state", Node::value(recovery)),
-    ])
-    .with_summary(summary)
+    ];
+    Node::fields(fields.into_iter().chain(damage)).with_summary(summary)
 }
 
 fn configs(values: Option<&Configs>) -> Node {

@@ -49,7 +49,7 @@ impl Node {
         Self::Value(value.into())
     }
 
-    pub(super) fn fields<const N: usize>(fields: [(&str, Self); N]) -> Self {
+    pub(super) fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
         let entries = fields.into_iter().map(|(name, node)| (name.to_owned(), node)).collect();
         Self::Directory(Directory { entries, is_list: false, summary: None })
     }

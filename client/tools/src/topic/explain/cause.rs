@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use metadata::record::FenceReason;
+use metadata::record::{DamageKind, FenceReason};
 use protocol::BrokerId;
 use serde::Serialize;
 
@@ -26,6 +26,10 @@ pub(super) enum CauseKind {
     NotLoaded,
     FailedLogDir,
     FullLogDir,
+    /// The replica has lost records, which another replica may have.
+    Damaged,
+    /// The replica has lost records that no other replica has.
+    NoCopy,
     /// The last leader of an offline partition is up, but has left the ELR.
     UncleanShutdown,
     /// A replica of an offline partition is up, but is in neither the ISR nor the ELR.
@@ -95,15 +99,16 @@ pub(super) fn cause(
     let last_known_leader = state.leader.is_none() && state.last_known_elr.first() == Some(&id);
     let (cause, description) = match facts.brokers.get(&id) {
         None => (CauseKind::NotRegistered, "is not registered".to_owned()),
-        Some(broker) => {
-            of_broker(broker).or_else(|| of_disk(broker, partition, id)).or_else(|| {
+        Some(broker) => of_broker(broker)
+            .or_else(|| of_disk(broker, partition, id))
+            .or_else(|| of_damage(partition, id))
+            .or_else(|| {
                 let (cause, description) = match state.leader {
                     None => without_leader(role, last_known_leader),
                     Some(_) => of_follower(partition, id, role, is_advancing)?,
                 };
                 Some((cause, description.to_owned()))
-            })?
-        }
+            })?,
     };
     Some(Cause { broker: id.0, cause, role, last_known_leader, description })
 }
@@ -154,6 +159,14 @@ fn of_disk(broker: &Broker, partition: &Partition, id: BrokerId) -> Option<(Caus
         }
     };
     Some((CauseKind::FailedLogDir, description))
+}
+
+fn of_damage(partition: &Partition, id: BrokerId) -> Option<(CauseKind, String)> {
+    let damage: Vec<_> = partition.state.damage.iter().filter(|it| it.broker == id).collect();
+    let has_no_copy = damage.iter().any(|it| it.kind == DamageKind::NoCopy);
+    let ranges: Vec<_> = damage.iter().map(ToString::to_string).collect();
+    let kind = if has_no_copy { CauseKind::NoCopy } else { CauseKind::Damaged };
+    (!ranges.is_empty()).then(|| (kind, format!("has a damaged replica: {}", ranges.join("; "))))
 }
 
 fn without_leader(role: Role, last_known_leader: bool) -> (CauseKind, &'static str) {

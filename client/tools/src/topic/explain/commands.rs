@@ -36,6 +36,10 @@ impl Commands {
         self.for_topic("explain", &[])
     }
 
+    pub(super) fn discard_damage(&self, partitions: &PartitionList) -> String {
+        self.for_topic("discard-damage", &[format!("--partition {partitions} --execute")])
+    }
+
     pub(super) fn set_min_isr(&self, count: usize) -> String {
         self.for_topic("alter", &[format!("--config min.insync.replicas={count}")])
     }

@@ -13,6 +13,8 @@ pub(in crate::topic) struct Facts {
     pub(in crate::topic) has_controller: bool,
     /// Otherwise Apache Kafka's election rule applies.
     pub(super) is_ottla: bool,
+    /// Whether the controller compares logs when no available replica is known to be complete.
+    pub(super) compares_logs: bool,
     /// A replica's broker is missing here if it is not registered.
     pub(super) brokers: BTreeMap<BrokerId, Broker>,
     pub(in crate::topic) partitions: BTreeMap<PartitionIndex, Partition>,

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use client::{Admin, ConfigResource, Endpoint};
 use controller::{blocking, events::ClusterEventsRequest};
 use futures_util::future::{join, join_all};
-use metadata::{MetadataRecord, record::FenceReason};
+use metadata::{MetadataRecord, MetadataVersion, record::FenceReason};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicName,
     api::{
@@ -151,7 +151,7 @@ async fn from_metadata(
         let state = if listed.is_fenced { unlisted.state } else { BrokerState::Active };
         facts.brokers.insert(listed.broker_id, Broker { state, ..unlisted.clone() });
     }
-    // Only Ottla's own API has the fence reasons, controlled shutdowns and empty replicas.
+    // Only Ottla's own API has the fence reasons, controlled shutdowns, empty replicas and damage.
     let described = source.describe_metadata(Some(Vec::from_iter(topic.name.clone()))).await;
     for record in described.map(|described| described.records).unwrap_or_default() {
         if let MetadataRecord::Partition(record) = &record
@@ -161,6 +161,13 @@ async fn from_metadata(
             state.adding_replicas.clone_from(&record.adding_replicas);
             state.removing_replicas.clone_from(&record.removing_replicas);
             state.empty_replicas.clone_from(&record.empty_replicas);
+            state.former_elr.clone_from(&record.former_elr);
+            state.damage.clone_from(&record.damage);
+        }
+        if let MetadataRecord::FeatureLevel(record) = &record
+            && record.name == MetadataVersion::FEATURE
+        {
+            facts.compares_logs = record.level >= MetadataVersion::REPLICA_REPAIR.level();
         }
         if let MetadataRecord::RegisterBroker(record) = record {
             let state = match (record.fenced, record.in_controlled_shutdown) {
@@ -188,6 +195,9 @@ fn partition(described: &DescribeTopicPartitionsResponsePartition) -> Partition 
         isr: described.isr_nodes.clone(),
         elr: described.eligible_leader_replicas.clone().unwrap_or_default(),
         last_known_elr: described.last_known_elr.clone().unwrap_or_default(),
+        former_elr: Vec::new(),
+        damage: Vec::new(),
+        lossy_epoch: Default::default(),
         leader: Some(described.leader_id).filter(|id| id.0 >= 0),
         leader_epoch: described.leader_epoch,
         partition_epoch: Default::default(),

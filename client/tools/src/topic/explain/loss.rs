@@ -6,7 +6,8 @@
 //! were committed, even beyond the reference log. A replica that could not be read may have more,
 //! so the loss is exact only if every log was read.
 
-use protocol::BrokerId;
+use metadata::{generation::LogPosition, log_comparison::ReplicaLog};
+use protocol::{BrokerId, LeaderEpoch, Offset, api::describe_replicas::EpochStart};
 use serde::Serialize;
 
 use super::facts::{BrokerState, EpochOffset, Facts, Log, LogSource, Partition};
@@ -20,6 +21,9 @@ pub(in crate::topic) struct UncleanElection {
     pub(in crate::topic) winner: Option<i32>,
     /// Whether the winner is the last known leader.
     pub(super) winner_led_last: bool,
+    /// Whether the controller chooses the winner by the candidates' logs.
+    #[serde(skip)]
+    compares_logs: bool,
     /// The highest offset up to which records are known to have been committed.
     pub(super) committed: Option<Committed>,
     pub(super) replicas: Vec<ReplicaPreview>,
@@ -69,7 +73,10 @@ impl UncleanElection {
             // Kafka prefers the last known leader only once the ISR and ELR are empty.
             state.last_known_elr.clear();
         }
+        let is_eligible = |id: &BrokerId| state.isr.contains(id) || state.elr.contains(id);
         let winner = state.unclean_election_winner(&may_lead);
+        let by_logs = facts.compares_logs && !winner.as_ref().is_some_and(is_eligible);
+        let winner = by_logs.then(|| most_complete(partition, &may_lead)).flatten().or(winner);
         let comparison = Comparison::of(partition);
         let replicas = state.replicas.iter().map(|id| {
             let log = partition.log(*id);
@@ -90,6 +97,7 @@ impl UncleanElection {
             winner: winner.map(|id| id.0),
             // A longer list is an order of preference, after the last leader lost its log.
             winner_led_last: winner.is_some_and(|id| partition.state.last_known_elr == [id]),
+            compares_logs: by_logs,
             committed: comparison.and_then(|comparison| comparison.committed),
             replicas,
             groups_ahead: ahead.take(GROUPS_NAMED_MAX).map(|it| it.group.clone()).collect(),
@@ -107,8 +115,32 @@ impl UncleanElection {
         let candidates = self.replicas.iter().filter(|replica| replica.candidate);
         let (records, best) =
             candidates.filter_map(|it| Some((it.loss?.records, it.broker))).min()?;
-        (records < to_beat).then_some(best)
+        (records < to_beat && !self.compares_logs).then_some(best)
     }
+}
+
+/// The controller's choice among the candidates whose logs were read.
+fn most_complete(partition: &Partition, may_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {
+    let start = |it: &EpochOffset| EpochStart {
+        epoch: LeaderEpoch(it.epoch),
+        start_offset: Offset(it.offset),
+    };
+    let candidates = partition.state.replicas.iter().filter(|id| may_lead(**id));
+    let logs = candidates.filter_map(|id| {
+        let log = partition.log(*id)?;
+        Some((*id, log, Vec::from_iter(log.epochs.as_ref()?.iter().map(start))))
+    });
+    let logs: Vec<_> = logs.collect();
+    let reports = logs.iter().map(|(broker, log, epochs)| {
+        let position = LogPosition {
+            last_epoch: epochs.last().map_or(LeaderEpoch(-1), |it| it.epoch),
+            last_epoch_start: epochs.last().map_or(Offset(log.end), |it| it.start_offset),
+            log_end_offset: Offset(log.end),
+            high_watermark: Offset(log.high_watermark.unwrap_or(0)),
+        };
+        ReplicaLog { broker: *broker, position, epochs }
+    });
+    partition.state.most_complete(&Vec::from_iter(reports))
 }
 
 impl Loss {

@@ -12,7 +12,7 @@ use super::{
     loss::{Loss, UncleanElection},
     report::{Condition, Problem},
 };
-use crate::topic::partition_list::PartitionList;
+use crate::{output::ids_cell, topic::partition_list::PartitionList};
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Remedy {
@@ -50,7 +50,10 @@ pub(super) fn remedies(
         ));
     }
     // Only these can end an outage without an unclean election.
-    let can_lead = |cause: &&Cause| cause.role != Role::OutOfSync || cause.last_known_leader;
+    let compares_logs =
+        facts.compares_logs && problem.causes.iter().all(|it| it.role == Role::OutOfSync);
+    let can_lead =
+        |cause: &&Cause| compares_logs || cause.role != Role::OutOfSync || cause.last_known_leader;
     let mut causes: Vec<&Cause> = problem.causes.iter().collect();
     if problem.condition == Condition::Offline && causes.iter().any(can_lead) {
         causes.retain(can_lead);
@@ -58,12 +61,16 @@ pub(super) fn remedies(
     }
     remedies.extend(causes.iter().filter_map(|cause| for_cause(facts, commands, cause)));
     if problem.condition == Condition::Offline {
-        remedies.extend(clean_election(&problem.causes));
+        remedies.extend(match compares_logs {
+            true => Some(log_comparison(&problem.causes)),
+            false => clean_election(facts, &problem.causes),
+        });
     }
     // The other commands need a controller.
     match problem.condition {
         _ if !facts.has_controller => {}
         Condition::Offline => remedies.extend(unclean_election(commands, problem, shown)),
+        Condition::Unreadable => remedies.extend(discard_damage(commands, problem)),
         Condition::UnderMinIsr => remedies.extend(lower_min_isr(facts, commands, problem)),
         _ => {}
     }
@@ -122,7 +129,13 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
         | CauseKind::AwaitingElection => {
             (format!("Wait for {broker}, and look again."), Some(commands.explain()))
         }
-        CauseKind::UncleanShutdown | CauseKind::NotEligible => return None,
+        CauseKind::Damaged => (
+            format!(
+                "Wait for {broker}: it copies the records from another replica. Check its disk."
+            ),
+            Some(commands.explain()),
+        ),
+        CauseKind::UncleanShutdown | CauseKind::NotEligible | CauseKind::NoCopy => return None,
     };
     Some(Remedy {
         risk: Risk::Safe,
@@ -132,10 +145,14 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
 }
 
 /// States which brokers the controller waits for (KIP-966).
-fn clean_election(causes: &[Cause]) -> Option<Remedy> {
+fn clean_election(facts: &Facts, causes: &[Cause]) -> Option<Remedy> {
     let last = causes.iter().find(|cause| cause.last_known_leader)?.broker;
     let has_elr = causes.iter().any(|cause| cause.role == Role::Elr);
     Some(safe(match has_elr {
+        true if facts.compares_logs => "The controller then elects the first ELR member that returns, which has all committed \
+             records. A member that had crashed leaves the ELR instead; once all have, it compares the \
+             logs of all replicas."
+            .to_owned(),
         true => format!(
             "The controller then elects the first ELR member that returns, which has all committed \
              records. A member that had crashed leaves the ELR instead; once all have, it elects \
@@ -146,6 +163,52 @@ fn clean_election(causes: &[Cause]) -> Option<Remedy> {
              unless its host lost unsynced writes or its disk."
         ),
     }))
+}
+
+/// States which brokers an election that compares logs waits for, and for how long.
+fn log_comparison(causes: &[Cause]) -> Remedy {
+    use CauseKind::{
+        AwaitingElection, Damaged, NoCopy, NotEligible, NotRegistered, UncleanShutdown,
+    };
+    let is_awaited = |cause: &&Cause| {
+        !matches!(
+            cause.cause,
+            UncleanShutdown | NotEligible | AwaitingElection | Damaged | NoCopy | NotRegistered
+        )
+    };
+    let awaited: Vec<_> = causes.iter().filter(is_awaited).map(|it| it.broker).collect();
+    let mut text =
+        "No replica is known to be complete, so the controller compares their logs and elects the \
+         most complete one."
+            .to_owned();
+    if !awaited.is_empty() {
+        let noun = if awaited.len() == 1 { "broker" } else { "brokers" };
+        text +=
+            &format!(" It waits for {noun} {}, which may have more records.", ids_cell(&awaited));
+        if let Some(last) = causes.iter().find(|it| it.last_known_leader) {
+            text += &format!(
+                " While the last known leader, broker {}, is up, it stops waiting after \
+                 ottla.unclean.recovery.timeout.ms. An unclean election stops the wait at once.",
+                last.broker
+            );
+        }
+    }
+    safe(text)
+}
+
+fn discard_damage(commands: &Commands, problem: &Problem) -> Option<Remedy> {
+    let partitions = PartitionList::of(problem.partitions.iter().map(|it| it.partition));
+    let condition = match problem.causes.iter().find(|it| it.role == Role::Leader)?.cause {
+        CauseKind::NoCopy => "Unless a backup has the segment",
+        _ => "Only if no replica with a copy can return",
+    };
+    Some(Remedy {
+        risk: Risk::LosesRecords,
+        description: format!(
+            "{condition}: give up the damaged records, so that consumers skip them."
+        ),
+        command: Some(commands.discard_damage(&partitions)),
+    })
 }
 
 fn unclean_election(commands: &Commands, problem: &Problem, shown: usize) -> Vec<Remedy> {

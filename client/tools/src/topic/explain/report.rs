@@ -35,6 +35,8 @@ pub(super) enum Condition {
     Offline,
     /// The metadata names a leader that does not respond or has lost its log.
     LeaderUnavailable,
+    /// The leader cannot read some of its records.
+    Unreadable,
     LeaderDiskFull,
     UnderMinIsr,
     UnderReplicated,
@@ -126,6 +128,7 @@ fn condition(facts: &Facts, partition: &Partition, causes: &[Cause]) -> Option<C
     let of_leader = causes.iter().find(|it| it.role == Role::Leader).map(|it| it.cause);
     Some(match of_leader {
         _ if state.leader.is_none() => Condition::Offline,
+        Some(CauseKind::Damaged | CauseKind::NoCopy) => Condition::Unreadable,
         Some(CauseKind::FullLogDir) => Condition::LeaderDiskFull,
         Some(kind) if kind != CauseKind::ControlledShutdown => Condition::LeaderUnavailable,
         _ if state.isr.len() < min_isr => Condition::UnderMinIsr,

@@ -1,6 +1,6 @@
-use metadata::record::FenceReason;
+use metadata::record::{DamageKind, FenceReason, ReplicaDamage};
 use proptest::prelude::*;
-use protocol::{BrokerId, LeaderEpoch, PartitionIndex};
+use protocol::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 
 use super::{
     cause::CauseKind,
@@ -40,6 +40,9 @@ impl Case {
             isr: ids(isr),
             elr: Vec::new(),
             last_known_elr: Vec::new(),
+            former_elr: Vec::new(),
+            damage: Vec::new(),
+            lossy_epoch: LeaderEpoch(-1),
             leader: isr.first().copied().map(BrokerId),
             leader_epoch: LeaderEpoch(5),
             partition_epoch: Default::default(),
@@ -51,6 +54,7 @@ impl Case {
             min_insync_replicas: Some(2),
             has_controller: true,
             is_ottla: true,
+            compares_logs: false,
             brokers: state.replicas.iter().map(|id| (*id, Broker::default())).collect(),
             partitions: [(PartitionIndex(0), Partition { state, replicas, group_offsets: vec![] })]
                 .into(),
@@ -130,6 +134,43 @@ fn follower_that_is_behind_at_one_reading_is_healthy() {
     case.read_twice(2, 90, 95);
     assert_eq!(case.problem(), Some((Condition::Lagging, vec![(2, CauseKind::CatchingUp)])));
     assert_eq!(case.report().problems[0].partitions[0].lags, [Lag { broker: 2, records: 105 }]);
+}
+
+#[test]
+fn election_that_compares_logs_names_the_awaited_broker_and_the_best_candidate() {
+    let mut case = Case::offline(&[]);
+    case.0.compares_logs = true;
+    case.replica(1).log = Some(log(&[(0, 0)], 40));
+    case.stop(3);
+    assert_eq!(case.election().winner, Some(2));
+    let remedies = case.report().problems.remove(0).remedies;
+    assert!(remedies[0].description.starts_with("Start broker 3"), "{remedies:?}");
+    assert!(remedies[1].description.contains("It waits for broker 3,"), "{remedies:?}");
+    assert!(remedies[2].command.as_ref().unwrap().contains("--unclean"), "{remedies:?}");
+}
+
+#[test]
+fn damage_without_a_copy_names_its_offsets_and_the_command_that_gives_them_up() {
+    let mut case = Case::with_isr(&[1, 2]);
+    let damage = |broker, kind| ReplicaDamage {
+        broker: BrokerId(broker),
+        start_offset: Offset(7),
+        end_offset: Offset(9),
+        kind,
+    };
+    case.partition().state.damage = vec![damage(3, DamageKind::Hole)];
+    assert_eq!(case.problem(), Some((Condition::UnderReplicated, vec![(3, CauseKind::Damaged)])));
+
+    case.partition().state.damage = vec![damage(1, DamageKind::NoCopy)];
+    let problem = case.report().problems.remove(0);
+    assert_eq!(problem.condition, Condition::Unreadable);
+    assert!(problem.causes[0].description.contains("offsets 7 to 8"), "{problem:?}");
+    let last = problem.remedies.last().unwrap();
+    assert_eq!(last.risk, Risk::LosesRecords);
+    assert_eq!(
+        last.command.as_deref(),
+        Some("ottla topic discard-damage t --partition 0 --execute --bootstrap b:1")
+    );
 }
 
 #[test]

@@ -30,6 +30,7 @@ impl Condition {
         match self {
             Self::Offline => "offline",
             Self::LeaderUnavailable => "leader unavailable",
+            Self::Unreadable => "unreadable records",
             Self::LeaderDiskFull => "leader's disk full",
             Self::UnderMinIsr => "under min ISR",
             Self::UnderReplicated => "under-replicated",
@@ -41,6 +42,7 @@ impl Condition {
         match self {
             Self::Offline => "There is no leader, so nothing can be written or read.",
             Self::LeaderUnavailable => "Requests fail until the leader returns or is replaced.",
+            Self::Unreadable => "Writes work, but consumers stop before the damaged offsets.",
             Self::LeaderDiskFull => "Writes fail with KAFKA_STORAGE_ERROR.",
             Self::UnderMinIsr => {
                 "Writes with acks=all fail, and other new records are not committed."

@@ -80,6 +80,7 @@ fn replica_on_a_replaced_disk_leads_only_as_last_known_leader() {
 #[test]
 fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
+    cluster.stop_comparing_logs();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
     assign(&mut cluster, topic, &[(0, 2)]).unwrap();
@@ -99,6 +100,7 @@ fn last_leader_on_a_replaced_disk_yields_to_replicas_with_a_log() {
 #[test]
 fn recreated_lost_replica_yields_to_replicas_with_a_log() {
     let (mut cluster, _) = cluster();
+    cluster.stop_comparing_logs();
     cluster.join(2);
     let topic = cluster.create_on("shared", &[&[1, 2]]);
     assign(&mut cluster, topic, &[(0, 2)]).unwrap();

@@ -21,7 +21,9 @@ fn elect(
 ) -> Vec<(String, ErrorCode)> {
     let request =
         ElectLeadersRequest { election_type, topic_partitions, ..ElectLeadersRequest::default() };
-    let response = cluster.decide(|image, context| image.elect_leaders(&request, context.settings));
+    let response = cluster.decide(|image, context| {
+        image.elect_leaders(&request, &Default::default(), context.settings)
+    });
     assert_eq!(response.error_code, ErrorCode::None);
     cluster.check();
     let topics = response.replica_election_results.into_iter();
@@ -131,7 +133,7 @@ fn unclean_election_happens_only_on_request() {
 fn unknown_election_type_is_rejected() {
     let cluster = cluster();
     let request = ElectLeadersRequest { election_type: 2, ..ElectLeadersRequest::default() };
-    let decision = cluster.image.elect_leaders(&request, &cluster.settings);
+    let decision = cluster.image.elect_leaders(&request, &Default::default(), &cluster.settings);
     assert_eq!(decision.response.error_code, ErrorCode::InvalidRequest);
     assert_eq!(decision.records, []);
 }

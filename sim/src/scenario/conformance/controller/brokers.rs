@@ -37,8 +37,11 @@ impl Run {
             return Ok(());
         }
         (request.want_fence, request.want_shut_down) = (chance(0.2), chance(0.08));
-        let is_caught_up = chance(0.9);
-        request.current_metadata_offset = Offset(before.registered_after + i64::from(is_caught_up));
+        // An unfenced broker that lags would be passed over in elections, which the model does not know.
+        let is_caught_up = chance(0.9) || !before.fenced;
+        let applied = self.controller.world.cast.applied().cast_signed();
+        request.current_metadata_offset =
+            Offset(if is_caught_up { applied } else { before.registered_after });
         request.offline_log_dirs.extend(before.log_dirs.first().filter(|_| chance(0.02)));
         let response = self.call(&request, 2).await?;
 

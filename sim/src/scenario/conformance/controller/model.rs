@@ -50,6 +50,8 @@ pub(super) struct Model {
     pub(super) before: Partition,
     pub(super) min_isr: usize,
     pub(super) is_unclean_allowed: bool,
+    /// Whether a choice among incomplete replicas waits for their log reports, which never come.
+    pub(super) compares_logs: bool,
     /// The brokers that are active, and on which the replica's log directory is online.
     pub(super) available: Brokers,
 }
@@ -107,7 +109,7 @@ impl Model {
     pub(super) fn elect_any(&mut self) -> bool {
         let is_possible = self.first_available(&self.state.replicas).is_some();
         if is_possible {
-            self.is_unclean_allowed = true;
+            (self.is_unclean_allowed, self.compares_logs) = (true, false);
             self.settle(self.state.isr.clone(), None);
         }
         is_possible
@@ -173,6 +175,12 @@ impl Model {
         let with_log = old.replicas.iter().filter(|id| !old.empty.contains(id));
         let any = self.first_available(old.last_known.iter().chain(with_log).chain(&old.empty));
         let unclean = last_known.or_else(|| any.filter(|_| self.is_unclean_allowed));
+        let candidates = old
+            .replicas
+            .iter()
+            .filter(|id| !self.is_unclean_allowed || self.available.contains(id));
+        let has_choice = self.compares_logs && candidates.count() > 1;
+        let unclean = unclean.filter(|_| !has_choice);
         let (leader, isr, elr) = match (from(&isr), from(&elr), unclean) {
             (Some(id), _, _) => (Some(id), isr, elr),
             (_, Some(id), _) => (Some(id), [id].into(), &(&elr | &isr) - &[id].into()),

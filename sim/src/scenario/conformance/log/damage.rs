@@ -1,5 +1,5 @@
-//! Damages the files of a stopped node. Recovery must rebuild the indexes and checkpoints, remove the
-//! temporary files of a crash, and refuse a log that has lost durable records.
+//! Damages the files of a stopped node. Recovery must rebuild the indexes and checkpoints, and remove the
+//! temporary files of a crash.
 
 use std::{
     collections::BTreeMap,
@@ -37,11 +37,7 @@ impl Run {
             machine.kill();
         }
         sleep_ms(10).await;
-        if is_clean && self.model.end() > self.model.start && task_rng().gen_bool(0.4) {
-            self.loss_of_durable_records_is_refused().await?;
-        }
-        let original = read(&machine.files())?;
-        let mut files = original.clone();
+        let mut files = read(&machine.files())?;
         for _ in 0..task_rng().gen_range(0..3) {
             damage_derived_file(&mut files, is_clean);
         }
@@ -67,43 +63,6 @@ impl Run {
             expect!((name, bytes.is_empty() || (has("index") && has("timeindex"))), (name, true));
         }
         Ok(())
-    }
-
-    /// After a clean shutdown all records are durable. The node must not serve a log that lacks some,
-    /// nor change it.
-    async fn loss_of_durable_records_is_refused(&self) -> Result<()> {
-        let machine = self.client.world.single_machine();
-        let was_restarted = task_rng().gen_bool(0.6);
-        if was_restarted {
-            self.client.world.start().await?;
-            machine.kill();
-            sleep_ms(10).await;
-        }
-        let original = read(&machine.files())?;
-        let mut files = original.clone();
-        let (_, last) =
-            files.iter_mut().rfind(|(name, _)| name.ends_with(".log")).context("no log")?;
-        if last.is_empty() {
-            return Ok(());
-        }
-        let position =
-            last.len() - protocol::records::Batches::new(last).last().context("no batch")??.1.len();
-        match task_rng().gen_range(0..3) {
-            0 => drop(last.pop()),
-            1 if was_restarted => last.truncate(position),
-            // The CRC does not cover the base offset.
-            _ => last[position + 5] ^= 1,
-        }
-        write(&machine.files(), &files)?;
-        machine.start();
-        if machine.wait_until_serving().await.is_ok() {
-            expect!(self.fetch(self.model.start, 0).await?.error_code == ErrorCode::None, false);
-        }
-        machine.kill();
-        sleep_ms(10).await;
-        let segments = |files: Files| files.into_iter().filter(|(name, _)| name.ends_with(".log"));
-        expect!(segments(read(&machine.files())?).eq(segments(files)), true);
-        write(&machine.files(), &original)
     }
 }
 

@@ -44,8 +44,13 @@ impl Run {
     }
 
     async fn check_fetch(&self, offset: i64) -> Result<()> {
-        let (model, response) = (&self.model, self.fetch(offset, 1).await?);
+        let (model, mut response) = (&self.model, self.fetch(offset, 1).await?);
         let stable = model.last_stable_offset();
+        if offset < stable && response.records.as_ref().is_none_or(|it| it.is_empty()) {
+            // A transaction index without a checksum is verified at its first use.
+            super::super::raw_client::sleep_ms(500).await;
+            response = self.fetch(offset, 1).await?;
+        }
         let PartitionData { log_start_offset, last_stable_offset, high_watermark, .. } = response;
         expect!(response.error_code, ErrorCode::None);
         expect!(

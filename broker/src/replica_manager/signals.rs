@@ -1,0 +1,107 @@
+//! The state that replicas share with the tasks which work for all of them: the repairer, the log
+//! reporter and the heartbeats.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use protocol::api::broker_heartbeat::LoadingPartition;
+use tokio::{sync::Notify, time::Instant};
+
+use super::Key;
+
+/// A view counts as being rebuilt once it has been catching up with its log for this long.
+const VIEW_LAG_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaSignals {
+    state: Mutex<State>,
+    has_work: Notify,
+    damage_changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The partitions that may have a check or a repair to run.
+    with_work: BTreeSet<Key>,
+    /// The partitions that have had damage to report.
+    damaged: BTreeSet<Key>,
+    /// The partitions that the controller takes for complete, although they have lost records.
+    unreported: BTreeSet<Key>,
+    /// Since when the view of each coordinator's partition has been catching up.
+    loading_views: BTreeMap<Key, Instant>,
+}
+
+impl ReplicaSignals {
+    /// Wakes the repairer for a partition.
+    pub(crate) fn request_work(&self, key: Key) {
+        self.state().with_work.insert(key);
+        self.has_work.notify_one();
+    }
+
+    /// Waits for the partitions that have requested work. Cancelling it loses none.
+    pub(crate) async fn next_work(&self) -> BTreeSet<Key> {
+        self.has_work.notified().await;
+        std::mem::take(&mut self.state().with_work)
+    }
+
+    /// Wakes the log reporter, because a partition's damage has changed.
+    pub(crate) fn report_damage(&self, key: Key) {
+        self.state().damaged.insert(key);
+        self.damage_changed.notify_one();
+    }
+
+    pub(crate) async fn wait_for_damage_change(&self) {
+        self.damage_changed.notified().await;
+    }
+
+    /// The partitions that may be damaged.
+    pub(crate) fn damaged(&self) -> BTreeSet<Key> {
+        self.state().damaged.clone()
+    }
+
+    pub(crate) fn set_unreported(&self, key: Key, is_unreported: bool) {
+        match is_unreported {
+            true => self.state().unreported.insert(key),
+            false => self.state().unreported.remove(&key),
+        };
+    }
+
+    /// Whether a replica could still be elected as a complete one, although it has lost records.
+    pub(crate) fn has_unreported_loss(&self) -> bool {
+        !self.state().unreported.is_empty()
+    }
+
+    /// Records whether a coordinator's view is catching up with its log.
+    pub(crate) fn set_view_loading(&self, key: Key, is_loading: bool) {
+        let views = &mut self.state().loading_views;
+        if is_loading {
+            views.entry(key).or_insert_with(Instant::now);
+        } else {
+            views.remove(&key);
+        }
+    }
+
+    /// The partitions whose view is being rebuilt.
+    pub(crate) fn loading_views(&self) -> Vec<LoadingPartition> {
+        let state = self.state();
+        let loading =
+            state.loading_views.iter().filter(|(_, since)| since.elapsed() >= VIEW_LAG_MAX);
+        loading
+            .map(|(&(topic_id, partition_index), _)| LoadingPartition { topic_id, partition_index })
+            .collect()
+    }
+
+    /// Forgets a partition that this broker no longer hosts.
+    pub(crate) fn forget(&self, key: Key) {
+        let mut state = self.state();
+        state.damaged.remove(&key);
+        state.unreported.remove(&key);
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,185 @@
+//! The damage that a log knows of: its holes, a lost end, and the segments that a check has yet to
+//! look at because a read has failed.
+
+use std::{collections::BTreeMap, ops::Range, path::PathBuf};
+
+use protocol::Offset;
+
+use super::Log;
+use crate::{
+    AbortedLookup, Error, Hole,
+    checksums::SegmentChecksums,
+    segment::{LOG, file_name, parse_file_name},
+    txn_index,
+};
+
+/// The most holes that a log remembers. Reads and checks find further ones again after a repair.
+const HOLES_MAX: usize = 64;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Damage {
+    /// In ascending order.
+    pub(super) holes: Vec<Hole>,
+    /// The entries of `partition.checksums` that the segments with holes contradict.
+    pub(super) recorded: Vec<SegmentChecksums>,
+    /// For each segment to check, the position of the damage; `None` for a check of the whole segment.
+    pub(super) suspects: BTreeMap<Offset, Option<u64>>,
+    pub(super) lost_tail: Option<Range<Offset>>,
+    /// Whether the replay of the producer state has crossed a hole.
+    pub(super) has_incomplete_producer_state: bool,
+}
+
+impl Log {
+    /// The holes at or above the log start offset, in ascending order.
+    pub fn holes(&self) -> impl Iterator<Item = Hole> {
+        self.damage.holes.iter().filter_map(|hole| {
+            let offsets = hole.offsets.start.max(self.log_start_offset)..hole.offsets.end;
+            (!offsets.is_empty()).then(|| Hole { offsets, ..hole.clone() })
+        })
+    }
+
+    /// Whether a repair is due. That includes damaged bytes which held no readable record.
+    #[must_use]
+    pub fn needs_repair(&self) -> bool {
+        !self.damage.holes.is_empty()
+    }
+
+    /// The synced records that were missing at the end of the log when it was opened.
+    #[must_use]
+    pub fn lost_tail(&self) -> Option<Range<Offset>> {
+        self.damage.lost_tail.clone()
+    }
+
+    /// Whether the producer state lacks the batches of a hole. It has to be replayed after the repair.
+    #[must_use]
+    pub fn has_incomplete_producer_state(&self) -> bool {
+        self.damage.has_incomplete_producer_state
+    }
+
+    /// Whether [`Log::begin_due_check`] has work.
+    #[must_use]
+    pub fn has_suspects(&self) -> bool {
+        !self.damage.suspects.is_empty()
+    }
+
+    /// Schedules a check of the segment whose file an error names, unless a known hole explains the
+    /// error. Returns whether the error is about damage to this log.
+    pub fn suspect(&mut self, error: &Error) -> bool {
+        let (path, position) = match error {
+            Error::Corrupt { path, position, .. } => (path, *position),
+            Error::Io { path, .. } if error.is_not_found() => (path, 0),
+            _ => return false,
+        };
+        let name = path.strip_prefix(&self.path).ok().and_then(|name| name.to_str());
+        let Some((base_offset, extension)) = name.and_then(parse_file_name) else { return false };
+        let is_known = |hole: &Hole| {
+            self.path_of(hole) == *path
+                && hole.position <= position
+                && hole.resume.is_none_or(|resume| position <= resume.position.into())
+        };
+        if self.damage.holes.iter().any(is_known) {
+            return true;
+        }
+        let Some(segment) = self.segments.get_mut(&base_offset) else { return false };
+        segment.txn_index.is_verified &= extension != txn_index::EXTENSION;
+        if extension == LOG {
+            self.damage.suspects.entry(base_offset).or_insert(Some(position));
+        } else if !self.has_holes_in(base_offset) {
+            self.damage.suspects.insert(base_offset, None);
+        }
+        true
+    }
+
+    /// Schedules a check of the whole segments that overlap `offsets`.
+    pub fn suspect_offsets(&mut self, offsets: &Range<Offset>) {
+        let segments = self.segments.range(self.floor_base_offset(offsets.start)..);
+        let overlapping = segments.map(|(base, _)| *base).take_while(|base| *base < offsets.end);
+        self.damage.suspects.extend(overlapping.map(|base| (base, None)));
+    }
+
+    /// Schedules the check of the first transaction index that a lookup needs and cannot rely on.
+    pub fn verify_for(&mut self, lookup: &AbortedLookup) {
+        if let Some(base_offset) = lookup.unverified {
+            self.verify_txn_index(base_offset);
+        }
+    }
+
+    /// Schedules the checks of the transaction indexes that are not verified, in the segments that start
+    /// in `offsets`.
+    pub fn verify_txn_indexes_in(&mut self, offsets: &Range<Offset>) {
+        let segments = self.segments.range(offsets.clone()).map(|(_, segment)| segment);
+        let unverified = segments.filter(|segment| !segment.txn_index.is_verified);
+        for base_offset in unverified.map(|segment| segment.base_offset).collect::<Vec<_>>() {
+            self.verify_txn_index(base_offset);
+        }
+    }
+
+    /// A check needs the producer snapshot at its segment's start, and writes the one at its end. So
+    /// the segments since the last snapshot are checked too. A hole among them has to be repaired first.
+    fn verify_txn_index(&mut self, base_offset: Offset) {
+        let mut needed = Vec::new();
+        for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
+            if self.has_holes_in(base_offset) {
+                return;
+            }
+            needed.push((base_offset, None));
+            if self.snapshots.contains(&base_offset)
+                || self.damage.suspects.get(&base_offset) == Some(&None)
+            {
+                break;
+            }
+        }
+        self.damage.suspects.extend(needed);
+    }
+
+    pub(super) fn has_holes_in(&self, base_offset: Offset) -> bool {
+        self.damage.holes.iter().any(|hole| hole.segment == Some(base_offset))
+    }
+
+    /// Adds holes, in place of the known ones that they overlap.
+    pub(super) fn add_holes(&mut self, found: impl IntoIterator<Item = Hole>) {
+        let holes = &mut self.damage.holes;
+        for new in found {
+            holes.retain(|old| {
+                old.segment != new.segment
+                    || old.offsets.end < new.offsets.start
+                    || old.offsets.start > new.offsets.end
+            });
+            holes.insert(holes.partition_point(|old| old.offsets.start < new.offsets.start), new);
+        }
+        holes.truncate(HOLES_MAX);
+    }
+
+    /// Forgets the damage of the segments that the log no longer has, or that `is_replaced` selects.
+    pub(super) fn forget_damage(&mut self, is_replaced: impl Fn(Offset) -> bool) {
+        let Self { damage, segments, log_start_offset, log_end_offset, .. } = self;
+        let stays = |base: Offset| segments.contains_key(&base) && !is_replaced(base);
+        damage.holes.retain(|hole| match hole.segment {
+            Some(base) => {
+                stays(base)
+                    && (hole.offsets.start < *log_end_offset
+                        || hole.position < segments[&base].size)
+            }
+            None => {
+                segments.keys().next() == Some(&hole.offsets.end)
+                    && hole.offsets.end > *log_start_offset
+            }
+        });
+        damage.recorded.retain(|entry| {
+            damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))
+        });
+        damage.suspects.retain(|base, _| stays(*base));
+    }
+
+    /// The file that has or lacks a hole's records.
+    pub(super) fn path_of(&self, hole: &Hole) -> PathBuf {
+        self.path.join(file_name(hole.segment.unwrap_or(hole.offsets.start), LOG))
+    }
+
+    /// The error for a read within a hole.
+    pub(super) fn error_for(&self, hole: &Hole) -> Error {
+        let (first, last) = (hole.offsets.start, hole.offsets.end.plus(-1));
+        let reason = format!("offsets {first} to {last} are unreadable: {}", hole.reason);
+        Error::Corrupt { path: self.path_of(hole), position: hole.position, reason }
+    }
+}

@@ -1,0 +1,362 @@
+//! Repairing a hole with another replica's batches.
+//!
+//! The damaged segment is written anew, from its good batches and the supplied ones, and then swapped in
+//! like a cleaned segment. So nothing is deleted before its replacement is durable.
+//!
+//! Compacted replicas differ legitimately. One may still have a record whose tombstone the other has
+//! removed, so splicing them could revive a deleted key. A hole in the part that either replica has
+//! cleaned therefore replaces that whole part.
+
+use std::{ops::Range, path::PathBuf, sync::Arc};
+
+use protocol::{
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
+    records::{Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, validate},
+};
+
+use super::{
+    Log, SwapJob, TruncationWatch, check_epoch, remove_cleaned,
+    swap_job::{Part, Repaired},
+};
+use crate::{
+    Error, Hole, LogConfig, LogDir,
+    leader_epoch_cache::LeaderEpochCache,
+    offset_index::fits_relative_offset,
+    segment::{ContentId, Segment},
+    walk::{Found, Walk},
+};
+
+/// The bytes of good batches that one step copies.
+const STEP_BYTES: usize = 1 << 20;
+
+/// The new segment is synced after this many bytes, which keeps each sync short.
+const UNSYNCED_BYTES_MAX: usize = 32 << 20;
+
+/// The next move towards the repair of a hole.
+#[derive(Debug)]
+pub enum RepairPlan {
+    /// The repair can start.
+    Ready(Box<Repair>),
+    /// The range reaches into the active segment, which has to be rolled first.
+    Roll,
+    /// The segments have to be synced first.
+    Sync,
+    /// The log has to catch up with the other replica's cleaned part first.
+    CatchUp,
+}
+
+/// The outcome of a [`Repair::step`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum RepairStep {
+    /// Good batches were copied.
+    Copied,
+    /// The batches of this range are needed: see [`Repair::supply`] and [`Repair::skip_to`].
+    Needs(Range<Offset>),
+    /// The new segments are durable: see [`Log::begin_repair_swap`].
+    Done,
+}
+
+/// One repair. Its steps block, need no lock, and must not overlap with a cleaning round of the log.
+#[derive(Debug)]
+pub struct Repair {
+    dir: Arc<LogDir>,
+    path: PathBuf,
+    config: LogConfig,
+    epochs: LeaderEpochCache,
+    log_offsets: Range<Offset>,
+    truncation_watch: TruncationWatch,
+    /// The offsets that the new segments cover.
+    offsets: Range<Offset>,
+    originals: Vec<ContentId>,
+    replaces_cleaned_part: bool,
+    /// The walk over the damaged segment, if its good batches are kept.
+    walk: Option<Walk>,
+    /// The rest of the hole that is being filled.
+    needed: Range<Offset>,
+    parts: Vec<Segment>,
+    /// The offset after the last new batch.
+    end: Option<Offset>,
+    new_epochs: LeaderEpochCache,
+    has_other_epochs: bool,
+    unsynced_bytes: usize,
+}
+
+impl Log {
+    /// The first hole that ends after `offset`. Unlike [`Log::holes`], this includes damaged bytes that
+    /// held no readable record.
+    #[must_use]
+    pub fn hole_after(&self, offset: Offset) -> Option<Hole> {
+        let hole = self.damage.holes.iter().find(|hole| hole.offsets.end > offset)?;
+        let start = hole.offsets.start.max(self.log_start_offset).min(hole.offsets.end);
+        Some(Hole { offsets: start..hole.offsets.end, ..hole.clone() })
+    }
+
+    /// Plans the repair of a hole's segment. If that starts below `cleaned_end`, the whole log up to there
+    /// is replaced. Returns `None` if the hole is gone. Does no I/O.
+    #[must_use]
+    pub fn plan_repair(&self, hole: &Hole, cleaned_end: Offset) -> Option<RepairPlan> {
+        let hole = self
+            .damage
+            .holes
+            .iter()
+            .find(|it| (it.segment, it.offsets.end) == (hole.segment, hole.offsets.end))?;
+        let start = hole.segment_start();
+        let replaces_cleaned_part = start < cleaned_end;
+        let (start, least_end) = match replaces_cleaned_part {
+            true => (
+                self.first_base_offset().min(self.log_start_offset),
+                cleaned_end.max(hole.offsets.end),
+            ),
+            false => (start, hole.offsets.end.max(start.plus(1))),
+        };
+        let Some(end) =
+            self.segments.range(least_end..).next().map(|(base_offset, _)| *base_offset)
+        else {
+            return Some(if least_end <= self.log_end_offset {
+                RepairPlan::Roll
+            } else {
+                RepairPlan::CatchUp
+            });
+        };
+        let originals = || self.segments.range(start..end).map(|(_, segment)| segment);
+        if end > self.recovery_point || !originals().all(Segment::is_durable) {
+            return Some(RepairPlan::Sync);
+        }
+        let kept = originals().next().filter(|_| !replaces_cleaned_part);
+        let walk = kept.map(|segment| {
+            let log = segment.log.reopened(crate::disk::Mode::Read);
+            Walk::new(segment, &log, end, self.end_gap_of(segment))
+                .with_epochs(&self.epochs, STEP_BYTES)
+        });
+        Some(RepairPlan::Ready(Box::new(Repair {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            config: self.config.clone(),
+            epochs: self.epochs.clone(),
+            log_offsets: self.log_start_offset..self.log_end_offset,
+            truncation_watch: self.watch_truncations(),
+            offsets: start..end,
+            originals: originals().map(|segment| segment.content.clone()).collect(),
+            replaces_cleaned_part,
+            needed: if walk.is_some() {
+                start..start
+            } else {
+                start.max(self.log_start_offset)..end
+            },
+            walk,
+            parts: Vec::new(),
+            end: None,
+            new_epochs: LeaderEpochCache::default(),
+            has_other_epochs: false,
+            unsynced_bytes: 0,
+        })))
+    }
+
+    /// Starts to swap in the segments of a repair that is done. `tombstones_removed_before` is that of
+    /// the replica which has supplied the batches. `None` if the log has changed meanwhile.
+    #[must_use]
+    pub fn begin_repair_swap(
+        &self,
+        repair: &Repair,
+        tombstones_removed_before: Offset,
+    ) -> Option<SwapJob> {
+        let first = repair.parts.first()?.base_offset;
+        let current =
+            self.segments.range(repair.offsets.clone()).map(|(_, segment)| &segment.content);
+        let is_unchanged = !repair.truncation_watch.was_truncated()
+            && Arc::ptr_eq(&self.dir, &repair.dir)
+            && current.eq(&repair.originals)
+            && self.segments.contains_key(&repair.offsets.end);
+        let part =
+            |it: &Segment| Part { base_offset: it.base_offset, size: it.size, txn_index: None };
+        let parts = repair.parts.iter().map(part).collect();
+        let mut job = self.swap_job(
+            parts,
+            first..repair.offsets.end,
+            tombstones_removed_before.min(repair.offsets.end),
+        );
+        if repair.replaces_cleaned_part && self.snapshots.contains(&first) {
+            job.snapshots.push(first);
+        }
+        let epochs = repair.has_other_epochs.then(|| repair.new_epochs.clone());
+        job.repair = Some(Repaired { partition: self.topic_partition.clone(), epochs });
+        is_unchanged.then_some(job)
+    }
+}
+
+impl Repair {
+    /// Copies good batches up to the next hole, or finishes the new segments.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn step(&mut self) -> Result<RepairStep, Error> {
+        let (mut bytes, mut headers) = (Vec::new(), Vec::new());
+        while self.needed.is_empty() && bytes.len() < STEP_BYTES {
+            let Some(walk) = &mut self.walk else { break };
+            match walk.next()? {
+                Found::Batch(position, header) => {
+                    bytes.extend_from_slice(walk.bytes(position, &header)?);
+                    headers.push(header);
+                }
+                Found::Hole(hole) => {
+                    self.needed = hole.offsets.start.max(self.log_offsets.start)..hole.offsets.end
+                }
+                Found::End => self.walk = None,
+            }
+        }
+        self.write(&bytes, &headers)?;
+        match (&self.walk, self.needed.is_empty()) {
+            (_, false) => Ok(RepairStep::Needs(self.needed.clone())),
+            (Some(_), true) => Ok(RepairStep::Copied),
+            (None, true) => self.finish().map(|()| RepairStep::Done),
+        }
+    }
+
+    /// Appends another replica's batches from the start of the needed range up to `next_offset`.
+    /// `next_epoch` is that replica's leader epoch at the end of the range. Returns false, and appends
+    /// nothing, if the batches are damaged or may be of another history.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn supply(
+        &mut self,
+        batches: &[u8],
+        next_offset: Offset,
+        next_epoch: LeaderEpoch,
+    ) -> Result<bool, Error> {
+        let Range { start, end } = self.needed;
+        // Only the batch with the log start offset may begin before the range.
+        let mut from = self.end.unwrap_or(if self.originals.is_empty() {
+            Offset(0)
+        } else {
+            self.offsets.start
+        });
+        let mut headers = Vec::new();
+        for batch in Batches::new(batches) {
+            let Ok((header, batch)) = batch else { return Ok(false) };
+            if validate(batch).is_err()
+                || header.base_offset < from
+                || header.next_offset() <= start
+            {
+                return Ok(false);
+            }
+            from = header.next_offset();
+            headers.push(header);
+        }
+        let has_same_epochs =
+            headers.iter().all(|header| check_epoch(&self.epochs, header).is_ok());
+        // Logs with the same epoch at one offset have the same records up to it (KIP-101).
+        let has_same_successor =
+            end < self.log_offsets.end && self.epochs.epoch_for_offset(end) == Some(next_epoch);
+        let is_same_history = has_same_successor
+            || (has_same_epochs
+                && !headers.is_empty()
+                && self.epochs.epoch_for_offset(start).is_some());
+        let len: usize = headers.iter().map(BatchHeader::size_in_bytes).sum();
+        if !is_same_history
+            || len != batches.len()
+            || !(from.max(start.plus(1))..=end).contains(&next_offset)
+        {
+            return Ok(false);
+        }
+        self.has_other_epochs |= !has_same_epochs || self.epochs.epoch_for_offset(start).is_none();
+        self.write(batches, &headers)?;
+        self.needed.start = next_offset;
+        Ok(true)
+    }
+
+    /// Gives up the needed records below `offset`.
+    pub fn skip_to(&mut self, offset: Offset) {
+        self.needed.start = offset.clamp(self.needed.start, self.needed.end);
+    }
+
+    /// Removes the unfinished files. Any that remain are removed when the log is next opened.
+    pub fn abort(&self) {
+        let _ = remove_cleaned(&self.dir, &self.path);
+    }
+
+    fn write(&mut self, mut bytes: &[u8], headers: &[BatchHeader]) -> Result<(), Error> {
+        let mut rest = headers;
+        while let Some(first) = rest.first() {
+            let limit = u64::from(self.config.segment_bytes);
+            let fits = |part: &Segment, size: u64, header: &BatchHeader| {
+                size + header.size_in_bytes() as u64 <= limit
+                    && fits_relative_offset(part.base_offset, header.last_offset())
+            };
+            if !self.parts.last().is_some_and(|part| fits(part, part.size, first)) {
+                self.start_part(first)?;
+            }
+            let part = self.parts.last_mut().expect("a part was started");
+            let (mut count, mut len) = (1, first.size_in_bytes());
+            while let Some(next) =
+                rest.get(count).filter(|next| fits(part, part.size + len as u64, next))
+            {
+                (count, len) = (count + 1, len + next.size_in_bytes());
+            }
+            let run = rest.split_off(..count).expect("the run is within the headers");
+            let run_bytes = bytes.split_off(..len).expect("the headers match the bytes");
+            part.append(run_bytes, run, self.config.index_interval_bytes)?;
+            run.iter()
+                .for_each(|it| self.new_epochs.assign(it.partition_leader_epoch, it.base_offset));
+            self.end = run.last().map(BatchHeader::next_offset);
+            self.unsynced_bytes += len;
+            if self.unsynced_bytes > UNSYNCED_BYTES_MAX {
+                part.log.sync()?;
+                self.unsynced_bytes = 0;
+            }
+        }
+        Ok(())
+    }
+
+    fn start_part(&mut self, first: &BatchHeader) -> Result<(), Error> {
+        if self.parts.is_empty() {
+            self.dir.before_write()?;
+            remove_cleaned(&self.dir, &self.path)?;
+        }
+        let start = self.end.unwrap_or(self.offsets.start).min(first.base_offset);
+        let base_offset = if fits_relative_offset(start, first.last_offset()) {
+            start
+        } else {
+            first.base_offset
+        };
+        self.parts.push(Segment::cleaned(&self.dir, &self.path, base_offset));
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<(), Error> {
+        if self.end < Some(self.offsets.end) {
+            // As after compaction, an empty batch marks the end, so that no gap looks like damage.
+            let offset = self.offsets.end.plus(-1);
+            let (header, batch) =
+                empty_batch(offset, self.epochs.epoch_for_offset(offset).unwrap_or_default());
+            self.write(&batch, &[header])?;
+        }
+        for part in &mut self.parts {
+            part.finish_indexes()?;
+            part.log.sync()?;
+            part.sync_indexes()?;
+        }
+        Ok(())
+    }
+}
+
+fn empty_batch(offset: Offset, epoch: LeaderEpoch) -> (BatchHeader, Vec<u8>) {
+    let header = BatchHeader {
+        base_offset: offset,
+        batch_length: 0,
+        partition_leader_epoch: epoch,
+        crc: 0,
+        attributes: Attributes::default(),
+        last_offset_delta: 0,
+        base_timestamp: Timestamp::default(),
+        max_timestamp: Timestamp::default(),
+        producer_id: ProducerId::default(),
+        producer_epoch: ProducerEpoch::default(),
+        base_sequence: Sequence::default(),
+        record_count: 0,
+    };
+    let batch =
+        Retained::default().rewrite(&header, &[], None).expect("an empty batch has only a header");
+    debug_assert_eq!(batch.len(), HEADER_SIZE);
+    (BatchHeader::parse(&batch).expect("the header was just written"), batch)
+}

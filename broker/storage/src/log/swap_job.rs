@@ -1,0 +1,186 @@
+//! Replacing closed segments with those that the cleaner or a repair has written.
+
+use std::{ops::Range, path::PathBuf, sync::Arc};
+
+use protocol::Offset;
+
+use super::{Log, swap};
+use crate::{
+    DeletedFiles, Error, LogDir,
+    checksums::Checksums,
+    leader_epoch_cache::LeaderEpochCache,
+    segment::{SNAPSHOT, Segment, file_name},
+    txn_index::{self, Summary},
+};
+
+/// The replacement of segments. Appends, rolls and reads continue meanwhile; no sync, deletion,
+/// truncation or other swap of the log may overlap with it.
+#[derive(Debug)]
+#[must_use = "nothing is replaced before this is run and passed to `Log::finish_swap`"]
+pub struct SwapJob {
+    pub(super) dir: Arc<LogDir>,
+    pub(super) path: PathBuf,
+    pub(super) offsets: Range<Offset>,
+    pub(super) parts: Vec<Part>,
+    pub(super) originals: Vec<Segment>,
+    /// The checksums without the originals, which are valid before and after the swap.
+    pub(super) checksums: Checksums,
+    /// The log's new first dirty offset.
+    pub(super) clean_end: Option<Offset>,
+    /// Set for a repair.
+    pub(super) repair: Option<Repaired>,
+    /// The offsets of the producer snapshots inside the range.
+    pub(super) snapshots: Vec<Offset>,
+    pub(super) removed_snapshots: usize,
+    pub(super) is_swapped: bool,
+    pub(super) files: DeletedFiles,
+}
+
+/// A new segment, whose files are durable and have the suffix `.cleaned`.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) base_offset: Offset,
+    pub(super) size: u64,
+    pub(super) txn_index: Option<Summary>,
+}
+
+/// The further effects of a repair.
+#[derive(Debug)]
+pub(super) struct Repaired {
+    pub(super) partition: protocol::TopicPartition,
+    /// The epochs of the new batches, if the leader epoch cache has others.
+    pub(super) epochs: Option<LeaderEpochCache>,
+}
+
+impl SwapJob {
+    /// Replaces the original segments' files, durably. After a crash the log has all new segments or
+    /// none. Blocks; needs no lock.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`]. A swap that fails halfway takes the log directory
+    /// offline: recovery finishes it.
+    pub fn run(&mut self) -> Result<(), Error> {
+        self.dir.before_write()?;
+        // Readers use the originals until `finish_swap`, so open their files before renaming them.
+        for original in &self.originals {
+            match original.open_files() {
+                Err(error) if error.is_not_found() => {}
+                opened => opened?,
+            }
+            self.files.track_readers(original);
+        }
+        if let Some(repair) = &self.repair {
+            // Another replica's records may be superseded here, or by each other.
+            self.dir.lower_cleaner_offset(&repair.partition, self.offsets.start)?;
+            // A snapshot may list a transaction whose marker the other replica has removed.
+            self.remove_snapshots()?;
+        }
+        self.checksums.write(&self.dir, &self.path)?;
+        self.rename().inspect_err(|error| self.dir.fail(&self.path, error))?;
+        self.is_swapped = true;
+        for part in
+            self.parts.iter().filter(|part| part.txn_index.is_none() && self.repair.is_none())
+        {
+            // An empty file may have replaced the first original's.
+            self.dir.remove_if_exists(
+                &self.path.join(file_name(part.base_offset, txn_index::EXTENSION)),
+            )?;
+        }
+        self.remove_snapshots()
+    }
+
+    fn rename(&mut self) -> Result<(), Error> {
+        let (dir, path) = (&self.dir, &self.path);
+        // Recovery drops every part from the first that is still `.cleaned`, so the first commits all.
+        self.parts.iter().rev().try_for_each(|part| swap::begin(dir, path, part.base_offset))?;
+        for (at, part) in self.parts.iter().enumerate() {
+            let end = self.parts.get(at + 1).map_or(self.offsets.end, |next| next.base_offset);
+            let originals = self.originals.iter().map(|original| original.base_offset);
+            let originals: Vec<_> =
+                originals.filter(|base| (part.base_offset..end).contains(base)).collect();
+            swap::finish(dir, path, part.base_offset, &originals, &mut self.files)?;
+        }
+        Ok(())
+    }
+
+    fn remove_snapshots(&mut self) -> Result<(), Error> {
+        for offset in &self.snapshots[self.removed_snapshots..] {
+            self.dir.remove_if_exists(&self.path.join(file_name(*offset, SNAPSHOT)))?;
+            self.removed_snapshots += 1;
+        }
+        Ok(())
+    }
+
+    /// The offsets whose segments are replaced.
+    #[must_use]
+    pub fn offsets(&self) -> Range<Offset> {
+        self.offsets.clone()
+    }
+
+    /// Closes the originals, and returns their renamed files. Call it outside the lock.
+    pub fn into_deleted_files(self) -> DeletedFiles {
+        self.files
+    }
+}
+
+impl Log {
+    /// The job that replaces the segments in `offsets` with `parts`.
+    pub(super) fn swap_job(
+        &self,
+        parts: Vec<Part>,
+        offsets: Range<Offset>,
+        tombstones_removed_before: Offset,
+    ) -> SwapJob {
+        let mut checksums = self.known_checksums();
+        checksums.segments.retain(|segment| !offsets.contains(&segment.base_offset));
+        checksums.tombstones_removed_before =
+            self.tombstones_removed_before.max(tombstones_removed_before);
+        SwapJob {
+            dir: Arc::clone(&self.dir),
+            path: self.path.clone(),
+            parts,
+            originals: self.segments.range(offsets.clone()).map(|(_, it)| it.clone()).collect(),
+            checksums,
+            clean_end: None,
+            repair: None,
+            snapshots: self.snapshots_where(|_, at| offsets.start < at && at < offsets.end),
+            removed_snapshots: 0,
+            is_swapped: false,
+            files: DeletedFiles::new(&self.dir),
+            offsets,
+        }
+    }
+
+    /// Applies the completed part of a job, whether or not it failed.
+    pub fn finish_swap(&mut self, job: &SwapJob) {
+        for offset in &job.snapshots[..job.removed_snapshots] {
+            self.forget_snapshot(*offset);
+        }
+        self.checksum_changes.changed += 1;
+        if !job.is_swapped {
+            return;
+        }
+        let mut created = self.active().created;
+        for original in &job.originals {
+            self.segments.remove(&original.base_offset);
+            created = original.created;
+        }
+        for part in &job.parts {
+            let mut segment =
+                Segment::closed(&self.dir, &self.path, part.base_offset, part.size, created);
+            segment.txn_index.adopt(part.txn_index.clone());
+            segment.txn_index.is_verified = job.repair.is_none();
+            self.segments.insert(part.base_offset, segment);
+        }
+        self.dir_changes.changed += 1;
+        self.inherit_tombstones_removed_before(job.checksums.tombstones_removed_before);
+        self.forget_damage(|base_offset| job.offsets.contains(&base_offset));
+        if let Some(clean_end) = job.clean_end {
+            self.dir.set_cleaner_offset(&self.topic_partition, clean_end);
+        }
+        if let Some(epochs) = job.repair.as_ref().and_then(|repair| repair.epochs.as_ref()) {
+            self.epochs = self.epochs.spliced(epochs, &job.offsets);
+            self.epochs.truncate_from_start(self.log_start_offset);
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! A walk over a segment that verifies each batch, and steps over damage.
+//!
+//! After a damaged batch, the walk resumes at the batch that its length field points to, or else at the
+//! next entry of the offset index. It never searches the bytes: a record's value may hold a valid batch.
+
+use std::{ops::Range, sync::Arc};
+
+use protocol::{Offset, records::BatchHeader};
+
+use crate::{
+    Error,
+    leader_epoch_cache::LeaderEpochCache,
+    log::{OVERLAP, check_epoch},
+    offset_index::{OffsetEntry, fits_relative_offset},
+    scan::{Scan, Step},
+    segment::Segment,
+    segment_file::SegmentFile,
+    sparse_index::IndexView,
+};
+
+/// The size up to which a scan of headers reads whole batches anyway.
+const SMALL_BATCH_BYTES_MAX: usize = 16 << 10;
+
+/// A range of offsets whose records a log has lost, although it continues after them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hole {
+    /// The offsets. The range is empty for damaged bytes that held no record.
+    pub offsets: Range<Offset>,
+    /// False if the range may never have had records, or they may have been deleted on purpose.
+    pub is_certain: bool,
+    /// The check that failed.
+    pub reason: String,
+    /// The base offset of the segment; `None` before the first segment.
+    pub(crate) segment: Option<Offset>,
+    /// The position after the last good batch.
+    pub(crate) position: u64,
+    /// The next good batch of the segment.
+    pub(crate) resume: Option<OffsetEntry>,
+}
+
+impl Hole {
+    /// Whether the hole is at the start of the log, whose first segments are missing.
+    #[must_use]
+    pub fn is_before_first_segment(&self) -> bool {
+        self.segment.is_none()
+    }
+
+    /// The first offset of the segment that the hole's repair rewrites.
+    #[must_use]
+    pub fn segment_start(&self) -> Offset {
+        self.segment.unwrap_or(self.offsets.start)
+    }
+}
+
+/// The result of one [`Walk::next`].
+#[derive(Debug)]
+pub(crate) enum Found {
+    Batch(u64, BatchHeader),
+    Hole(Hole),
+    End,
+}
+
+/// The meaning of a gap between a segment's last batch and its end offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EndGap {
+    /// Kafka's cleaner has left it, or a follower has skipped far ahead.
+    Accepted,
+    /// No checksum confirms or contradicts it.
+    Unexplained,
+    /// The segment had more batches, or another segment followed it.
+    Lost,
+}
+
+/// How many damaged batches in a row are skipped by their length fields, before the index is used.
+const SKIPPED_BATCHES_MAX: usize = 64;
+
+#[derive(Debug)]
+pub(crate) struct Walk {
+    scan: Scan,
+    base_offset: Offset,
+    end_offset: Offset,
+    end_gap: EndGap,
+    /// The offset after the last good batch.
+    next_offset: Offset,
+    index: IndexView<OffsetEntry>,
+    /// The index's entries, once damage has made them necessary.
+    entries: Option<Vec<OffsetEntry>>,
+    epochs: LeaderEpochCache,
+    verifies_large_batches: bool,
+}
+
+impl Walk {
+    /// Walks a segment from its start, through the handle `log`.
+    pub(crate) fn new(
+        segment: &Segment,
+        log: &Arc<SegmentFile>,
+        end_offset: Offset,
+        end_gap: EndGap,
+    ) -> Self {
+        Self {
+            scan: Scan::new(log, 0, segment.size),
+            base_offset: segment.base_offset,
+            end_offset,
+            end_gap,
+            next_offset: segment.base_offset,
+            index: segment.offset_index.view(),
+            entries: None,
+            epochs: LeaderEpochCache::default(),
+            verifies_large_batches: true,
+        }
+    }
+
+    /// Also checks each batch's leader epoch, and reads `read_bytes` at a time.
+    pub(crate) fn with_epochs(self, epochs: &LeaderEpochCache, read_bytes: usize) -> Self {
+        let scan = self.scan.with_reads(crate::segment_file::ReadMode::Blocking, read_bytes);
+        Self { scan, epochs: epochs.clone(), ..self }
+    }
+
+    /// Reads only the header of a large batch, unless it is transactional.
+    pub(crate) fn skipping_large_batches(self) -> Self {
+        Self { verifies_large_batches: false, ..self }
+    }
+
+    /// Starts at the last index entry that satisfies `before`, if the batch there is good.
+    pub(crate) fn seek(&mut self, before: impl Fn(&OffsetEntry) -> bool) -> Result<(), Error> {
+        let entry = self.index.floor(before)?;
+        let found = entry.map(|entry| self.batch_of(entry)).transpose()?.flatten();
+        self.scan.seek(found.map_or(0, |(position, _)| position));
+        self.next_offset = found.map_or(self.base_offset, |(_, header)| header.base_offset);
+        Ok(())
+    }
+
+    /// Includes the batches that were appended since the walk began.
+    pub(crate) fn extend(&mut self, size: u64, end_offset: Offset, epochs: &LeaderEpochCache) {
+        self.scan.set_limit(size);
+        (self.end_offset, self.epochs) = (end_offset, epochs.clone());
+    }
+
+    /// Reads the index now, because the caller is about to rewrite it.
+    pub(crate) fn load_index(&mut self) -> Result<(), Error> {
+        if self.entries.is_none() {
+            self.entries = Some(self.index.entries()?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn position(&self) -> u64 {
+        self.scan.position()
+    }
+
+    /// The bytes of the batch that [`Walk::next`] has just returned.
+    pub(crate) fn bytes(&mut self, position: u64, header: &BatchHeader) -> Result<&[u8], Error> {
+        self.scan.batch_bytes(position, header)
+    }
+
+    pub(crate) fn next(&mut self) -> Result<Found, Error> {
+        let position = self.scan.position();
+        let (reason, is_certain, resume) = match self.check() {
+            Ok(Ok(Some(header))) => {
+                self.next_offset = header.next_offset();
+                return Ok(Found::Batch(position, header));
+            }
+            Ok(Ok(None))
+                if self.next_offset >= self.end_offset || self.end_gap == EndGap::Accepted =>
+            {
+                return Ok(Found::End);
+            }
+            Ok(Ok(None)) => (MISSING.to_owned(), self.end_gap == EndGap::Lost, None),
+            Ok(Err(reason)) => (reason, true, self.find_resume(position)?),
+            Err(error) if error.is_not_found() => {
+                ("the segment's file is missing".to_owned(), true, None)
+            }
+            Err(error) => return Err(error),
+        };
+        let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
+        let offsets = std::mem::replace(&mut self.next_offset, end)..end;
+        self.scan.seek(resume.map_or(u64::MAX, |(position, _)| position));
+        let resume = resume.and_then(|(position, header)| {
+            Some(OffsetEntry { offset: header.last_offset(), position: position.try_into().ok()? })
+        });
+        let segment = Some(self.base_offset);
+        Ok(Found::Hole(Hole { offsets, is_certain, reason, segment, position, resume }))
+    }
+
+    /// Verifies the batch at the scan's position, and moves past it. `None` at the end.
+    fn check(&mut self) -> Result<Result<Option<BatchHeader>, String>, Error> {
+        let (position, header) = match self.scan.next()? {
+            Step::Batch(position, header) => (position, header),
+            Step::End => return Ok(Ok(None)),
+            Step::Invalid(error) => return Ok(Err(error.to_string())),
+            Step::WouldBlock => unreachable!("a blocking scan always completes"),
+        };
+        if header.base_offset < self.next_offset
+            || header.next_offset() > self.end_offset
+            || !fits_relative_offset(self.base_offset, header.last_offset())
+        {
+            return Ok(Err(OVERLAP.to_owned()));
+        }
+        let is_verified = self.verifies_large_batches
+            || header.size_in_bytes() <= SMALL_BATCH_BYTES_MAX
+            || header.attributes.is_transactional();
+        if is_verified && let Err(error) = self.scan.validate(position, &header)? {
+            return Ok(Err(error.to_string()));
+        }
+        // The CRC does not cover the base offset. A raised one leaves a gap, and overlaps its successor.
+        let gap = header.base_offset.0 - self.next_offset.0;
+        if gap > 0
+            && let Step::Batch(_, next) = self.scan.peek()?
+            && next.base_offset < header.next_offset()
+            && next.base_offset >= header.next_offset().plus(-gap)
+        {
+            return Ok(Err(OVERLAP.to_owned()));
+        }
+        Ok(check_epoch(&self.epochs, &header).map(|()| Some(header)))
+    }
+
+    /// The first good batch after the damaged one at `position`.
+    fn find_resume(&mut self, position: u64) -> Result<Option<(u64, BatchHeader)>, Error> {
+        self.scan.seek(position);
+        for _ in 0..SKIPPED_BATCHES_MAX {
+            if !self.scan.skip_damaged()? {
+                break;
+            }
+            let next = self.scan.position();
+            if let Ok(Some(header)) = self.check()? {
+                return Ok(Some((next, header)));
+            }
+            self.scan.seek(next);
+        }
+        self.load_index()?;
+        let entries = self.entries.iter().flatten().filter(|it| u64::from(it.position) > position);
+        for entry in entries.copied().collect::<Vec<_>>() {
+            if let found @ Some(_) = self.batch_of(entry)? {
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
+    /// The batch of an index entry, if both are good.
+    fn batch_of(&mut self, entry: OffsetEntry) -> Result<Option<(u64, BatchHeader)>, Error> {
+        let position = u64::from(entry.position);
+        self.scan.seek(position);
+        let header = match self.check() {
+            Err(error) if error.is_not_found() => None,
+            checked => checked?.ok().flatten(),
+        };
+        Ok(header
+            .filter(|header| header.last_offset() == entry.offset)
+            .map(|header| (position, header)))
+    }
+}
+
+/// The reason for a hole without damaged bytes.
+pub(crate) const MISSING: &str = "a segment is missing, or has lost its last batches";

@@ -1,0 +1,281 @@
+//! Elections that compare logs, when no available replica is known to be complete (KIP-966's unclean
+//! recovery).
+//!
+//! Every replica of a partition without a leader reports the end of its log. A report counts only for
+//! the leader epoch and the broker registration in which it was taken, so the log has not changed since.
+//!
+//! | ISR and ELR | unclean election | awaited | after the time limit |
+//! |---|---|---|---|
+//! | empty | disabled | all replicas | the best report wins, once the last known leader is back |
+//! | any | enabled | the available replicas | the best report wins |
+//! | not empty | disabled | a member | nothing |
+
+use std::collections::BTreeSet;
+
+use protocol::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, bug};
+
+use crate::{
+    ClusterImage, Decision, LeaderRecoveryState, MetadataRecord, MetadataVersion, Partition,
+    Settings,
+    config::TopicConfig,
+    election::{Election, ElectionTrigger},
+    generation::{
+        LogPosition, LogReports, ReportedLog,
+        log_choice::best_rank,
+        reports::{ELECTIONS_PER_DECISION_MAX, Survey},
+    },
+    record::{LogComparison, PartitionChangeRecord},
+};
+
+/// An election that could go on without the missing reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ElectionWait {
+    /// The partition's topic.
+    pub topic_id: TopicId,
+    /// The partition's index.
+    pub partition: PartitionIndex,
+    /// The leader epoch in which it has no leader.
+    pub leader_epoch: LeaderEpoch,
+    /// Whether it is an unclean election, which waits only for available replicas.
+    pub is_unclean: bool,
+}
+
+/// One replica's report.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplicaLog<'a> {
+    /// The replica.
+    pub broker: BrokerId,
+    /// The end of its log.
+    pub position: LogPosition,
+    /// The latest epochs that have records, oldest first.
+    pub epochs: &'a [protocol::api::describe_replicas::EpochStart],
+}
+
+impl ReplicaLog<'_> {
+    /// Whether this log continues with uncommitted records of a later epoch where `complete` has other
+    /// records. A stale high watermark cannot reveal those, and they may rank highest.
+    fn conflicts_with(&self, complete: &Self) -> bool {
+        let LogPosition { last_epoch, log_end_offset, .. } = complete.position;
+        let later = self.epochs.iter().find(|it| it.epoch > last_epoch);
+        // If those records are committed, `complete` was restored from before they were written.
+        last_epoch >= LeaderEpoch(0)
+            && later.is_some_and(|later| {
+                (self.position.high_watermark..log_end_offset).contains(&later.start_offset)
+            })
+    }
+}
+
+impl Partition {
+    /// The replica with the most complete of these logs. Among equal logs, one without damage wins, and
+    /// then the first in the assignment.
+    #[must_use]
+    pub fn most_complete(&self, logs: &[ReplicaLog<'_>]) -> Option<BrokerId> {
+        self.best_logs(logs).first().copied()
+    }
+
+    /// The replicas with the most complete log, in the order of preference.
+    fn best_logs(&self, logs: &[ReplicaLog<'_>]) -> Vec<BrokerId> {
+        let complete = || logs.iter().filter(|log| self.former_elr.contains(&log.broker));
+        // The log with the lowest last epoch conflicts with none, so there is a candidate.
+        let candidates: Vec<_> =
+            logs.iter().filter(|log| !complete().any(|other| log.conflicts_with(other))).collect();
+        let rank = best_rank(&candidates.iter().map(|log| log.position).collect::<Vec<_>>());
+        let best = candidates.iter().filter(|log| Some(log.position.rank()) == rank);
+        let mut best: Vec<_> = best.map(|log| log.broker).collect();
+        best.sort_by_key(|id| (self.is_damaged(*id), self.replicas.iter().position(|it| it == id)));
+        best
+    }
+}
+
+/// The current reports of one partition's replicas.
+pub(crate) struct Reports<'a> {
+    logs: Vec<ReplicaLog<'a>>,
+    committed_end: Offset,
+}
+
+impl<'a> Reports<'a> {
+    pub(crate) fn of(
+        survey: &Survey<'a>,
+        key: (TopicId, PartitionIndex),
+        partition: &Partition,
+    ) -> Self {
+        let is_current = |id: &BrokerId, log: &ReportedLog| {
+            partition.replicas.contains(id) && log.leader_epoch == partition.leader_epoch
+        };
+        let current =
+            || survey.logs.get(&key).into_iter().flatten().filter(|(id, log)| is_current(id, log));
+        let logs = current().filter_map(|(broker, log)| {
+            Some(ReplicaLog { broker: *broker, position: log.position?, epochs: &log.epochs })
+        });
+        let committed_end = current().map(|(_, log)| log.committed_end).max().unwrap_or_default();
+        Self { logs: logs.collect(), committed_end }
+    }
+
+    fn of_replica(&self, id: BrokerId) -> Option<&ReplicaLog<'a>> {
+        self.logs.iter().find(|log| log.broker == id)
+    }
+
+    /// The available replica with the most complete log.
+    pub(crate) fn best_available(
+        &self,
+        image: &ClusterImage,
+        partition: &Partition,
+    ) -> Option<BrokerId> {
+        let available = self.logs.iter().filter(|log| image.may_lead(partition, log.broker));
+        partition.most_complete(&available.copied().collect::<Vec<_>>())
+    }
+
+    /// Whether all available replicas have reported.
+    fn covers_available(&self, image: &ClusterImage, partition: &Partition) -> bool {
+        let mut available = partition.replicas.iter().filter(|id| image.may_lead(partition, **id));
+        available.all(|id| self.of_replica(*id).is_some())
+    }
+
+    /// The winner, if every replica has reported and one with the most complete log is available. An
+    /// unregistered broker will never report.
+    fn best_of_all(
+        &self,
+        image: &ClusterImage,
+        partition: &Partition,
+    ) -> Option<(BrokerId, LogComparison)> {
+        let mut missing = partition.replicas.iter().filter(|id| self.of_replica(**id).is_none());
+        if missing.clone().any(|id| image.brokers().get(*id).is_some()) {
+            return None;
+        }
+        let best = partition.best_logs(&self.logs);
+        let leader = best.into_iter().find(|id| image.may_lead(partition, *id))?;
+        let is_complete = missing.next().is_none()
+            && self.of_replica(leader)?.position.log_end_offset >= self.committed_end;
+        Some((
+            leader,
+            if is_complete { LogComparison::Complete } else { LogComparison::Incomplete },
+        ))
+    }
+}
+
+impl ClusterImage {
+    /// Whether `metadata.version` lets elections compare logs.
+    #[must_use]
+    pub fn compares_logs(&self) -> bool {
+        self.metadata_version() >= MetadataVersion::REPLICA_REPAIR
+    }
+
+    fn may_lead(&self, partition: &Partition, id: BrokerId) -> bool {
+        ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, id)
+    }
+
+    /// The partitions in the survey that wait for an ordinary election.
+    fn leaderless<'a>(
+        &'a self,
+        survey: &'a Survey<'_>,
+    ) -> impl Iterator<Item = ((TopicId, PartitionIndex), &'a Partition)> {
+        survey.logs.keys().filter_map(|&(topic_id, index)| {
+            let partition = self.topics().partition(topic_id, index)?;
+            (self.compares_logs()
+                && partition.leader.is_none()
+                && !self.awaits_log_reports(partition))
+            .then_some(((topic_id, index), partition))
+        })
+    }
+
+    /// Elects the leaders that the reports determine, and those of the `overdue` elections. The
+    /// response has the elections whose time limit is running.
+    pub fn elect_from_reports(
+        &self,
+        reports: &LogReports,
+        overdue: &BTreeSet<ElectionWait>,
+        settings: &Settings,
+    ) -> Decision<BTreeSet<ElectionWait>> {
+        let survey = Survey::new(self, reports);
+        let mut decision = Decision::unchanged(BTreeSet::new());
+        for (key @ (topic_id, index), partition) in self.leaderless(&survey) {
+            let Some(topic) = self.topics().by_id(topic_id) else { continue };
+            let (config, reports) =
+                (self.topic_config(topic, settings), Reports::of(&survey, key, partition));
+            let (is_unclean, is_open) =
+                (config.unclean_leader_election_enable, partition.has_no_complete_replica());
+            let last_known = partition.last_known_elr.first().copied();
+            let last_known = last_known.filter(|id| is_open && self.may_lead(partition, *id));
+            let wait = ElectionWait {
+                topic_id,
+                partition: index,
+                leader_epoch: partition.leader_epoch,
+                is_unclean,
+            };
+            let winner = match reports.best_of_all(self, partition).filter(|_| is_open) {
+                Some((_, comparison)) if bug!(ElectionIgnoresLogs) => {
+                    last_known.map(|id| (id, comparison))
+                }
+                Some(winner) => Some(winner),
+                None if !is_unclean && last_known.is_none() => None,
+                None if overdue.contains(&wait)
+                    || (is_unclean && reports.covers_available(self, partition)) =>
+                {
+                    let comparison =
+                        if is_unclean { LogComparison::None } else { LogComparison::Incomplete };
+                    decision.response.insert(wait);
+                    reports.best_available(self, partition).map(|id| (id, comparison))
+                }
+                None => {
+                    decision.response.insert(wait);
+                    None
+                }
+            };
+            if let Some((leader, comparison)) = winner
+                && decision.records.len() < ELECTIONS_PER_DECISION_MAX
+                && let Some(record) =
+                    self.elect_incomplete(key, partition, &config, leader, comparison)
+            {
+                let completion = self.completion_after(&record, settings);
+                decision
+                    .records
+                    .extend([record].into_iter().chain(completion).map(MetadataRecord::from));
+            }
+        }
+        decision
+    }
+
+    /// Whether an available replica of a partition without a leader has not reported its log yet.
+    #[must_use]
+    pub fn lacks_reports_of_available_replicas(&self, reports: &LogReports) -> bool {
+        let survey = Survey::new(self, reports);
+        self.compares_logs()
+            && self.topics().iter().any(|topic| {
+                topic.partitions().filter(|(_, it)| it.leader.is_none()).any(
+                    |(index, partition)| {
+                        !Reports::of(&survey, (topic.id, index), partition)
+                            .covers_available(self, partition)
+                    },
+                )
+            })
+    }
+
+    /// The record that makes a replica outside the ISR and the ELR the leader.
+    pub(crate) fn elect_incomplete(
+        &self,
+        (topic_id, index): (TopicId, PartitionIndex),
+        partition: &Partition,
+        config: &TopicConfig,
+        leader: BrokerId,
+        comparison: LogComparison,
+    ) -> Option<PartitionChangeRecord> {
+        let is_leader = |id| id == leader;
+        let election =
+            Election { unclean: true, ..Election::new(self, partition, config, &is_leader) };
+        let mut outcome = election.elect_leader(partition.isr.clone(), None);
+        let is_complete = comparison == LogComparison::Complete;
+        if is_complete {
+            outcome.leader_recovery_state = LeaderRecoveryState::Recovered;
+        }
+        let sets_aside =
+            self.compares_logs() && !is_complete && !config.unclean_leader_election_enable;
+        Some(PartitionChangeRecord {
+            comparison,
+            lossy_epoch: sets_aside.then_some(LeaderEpoch(partition.leader_epoch.0 + 1)),
+            ..outcome.into_record(topic_id, index, partition)?
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,198 @@
+use protocol::{BrokerEpoch, ErrorCode, api::describe_replicas::EpochStart};
+
+use super::*;
+use crate::{
+    ElectionKind,
+    decide::DamagedLog,
+    record::{DamageKind, ReplicaDamage},
+    test_cluster::{TestCluster, brokers, directory},
+};
+
+/// Topic `t` on brokers 1 to 3 with `min.insync.replicas=2`, led by broker 1.
+struct Case {
+    cluster: TestCluster,
+    topic_id: TopicId,
+    reports: LogReports,
+}
+
+impl Case {
+    fn new(unclean: &str) -> Self {
+        let mut cluster = TestCluster::with_brokers(3);
+        let configs = [("min.insync.replicas", "2"), ("unclean.leader.election.enable", unclean)];
+        let topic_id = cluster.create_with("t", &[&[1, 2, 3]], &configs);
+        Self { cluster, topic_id, reports: LogReports::default() }
+    }
+
+    /// All brokers crash, broker 1 last. They register again, and those in `returning` are unfenced.
+    fn after_power_loss(unclean: &str, returning: &[i32]) -> Self {
+        let mut case = Self::new(unclean);
+        [3, 2, 1].into_iter().for_each(|id| case.cluster.fence(id));
+        (1..=3).for_each(|id| case.cluster.register(id, BrokerEpoch(-1)).unwrap());
+        returning.iter().for_each(|id| case.cluster.unfence(*id));
+        case
+    }
+
+    fn partition(&self) -> &Partition {
+        self.cluster.partition("t", 0)
+    }
+
+    /// Reports a log with the (epoch, start offset) of its epochs.
+    fn report(&mut self, id: i32, epochs: &[(i32, i64)], end: i64, high_watermark: i64) {
+        let start = |&(epoch, offset): &(i32, i64)| EpochStart {
+            epoch: LeaderEpoch(epoch),
+            start_offset: Offset(offset),
+        };
+        let last = start(epochs.last().unwrap_or(&(-1, end)));
+        let log = ReportedLog {
+            topic: "t".into(),
+            topic_id: self.topic_id,
+            directory: directory(id, 1),
+            position: Some(LogPosition {
+                last_epoch: last.epoch,
+                last_epoch_start: last.start_offset,
+                log_end_offset: Offset(end),
+                high_watermark: Offset(high_watermark.min(end)),
+            }),
+            leader_epoch: self.partition().leader_epoch,
+            epochs: epochs.iter().map(start).collect(),
+            committed_end: Offset(high_watermark),
+            ..ReportedLog::default()
+        };
+        self.reports.insert(BrokerId(id), self.cluster.epoch(id), vec![log]);
+    }
+
+    /// The election that the reports lead to, before or after the time limit.
+    fn elect(&mut self, is_overdue: bool) -> Option<(i32, ElectionKind)> {
+        let TestCluster { image, settings, .. } = &self.cluster;
+        let mut decision = image.elect_from_reports(&self.reports, &BTreeSet::new(), settings);
+        if is_overdue {
+            decision = image.elect_from_reports(&self.reports, &decision.response, settings);
+        }
+        let (leader, kind) = image.leader_change(decision.records.first()?)?.to?;
+        self.cluster.commit(decision.records);
+        self.cluster.check();
+        Some((leader.0, kind))
+    }
+
+    fn damage(&mut self, id: i32, kind: Option<DamageKind>) {
+        let range = |kind| ReplicaDamage {
+            broker: BrokerId(id),
+            start_offset: Offset(4),
+            end_offset: Offset(6),
+            kind,
+        };
+        let log = DamagedLog {
+            topic_id: self.topic_id,
+            partition: PartitionIndex(0),
+            ranges: Vec::from_iter(kind.map(range)),
+        };
+        let epoch = self.cluster.epoch(id);
+        self.cluster.decide(|image, context| {
+            image.record_damage(BrokerId(id), epoch, &[log], context.settings)
+        });
+        self.cluster.check();
+    }
+}
+
+#[test]
+fn longest_log_wins_once_all_have_reported() {
+    let mut case = Case::after_power_loss("false", &[1, 2, 3]);
+    assert_eq!(case.partition().leader, None);
+    case.report(1, &[(0, 0)], 10, 5);
+    case.report(2, &[(0, 0)], 20, 5);
+    assert_eq!(case.elect(false), None);
+    case.report(3, &[(0, 0)], 30, 5);
+    assert_eq!(case.elect(false), Some((3, ElectionKind::MostComplete)));
+    assert_eq!(case.partition().leader_recovery_state, LeaderRecoveryState::Recovered);
+    assert_eq!(case.partition().lossy_epoch, LeaderEpoch(-1));
+}
+
+#[test]
+fn time_limit_applies_only_once_the_last_known_leader_is_back() {
+    let mut case = Case::after_power_loss("false", &[2]);
+    case.report(2, &[(0, 0)], 20, 5);
+    assert_eq!(case.elect(true), None);
+    case.cluster.unfence(1);
+    case.report(1, &[(0, 0)], 10, 5);
+    assert_eq!(case.elect(false), None);
+    assert_eq!(case.elect(true), Some((2, ElectionKind::BestAvailable)));
+    assert_eq!(case.partition().lossy_epoch, case.partition().leader_epoch);
+}
+
+#[test]
+fn report_of_an_earlier_registration_does_not_count() {
+    let mut case = Case::after_power_loss("false", &[1, 2, 3]);
+    (1..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
+    case.cluster.fence(3);
+    case.cluster.join(3);
+    assert_eq!(case.elect(false), None);
+}
+
+#[test]
+fn uncommitted_records_of_a_later_epoch_do_not_beat_a_former_isr_member() {
+    let mut case = Case::after_power_loss("false", &[1, 2, 3]);
+    assert_eq!(case.partition().former_elr, brokers(&[1, 2]));
+    case.report(1, &[(0, 0)], 20, 5);
+    case.report(2, &[(0, 0)], 20, 5);
+    case.report(3, &[(0, 0), (1, 10)], 12, 5);
+    assert_eq!(case.elect(false), Some((1, ElectionKind::MostComplete)));
+}
+
+#[test]
+fn election_is_reported_as_lossy_if_no_log_reaches_a_known_high_watermark() {
+    let mut case = Case::after_power_loss("false", &[1, 2, 3]);
+    (1..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 15));
+    assert_eq!(case.elect(false), Some((1, ElectionKind::BestAvailable)));
+}
+
+#[test]
+fn intact_log_wins_among_equal_ones() {
+    let mut case = Case::after_power_loss("false", &[1, 2, 3]);
+    case.damage(1, Some(DamageKind::Hole));
+    (1..=3).for_each(|id| case.report(id, &[(0, 0)], 10, 5));
+    assert_eq!(case.elect(false), Some((2, ElectionKind::MostComplete)));
+}
+
+#[test]
+fn unclean_election_picks_the_most_complete_available_log() {
+    let mut case = Case::new("true");
+    assert_eq!(case.cluster.propose_isr("t", &[1, 2]).error_code, ErrorCode::None);
+    case.damage(2, Some(DamageKind::LostTail));
+    case.cluster.fence(1);
+    case.report(2, &[(0, 0)], 4, 4);
+    assert_eq!(case.elect(false), None);
+    case.report(3, &[(0, 0)], 5, 4);
+    assert_eq!(case.elect(false), Some((3, ElectionKind::Unclean)));
+}
+
+#[test]
+fn damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
+    let mut case = Case::new("false");
+    case.damage(1, Some(DamageKind::Hole));
+    assert_eq!(
+        (case.partition().leader, &case.partition().isr),
+        (Some(BrokerId(2)), &brokers(&[2, 3]))
+    );
+    assert_eq!(case.cluster.propose_isr("t", &[1, 2, 3]).error_code, ErrorCode::IneligibleReplica);
+    case.damage(1, None);
+    assert_eq!(case.cluster.propose_isr("t", &[1, 2, 3]).error_code, ErrorCode::None);
+}
+
+#[test]
+fn last_isr_member_leads_with_a_hole_but_not_with_a_lost_end() {
+    let mut case = Case::new("false");
+    (1..=3).for_each(|id| case.damage(id, Some(DamageKind::Hole)));
+    assert_eq!(
+        (case.partition().leader, &case.partition().elr),
+        (Some(BrokerId(3)), &brokers(&[]))
+    );
+    case.damage(3, Some(DamageKind::LostTail));
+    assert!(case.partition().has_no_complete_replica());
+}
+
+#[test]
+fn hole_without_a_copy_costs_no_isr_place() {
+    let mut case = Case::new("false");
+    case.damage(1, Some(DamageKind::NoCopy));
+    assert_eq!(case.partition().isr, brokers(&[1, 2, 3]));
+}

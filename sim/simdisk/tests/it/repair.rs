@@ -1,0 +1,139 @@
+//! A damaged segment is found and repaired, and a crash at any point of the repair loses no intact batch.
+
+use protocol::{LeaderEpoch, Offset};
+use simdisk::{Crash, Rng, SimDisk};
+use storage::{
+    Error, Log, RepairPlan, RepairStep,
+    disk::{Disk, Mode},
+};
+
+use crate::{
+    bit_flips::{log_file, write_closed_log},
+    model::{Model, config, open_log, read, run_check},
+};
+
+/// Scrubs the whole log, and returns the number of rebuilt files.
+fn scrub(log: &mut Log) -> Result<usize, Error> {
+    let (mut next, mut rebuilt) = (Some(Offset(0)), 0);
+    while let Some(offset) = next {
+        let check = log.begin_scrub(offset);
+        let outcome = run_check(log, check)?;
+        (next, rebuilt) = (outcome.next_segment, rebuilt + outcome.rebuilt_files.len());
+    }
+    Ok(rebuilt)
+}
+
+/// Fills the holes with the model's batches, one at a time.
+fn repair(log: &mut Log, model: &Model) -> Result<(), Error> {
+    while let Some(hole) = log.hole_after(Offset(-1)) {
+        let mut repair = match log.plan_repair(&hole, Offset(0)).unwrap() {
+            RepairPlan::Ready(repair) => repair,
+            RepairPlan::Sync => {
+                let job = log.begin_sync().unwrap();
+                job.run()?;
+                log.finish_sync(job);
+                continue;
+            }
+            plan => panic!("{plan:?}"),
+        };
+        loop {
+            match repair.step()? {
+                RepairStep::Copied => {}
+                RepairStep::Needs(offsets) => {
+                    let header =
+                        model.headers().find(|it| it.base_offset == offsets.start).unwrap();
+                    let batch = &model.batches[&offsets.start];
+                    assert!(repair.supply(batch, header.next_offset(), LeaderEpoch(-1))?);
+                }
+                RepairStep::Done => break,
+            }
+        }
+        let mut job = log.begin_repair_swap(&repair, Offset(0)).unwrap();
+        let result = job.run();
+        log.finish_swap(&job);
+        result?;
+    }
+    Ok(())
+}
+
+fn readable_batches(log: &Log, model: &Model) -> Vec<Offset> {
+    let is_readable = |offset: &Offset| {
+        read(log, *offset, 1, log.log_end_offset())
+            .is_ok_and(|bytes| bytes == model.batches[offset])
+    };
+    model.batches.keys().copied().filter(is_readable).collect()
+}
+
+fn reopened(disk: &SimDisk, crash: Crash) -> (SimDisk, Log) {
+    disk.crash(crash);
+    let disk = disk.reopen();
+    let (log, _) = open_log(&disk, config()).unwrap();
+    (disk, log)
+}
+
+#[test]
+fn repair_survives_a_crash_at_any_change() {
+    for seed in 0..200 {
+        let (disk, mut rng) = (SimDisk::new(seed), Rng::new(seed));
+        let (model, segments) = write_closed_log(&disk, 40);
+        let path = log_file(segments[rng.below(segments.len() as u64 - 1) as usize]);
+        let size = disk.file_len(&path).unwrap();
+        match seed % 3 {
+            0 => disk.remove_file(&path).and_then(|()| disk.sync_dir(path.parent().unwrap())),
+            1 => disk.flip_bit(&path, rng.below(8 * size) as usize),
+            _ => disk
+                .open(&path, Mode::Write)
+                .and_then(|file| file.truncate(rng.below(size)).and_then(|()| file.sync_data())),
+        }
+        .unwrap();
+        let (disk, mut log) = reopened(&disk, Crash::Power);
+        scrub(&mut log).unwrap();
+        assert!(log.needs_repair(), "seed {seed}: the damage is not found");
+        let before = readable_batches(&log, &model);
+
+        disk.crash_after(rng.below(25));
+        let is_interrupted = repair(&mut log, &model).is_err();
+        assert!(!is_interrupted || disk.is_down(), "seed {seed}");
+        drop(log);
+        let (_disk, mut log) =
+            reopened(&disk, if rng.percent(50) { Crash::Power } else { Crash::Process });
+        scrub(&mut log).unwrap();
+        let after = readable_batches(&log, &model);
+        assert!(before.iter().all(|offset| after.contains(offset)), "seed {seed}");
+        repair(&mut log, &model).unwrap();
+        assert_eq!(readable_batches(&log, &model).len(), model.batches.len(), "seed {seed}");
+    }
+}
+
+#[test]
+fn scrub_rebuilds_a_damaged_index_once() {
+    let disk = SimDisk::new(1);
+    let (model, segments) = write_closed_log(&disk, 40);
+    let mut indexes = segments.iter().map(|base| log_file(*base).with_extension("index"));
+    let path = indexes.find(|path| disk.file_len(path).unwrap() > 0).unwrap();
+    let intact = disk.look_at(&path).unwrap();
+    disk.flip_bit(&path, 8 * intact.len() - 1).unwrap();
+    let (disk, mut log) = reopened(&disk, Crash::Power);
+    assert!(scrub(&mut log).unwrap() > 0);
+    assert_eq!(scrub(&mut log).unwrap(), 0);
+    assert!(!log.needs_repair());
+    assert_eq!(disk.look_at(&path).unwrap(), intact);
+    model.check(&log, &mut Rng::new(1));
+}
+
+#[test]
+fn any_flipped_bit_of_a_header_costs_only_its_batch() {
+    let disk = SimDisk::new(1);
+    let (model, _) = write_closed_log(&disk, 20);
+    let mut batches = model.batches.iter();
+    let (position, (damaged, _)) = (batches.next().unwrap().1.len(), batches.next().unwrap());
+    let intact: Vec<_> = model.batches.keys().copied().filter(|offset| offset != damaged).collect();
+    for bit in 8 * position..8 * (position + 61) {
+        disk.flip_bit(&log_file(Offset(0)), bit).unwrap();
+        let (_, mut log) = reopened(&disk, Crash::Power);
+        scrub(&mut log).unwrap();
+        let holes: Vec<_> = log.holes().map(|hole| hole.offsets).collect();
+        assert_eq!(holes, [*damaged..intact[1]], "bit {bit}");
+        disk.flip_bit(&log_file(Offset(0)), bit).unwrap();
+    }
+}

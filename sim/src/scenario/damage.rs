@@ -1,0 +1,271 @@
+//! Scenarios in which replicas are shortened or damaged, and the best copy must win.
+
+use std::{path::PathBuf, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use client::{
+    Admin,
+    admin::{ConfigChange, ConfigResource},
+};
+use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    cluster::{as_violation, swarm},
+    group_fixture::require,
+    partition_fixture::{self, PartitionFixture, sleep_up_to},
+    raw_producer::RawProducer,
+    reassignment::state,
+    three_brokers,
+    transaction_fixture::TransactionFixture,
+};
+use crate::{
+    cluster_spec::ClusterSpec,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    history::DurabilityGuarantee,
+    machine::Machine,
+    nemesis::{
+        FaultKind,
+        file_damage::{self, Damage},
+        operations::Operations,
+        schedule::FaultSchedule,
+    },
+    property::{DAMAGE_REPAIRED, TIMELY_FAILOVER, TRANSACTION_ATOMICITY},
+    workload::{Flush, consume::read_log},
+    world::World,
+};
+
+/// The time within which a healthy replica serves a consumer that has met damage.
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The time within which a replica on a hung file system leaves the ISR.
+const HANG_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Three brokers whose leaders would wait for a lagging follower far longer than any scenario takes.
+pub(super) fn three_brokers_with_long_lag() -> ClusterSpec {
+    three_brokers()
+        .with("replica.lag.time.max.ms=600000")
+        .with("ottla.unclean.recovery.timeout.ms=20000")
+}
+
+/// The cluster swarm with many faults that lose or damage data, and few others.
+pub(super) async fn damage_swarm(world: World) -> Result<()> {
+    use FaultKind::{BitRot, Cut, Election, Kill, PowerLoss, Restart, Slowness, Wipe};
+    let mut repertoire = vec![BitRot; 4];
+    repertoire.extend(
+        [Kill, PowerLoss, Wipe, Restart, Election, Cut, Slowness]
+            .into_iter()
+            .filter(|_| task_rng().gen_bool(0.5)),
+    );
+    let faults = FaultSchedule {
+        repertoire,
+        gap_mean: Duration::from_secs(1),
+        at_once_max: 3,
+        flush: Flush::Sometime,
+    };
+    swarm(world, &faults, &Operations::NONE).await
+}
+
+/// A replica's files with this extension, in order.
+fn files(machine: &Machine, partition: &TopicPartition, extension: &str) -> Result<Vec<PathBuf>> {
+    let name = partition.to_string();
+    let log = machine.logs().into_iter().find(|log| log.ends_with(&name)).context("no such log")?;
+    Ok(file_damage::files_in(machine, &log, |name| name.ends_with(extension)))
+}
+
+async fn start_in_any_order(world: &World) -> Result<()> {
+    let mut machines: Vec<_> = world.brokers().filter(|machine| !machine.is_running()).collect();
+    machines.shuffle(&mut task_rng());
+    for machine in machines {
+        sleep_up_to(2000).await;
+        machine.start();
+    }
+    world.wait_until_all_serve().await
+}
+
+/// Kills the followers, which keep their page caches, and cuts the leader's power. Returns the leader.
+async fn lose_power_on_the_last_leader(fixture: &mut PartitionFixture) -> Result<Machine> {
+    fixture.write(60).await?;
+    // A roll syncs the log, so only the records after it are unsynced.
+    sleep(Duration::from_secs(1)).await;
+    fixture.write(3).await?;
+    let (world, partition) = (&fixture.world, &fixture.partition);
+    let leader = world.leader(partition).await?;
+    world.followers(partition).await?.iter().for_each(Machine::kill);
+    world.wait_for_isr_size(partition, 1).await?;
+    leader.lose_power();
+    Ok(leader)
+}
+
+/// No replica is known to be complete, and the last known leader has the shortest log.
+pub(super) async fn most_complete_log_leads_after_power_loss(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    lose_power_on_the_last_leader(&mut fixture).await?;
+    start_in_any_order(&world).await?;
+    fixture.write(20).await?;
+    fixture.expect_acked_records().await
+}
+
+/// Only the last known leader returns in time, with a short log. The others keep the records that
+/// they must truncate beside their logs.
+pub(super) async fn late_replica_sets_its_extra_records_aside(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    let leader = lose_power_on_the_last_leader(&mut fixture).await?;
+    let last = files(&leader, &fixture.partition, ".log")?.pop().context("no segment")?;
+    file_damage::apply(&world, &leader, &last, &Damage::Deleted)?;
+    // The followers leave the ELR when they register, and then they are gone again.
+    let followers: Vec<_> = world.brokers().filter(|it| it.id() != leader.id()).collect();
+    for follower in &followers {
+        follower.start();
+        follower.wait_until_serving().await?;
+        follower.kill();
+    }
+    leader.start();
+    let since = Instant::now();
+    let is_marked =
+        || state(&world, &fixture.partition).is_some_and(|it| it.lossy_epoch == it.leader_epoch);
+    world.wait_for("an election that may have lost records", is_marked).await?;
+    ensure!(since.elapsed() >= Duration::from_secs(20), "the election did not wait");
+
+    start_in_any_order(&world).await?;
+    let lost = fixture.take_lost_offsets().await?;
+    for follower in followers {
+        let has_copy = has_set_records_aside(follower);
+        ensure!(
+            has_copy != lost.is_empty(),
+            "node {} has lost {lost:?}, copy: {has_copy}",
+            follower.id()
+        );
+    }
+    Ok(())
+}
+
+/// The last leader loses the end of its log, or all of it, while all brokers are cleanly stopped.
+pub(super) async fn shortened_log_does_not_lead_after_a_clean_stop(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(60).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    for machine in world.followers(&fixture.partition).await?.iter().chain([&leader]) {
+        machine.stop().await?;
+    }
+    let segments = files(&leader, &fixture.partition, ".log")?;
+    let damage = if task_rng().gen_bool(0.5) { Damage::Deleted } else { Damage::Emptied };
+    for segment in &segments[task_rng().gen_range(0..segments.len() - 1)..] {
+        file_damage::apply(&world, &leader, segment, &damage)?;
+    }
+    leader.start();
+    start_in_any_order(&world).await?;
+    fixture.write(20).await?;
+    fixture.expect_acked_records().await
+}
+
+/// The last batch of a cleanly stopped log is damaged, and there is no other replica. The records before
+/// it are served, its bytes are set aside, and writes go on.
+pub(super) async fn only_replica_leads_without_its_damaged_end(world: World) -> Result<()> {
+    let topic = partition_fixture::topic(Flush::Sometime).replication_factor(1);
+    let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
+    world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
+    fixture.write(20).await?;
+    fixture.write(1).await?;
+    let machine = world.leader(&fixture.partition).await?;
+    machine.stop().await?;
+    let last = files(&machine, &fixture.partition, ".log")?.pop().context("no segment")?;
+    let mut bytes = machine.disk().look_at(&last).context("no segment")?;
+    bytes.pop();
+    file_damage::apply(&world, &machine, &last, &Damage::RolledBack(bytes))?;
+    start_in_any_order(&world).await?;
+
+    let lost = fixture.take_lost_offsets().await?;
+    ensure!(lost == [Offset(20)], "the offsets {lost:?} are lost");
+    ensure!(has_set_records_aside(&machine), "the damaged batch was deleted");
+    fixture.write(5).await?;
+    fixture.expect_acked_records().await
+}
+
+fn has_set_records_aside(machine: &Machine) -> bool {
+    machine.logs().iter().any(|log| log.to_string_lossy().ends_with("-truncated"))
+}
+
+/// A consumer meets damage on the leader. For half of the seeds, every replica has damage elsewhere.
+pub(super) async fn damaged_records_are_served_and_repaired_from_other_replicas(
+    world: World,
+) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(120).await?;
+    fixture.final_log().await?;
+    let mut machines = vec![world.leader(&fixture.partition).await?];
+    if task_rng().gen_bool(0.5) {
+        machines.extend(world.followers(&fixture.partition).await?);
+    }
+    let mut places = Vec::from_iter(0..files(&machines[0], &fixture.partition, ".log")?.len() - 1);
+    places.shuffle(&mut task_rng());
+    for (machine, place) in machines.iter().zip(places) {
+        let damage = [Damage::Deleted, Damage::Emptied, Damage::Cut, Damage::Flipped];
+        let segments = files(machine, &fixture.partition, ".log")?;
+        let segment = segments.get(place).context("the replicas have rolled differently")?;
+        file_damage::apply(
+            &world,
+            machine,
+            segment,
+            &damage[task_rng().gen_range(0..damage.len())],
+        )?;
+    }
+    let limit = READ_TIME_MAX * u32::try_from(machines.len())?;
+    let reading = timeout(limit, read_log(&world.history, &fixture.cluster, &fixture.partition));
+    let read = reading
+        .await
+        .context("the consumer is blocked")
+        .and_then(|log| fixture.expect_acked_records_in(&log?));
+    as_violation(DAMAGE_REPAIRED, read)?;
+    file_damage::expect_repaired(&world).await?;
+    fixture.expect_acked_records().await
+}
+
+/// The transaction index of every replica is damaged while its broker is cleanly stopped.
+pub(super) async fn damaged_transaction_index_reveals_no_aborted_record(
+    world: World,
+) -> Result<()> {
+    let fixture = TransactionFixture::start(world.clone()).await?;
+    // The producer's timestamps are old.
+    let keep = vec![ConfigChange::set("retention.ms", "-1")];
+    let changes = [(ConfigResource::Topic(fixture.partition.topic.clone()), keep)].into();
+    Admin::new(fixture.cluster.clone()).incremental_alter_configs(&changes, false).await?;
+    let mut producer = RawProducer::init(&fixture, V2).await?;
+    for (value, is_committed) in [("aborted", false), ("committed", true)] {
+        producer.write(value).await?;
+        producer.end(is_committed).await?;
+    }
+    fixture.expect_values(TRANSACTION_ATOMICITY, &["committed"]).await?;
+    let damage = [Damage::Deleted, Damage::Emptied, Damage::Cut, Damage::Flipped];
+    for machine in world.brokers() {
+        machine.stop().await?;
+        let index = files(machine, &fixture.partition, ".txnindex")?.pop().context("no index")?;
+        file_damage::apply(
+            &world,
+            machine,
+            &index,
+            &damage[task_rng().gen_range(0..damage.len())],
+        )?;
+        start_in_any_order(&world).await?;
+        world.wait_for("full replication", || world.cast.is_fully_replicated()).await?;
+    }
+    fixture.expect_values(TRANSACTION_ATOMICITY, &["committed"]).await
+}
+
+/// The file system of a leader or a follower hangs, while no record is written that could show it.
+pub(super) async fn hung_file_system_costs_its_isr_places_within_10_s(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(10).await?;
+    sleep(Duration::from_secs(2)).await;
+    let victim = world.any_broker();
+    victim.latency().stall(10 * HANG_TIME_MAX);
+    sleep(HANG_TIME_MAX).await;
+    let isr = world.cast.isr_of(&fixture.partition);
+    let details =
+        format!("the file system of broker {} hangs, but the ISR is {isr:?}", victim.id());
+    require(isr.len() == 2 && !isr.contains(&victim.id()), TIMELY_FAILOVER, &details)?;
+    fixture.write(60).await?;
+    victim.latency().reset();
+    fixture.expect_acked_records().await
+}
