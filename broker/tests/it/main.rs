@@ -47,6 +47,7 @@ mod health;
 mod hung_file_system;
 mod level_3_data;
 mod level_4_data;
+mod level_5_data;
 mod list_offsets;
 mod listener_changes;
 mod log_dir_moves;
