@@ -4,6 +4,7 @@
 // Developer commands are not simulated: they start processes, read files and print.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
 
+mod aborted_record;
 mod api_snapshot;
 mod applications;
 mod balancing;
@@ -12,6 +13,7 @@ mod clients;
 mod cluster;
 mod console;
 mod containers;
+mod damage;
 mod dist;
 mod failure_detection;
 mod fix;
@@ -50,8 +52,7 @@ mod verify;
 
 use anyhow::Result;
 use clap::Parser;
-use std::path::PathBuf;
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 /// Ottla's developer commands.
 #[derive(Debug, Parser)]

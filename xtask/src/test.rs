@@ -4,23 +4,32 @@
 //! The simulator's steps only compute, and their results don't depend on time. Many other steps wait
 //! for processes or for one compiler thread. So the simulator's run beside them, at a low priority.
 
-use crate::clients::transactions;
-use crate::containers;
-use crate::dist::check as install;
-use crate::jepsen::steps as jepsen;
-use crate::project::{Project, cores};
-use crate::step::Level::{self, Full, Quick, Standard};
-use crate::step::{Outcome, Step, StepContext};
-use crate::step_log::StepLog;
-use crate::toolchain::{BuildMode, Toolchain};
 use crate::{
-    applications, clients, fixtures, layers, lint, purity, released_api, sim, tidy, upgrade,
+    applications, clients,
+    clients::transactions,
+    containers,
+    dist::check as install,
+    fixtures,
+    jepsen::steps as jepsen,
+    layers, lint,
+    project::{Project, cores},
+    purity, released_api, sim,
+    step::{
+        Level::{self, Full, Quick, Standard},
+        Outcome, Step, StepContext,
+    },
+    step_log::StepLog,
+    tidy,
+    toolchain::{BuildMode, Toolchain},
+    upgrade,
 };
 use anyhow::{Context, Result, bail};
-use std::path::PathBuf;
-use std::process::{Command, ExitCode};
-use std::sync::Mutex;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::{
+    path::PathBuf,
+    process::{Command, ExitCode},
+    sync::Mutex,
+    time::{Duration, Instant, UNIX_EPOCH},
+};
 
 /// Ordered so that the fastest feedback comes first.
 const STEPS: &[Step] = &[
@@ -96,6 +105,7 @@ const STEPS: &[Step] = &[
     Step { name: "kafka-metadata-quorum", level: Full, run: clients::metadata_quorum },
     Step { name: "kafka-reassign-partitions", level: Full, run: clients::reassign_partitions },
     Step { name: "disaster recovery", level: Full, run: clients::recovery },
+    Step { name: "damaged files", level: Full, run: crate::damage::table },
     Step { name: "MirrorMaker 2", level: Full, run: clients::mirror_maker },
     Step { name: "documentation", level: Full, run: documentation },
     Step { name: "debug binary: purity", level: Standard, run: purity::check_debug },
@@ -326,8 +336,9 @@ fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 #[cfg(test)]
 mod tests {
-    use super::{STEPS, duration, log_name};
     use std::time::Duration;
+
+    use super::{STEPS, duration, log_name};
 
     fn selected(line: &str) -> Option<Vec<&'static str>> {
         let crate::Command::Test(options) = crate::parse(&format!("test {line}"))? else {

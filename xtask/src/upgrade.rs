@@ -1,19 +1,20 @@
 //! A rolling upgrade from a release to this build, under the workloads of `ottla verify`. No
 //! acknowledged record may be lost, duplicated or reordered. The features that the release lacks
-//! must be refused until the upgrade is finalized, and work afterwards.
+//! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back once.
 
 mod metadata_version;
 mod transactions;
 
-use crate::clients;
-use crate::cluster::NODES;
-use crate::released::{self, Release};
-use crate::step::{Outcome, StepContext};
-use crate::verify::{self, Verify};
+use crate::{
+    clients,
+    cluster::NODES,
+    released::{self, Release},
+    step::{Outcome, StepContext},
+    verify::{self, Verify},
+};
 use anyhow::{Context, Result};
 use serde_json::Value;
-use std::path::Path;
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 use testkit::{Cli, Cluster, Layout};
 
 /// How many records must be acknowledged in each phase of the upgrade.
@@ -79,6 +80,18 @@ fn upgrade(
             .and_then(|()| nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running()))
             .and_then(|()| load.await_progress(RECORDS_PER_PHASE))
             .with_context(|| format!("after the upgrade of node {id}"))?;
+        if id == controller {
+            // The release changes the files, and leaves their checksums behind.
+            for program in [released, &ottla] {
+                nodes.node_mut(id).stop()?;
+                nodes.node_mut(id).program = program.into();
+                nodes
+                    .start()
+                    .and_then(|()| nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running()))
+                    .and_then(|()| load.await_progress(RECORDS_PER_PHASE))
+                    .with_context(|| format!("in the rollback of node {id}"))?;
+            }
+        }
         let acknowledged = load.acknowledged();
         context.log.note(&format!("node {id} upgraded: {acknowledged} records acknowledged"))?;
     }
@@ -98,6 +111,8 @@ fn upgrade(
     }
     metadata_version::add_user(&cli).context("at level 4")?;
     context.log.note("a user and a quota were stored")?;
+    metadata_version::raise_to_5(&nodes, &cli, &topic).context("at level 5")?;
+    context.log.note("the scrub found no damage, and every replica has checksums")?;
     load.await_progress(RECORDS_PER_PHASE)?;
     load.finish_valid()
 }

@@ -1,4 +1,4 @@
-//! `metadata.version` 3 and 4 in a rolling upgrade. A node of 69bfdfb cannot read their records, so
+//! `metadata.version` 3 to 5 in a rolling upgrade. A node of 69bfdfb cannot read their records, so
 //! nothing may write one until every node is upgraded and the level is raised.
 
 use super::{RECORDS_PER_PHASE, WAIT_MAX};
@@ -46,6 +46,20 @@ pub(super) fn raise_to_3(cli: &Cli, topic: &str) -> Result<()> {
 pub(super) fn raise_to_4(cli: &Cli) -> Result<()> {
     check_security_disabled(cli)?;
     cli.run(RAISE_TO_4).map(drop)
+}
+
+/// Raises the level, and checks that the files of both builds are intact and have gained checksums.
+pub(super) fn raise_to_5(nodes: &Cluster, cli: &Cli, topic: &str) -> Result<()> {
+    cli.run("cluster upgrade --feature metadata.version=5")?;
+    cli.run("cluster scrub")?;
+    let events = cli.run("cluster events")?;
+    ensure!(!events.contains("replica-damaged"), "a replica was taken for damaged: {events}");
+    for node in nodes.nodes() {
+        let checksums = node.data_dir().join(format!("{topic}-0/partition.checksums"));
+        ensure!(checksums.exists(), "{} is missing", checksums.display());
+        ensure!(!node.log().contains("damaged"), "node {} has logged damage", node.id);
+    }
+    Ok(())
 }
 
 /// Stores a user and a quota.
