@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 12] = [
+pub(crate) const QUICK_BUGS: [&str; 16] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -28,6 +28,10 @@ pub(crate) const QUICK_BUGS: [&str; 12] = [
     "MarkersBeforePrepareCommitted",
     "ParkedFetchOmitsAbortedList",
     "TransactionalOffsetAppliedAtOnce",
+    "ElectionIgnoresLogs",
+    "ShortLogStaysEligible",
+    "TransactionIndexNotVerified",
+    "HungReplicaStaysInIsr",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
