@@ -224,6 +224,8 @@ fn any_segment(world: &World, partition: &TopicPartition) -> Result<PathBuf> {
 fn flip_bit(world: &World, file: &Path, bit: usize) -> Result<()> {
     world.trace.note(format_args!("bit {bit} of {} is flipped", file.display()));
     world.single_machine().mark_disk_damaged();
+    // The log may open without its last batch, which no other replica has.
+    world.observer.set_under_repair(world.single_machine().id(), true);
     Ok(world.single_machine().disk().flip_bit(file, bit)?)
 }
 
