@@ -56,6 +56,7 @@ impl ElectionTrigger {
             Self::Reevaluate => {
                 partition.leader.is_none()
                     || !partition.elr.is_empty()
+                    || !partition.former_elr.is_empty()
                     || partition.is_reassigning()
             }
         }

@@ -29,12 +29,13 @@ pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
 
 /// Whether the quorum would survive the loss of this voter's store: it has at least three voters,
 /// all initialized and intact. With spare controllers the voters change, so none may lose its store:
-/// a removal in progress could leave it in a quorum of two.
+/// a removal in progress could leave it in a quorum of two. A disaster recovery leaves one voter.
 fn can_lose_store(world: &World, target: &Machine) -> bool {
     let is_intact =
         |voter: &Machine| !voter.has_lost_store() && world.cast.applied_by(voter.id()) > 0;
     target.spec().is_controller
         && world.controllers().count() >= 3
+        && !world.cast.image().generation().is_recovered()
         && world
             .controllers()
             .all(|controller| is_intact(controller) && !controller.spec().is_spare())

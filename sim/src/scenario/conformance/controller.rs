@@ -132,7 +132,10 @@ impl Run {
             let model = &self.models[&(name.topic, name.partition)];
             let compared = || {
                 expect!(State::from(&found), model.state);
-                if !may_bump_epoch && model.state == State::from(&model.before) {
+                // At the minimum ISR records are committed again, which a former ELR member lacks.
+                if found.isr.len() >= model.min_isr && !model.before.former_elr.is_empty() {
+                    expect!(found.former_elr.len(), 0);
+                } else if !may_bump_epoch && model.state == State::from(&model.before) {
                     expect!(found, model.before);
                 }
                 Ok(())

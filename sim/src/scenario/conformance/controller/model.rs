@@ -81,7 +81,8 @@ impl Model {
 
     /// The configuration has changed.
     pub(super) fn reevaluate(&mut self) {
-        if self.state.leader.is_none() || !self.state.elr.is_empty() || self.is_reassigning() {
+        let has_elr = !self.state.elr.is_empty() || !self.before.former_elr.is_empty();
+        if self.state.leader.is_none() || has_elr || self.is_reassigning() {
             self.settle(self.state.isr.clone(), None);
         }
     }
