@@ -76,11 +76,12 @@ fn repair_survives_a_crash_at_any_change() {
     for seed in 0..200 {
         let (disk, mut rng) = (SimDisk::new(seed), Rng::new(seed));
         let (model, segments) = write_closed_log(&disk, 40);
-        let path = log_file(segments[rng.below(segments.len() as u64 - 1) as usize]);
+        let path =
+            log_file(segments[usize::try_from(rng.below(segments.len() as u64 - 1)).unwrap()]);
         let size = disk.file_len(&path).unwrap();
         match seed % 3 {
             0 => disk.remove_file(&path).and_then(|()| disk.sync_dir(path.parent().unwrap())),
-            1 => disk.flip_bit(&path, rng.below(8 * size) as usize),
+            1 => disk.flip_bit(&path, usize::try_from(rng.below(8 * size)).unwrap()),
             _ => disk
                 .open(&path, Mode::Write)
                 .and_then(|file| file.truncate(rng.below(size)).and_then(|()| file.sync_data())),
