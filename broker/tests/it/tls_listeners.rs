@@ -11,11 +11,11 @@ use tokio::{
 
 use crate::{
     client::{Client, fetch_request, only_partition},
-    cluster,
+    cluster::{self, wait_for},
     operators::{http, open_admin_port, wait_for_metrics},
     records::batch_of_size,
     security_fixture::AUTHORIZER,
-    tls_fixture::{LOOPBACK, Pki, handshake, is_admitted},
+    tls_fixture::{LOOPBACK, NODE, Pki, handshake, is_admitted},
 };
 
 const TESTDATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/tls/testdata");
@@ -123,9 +123,6 @@ async fn stalled_handshake_is_closed_at_its_deadline() {
 async fn certificate_that_nodes_would_refuse_stops_the_start() {
     let pki = Pki::new();
     for (file, words) in [
-        ("v1.pem", "is X.509 v1"),
-        ("cn-only.pem", "subjectAltName=IP:127.0.0.1"),
-        ("own-ca.pem", "basicConstraints=CA:FALSE"),
         ("server-only.pem", "lacks clientAuth"),
         ("self-signed.pem", "which is not trusted"),
         ("missing.pem", "can't be read"),
@@ -140,6 +137,28 @@ async fn certificate_that_nodes_would_refuse_stops_the_start() {
         assert!(error.starts_with("listener.name.ssl.ssl.keystore.location: "), "{error}");
         assert!(error.contains(words), "{error}");
     }
+}
+
+#[tokio::test]
+async fn node_waits_until_its_certificate_is_valid() {
+    let (pki, delay) = (Pki::new(), std::time::Duration::from_secs(5));
+    let issued = pki.authority.issue_postdated(NODE, &[LOOPBACK], delay).unwrap();
+    pki.write("node.pem", &issued.keystore_pem());
+    let node = pki.host(&[]).start().await;
+    let (connector, port) = (pki.connector(Some(&pki.issue(NODE))), node.host().broker_port());
+    wait_for("a client connects", async || is_admitted(&connector, port).await.then_some(())).await;
+}
+
+#[tokio::test]
+async fn trust_store_of_the_jvm_replaces_the_roots_of_the_system() {
+    let pki = Pki::new();
+    let mut host = pki.host(&["ssl.truststore.location="]);
+    let path = pki.path("ca.pem");
+    host.set_env_var("KAFKA_OPTS", &format!("-Djavax.net.ssl.trustStore={}", path.display()));
+    let (node, other) = (host.start().await, Pki::new());
+    let port = node.host().broker_port();
+    assert!(is_admitted(&pki.connector(Some(&pki.issue("CN=own"))), port).await);
+    assert!(!is_admitted(&pki.connector(Some(&other.issue("CN=other"))), port).await);
 }
 
 #[tokio::test]

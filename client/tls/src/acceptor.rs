@@ -18,8 +18,9 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    Certificate, ClientAuth, Error, HandshakeError, Settings, Stores, Stream, pacing::Pacer,
-    settings::KEYSTORE_LOCATION, stores::Identity, stream::ReadAhead, verifier::Verifier,
+    Certificate, ClientAuth, Error, HandshakeError, Settings, Stores, Stream, certificate::Role,
+    pacing::Pacer, settings::KEYSTORE_LOCATION, stores::Identity, stream::ReadAhead,
+    verifier::Verifier,
 };
 
 /// The first byte of a TLS handshake. As a Kafka request's size it would mean 369 MB.
@@ -69,7 +70,8 @@ impl Acceptor {
     /// # Errors
     /// There is no private key, or no trusted certificate for `ssl.client.auth`.
     pub fn with_stores(settings: &Settings, stores: &Stores) -> Result<Self, Error> {
-        if stores.identities.is_empty() {
+        let identities = stores.identities_for(Role::Server);
+        if identities.is_empty() {
             return Err(Error::new(
                 KEYSTORE_LOCATION,
                 "a TLS listener needs a private key; set this key, or ssl.keystore.key and \
@@ -81,13 +83,12 @@ impl Acceptor {
             .map_err(|error| Error::new("ssl.cipher.suites", error.to_string()))?;
         let builder = match settings.client_auth() {
             ClientAuth::None => builder.with_no_client_auth(),
-            client_auth => builder.with_client_cert_verifier(Arc::new(Verifier {
-                trust: stores.trust()?,
-                requires_certificate: client_auth == ClientAuth::Required,
-                verifies_host_names: false,
-            })),
+            client_auth => builder.with_client_cert_verifier(Arc::new(Verifier::of_clients(
+                stores.trust()?,
+                client_auth == ClientAuth::Required,
+            ))),
         };
-        let mut config = builder.with_cert_resolver(Arc::new(Keys(stores.identities.clone())));
+        let mut config = builder.with_cert_resolver(Arc::new(Keys(identities)));
         config.ignore_client_order = true;
         if settings.client_auth() != ClientAuth::None {
             // A resumed session skips verification, and would outlive the client's certificate.

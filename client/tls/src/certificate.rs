@@ -1,18 +1,21 @@
-//! The fields of a certificate that principals, metrics and error messages need, and the defects
-//! for which rustls refuses a certificate that Java accepts.
+//! The fields of a certificate that verification, principals, metrics and error messages need, and
+//! the checks of a single certificate.
 
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
-use rustls::{
-    client::verify_server_name,
-    pki_types::{CertificateDer, ServerName, UnixTime},
-    server::ParsedCertificate,
+use rustls::pki_types::{CertificateDer, UnixTime};
+use x509_parser::{
+    extensions::{GeneralName, ParsedExtension},
+    public_key::PublicKey,
+    time::ASN1Time,
 };
-use x509_parser::{extensions::GeneralName, public_key::PublicKey, time::ASN1Time};
 
-use crate::distinguished_name::rfc2253;
+use crate::{
+    distinguished_name::{self, rfc2253},
+    host_names::{self, HostConstraints},
+};
 
-/// The size of the shortest RSA modulus that rustls accepts. Java accepts 1024 bits.
+/// The size of the shortest RSA modulus that is accepted. Java accepts 1024 bits.
 const RSA_MODULUS_BYTES_MIN: usize = 2048 / 8;
 
 /// A parsed X.509 certificate.
@@ -24,15 +27,22 @@ pub struct Certificate {
     pub(crate) subject_der: Vec<u8>,
     pub(crate) issuer_der: Vec<u8>,
     pub(crate) public_key: Vec<u8>,
+    /// The most specific common name of the subject.
+    pub(crate) common_name: Option<String>,
     alternative_names: BTreeSet<String>,
-    not_before: i64,
+    /// Present if the certificate has name constraints of any type.
+    pub(crate) host_constraints: Option<HostConstraints>,
+    pub(crate) not_before: i64,
     not_after: i64,
     version: u32,
     has_short_key: bool,
     is_ca: bool,
     may_sign_certificates: bool,
+    may_sign_handshakes: bool,
     is_for_servers: bool,
     is_for_clients: bool,
+    /// Whether the Netscape certificate type, which Java enforces, allows a server and a client.
+    netscape_type: Option<(bool, bool)>,
 }
 
 /// The side of a handshake that presents a certificate.
@@ -49,7 +59,16 @@ impl Certificate {
         let names = parsed.subject_alternative_name().ok()?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
         let purposes = parsed.extended_key_usage().ok()?.map(|purposes| purposes.value);
-        let usage = parsed.key_usage().ok()?;
+        let usage = parsed.key_usage().ok()?.map(|usage| usage.value);
+        let constraints = parsed.name_constraints().ok()?;
+        let common_name = parsed.subject().iter_common_name().last().and_then(|name| {
+            let value = name.attr_value();
+            distinguished_name::text(u8::try_from(value.tag().0).ok()?, value.data)
+        });
+        let netscape_type = parsed.extensions().iter().find_map(|it| match it.parsed_extension() {
+            ParsedExtension::NSCertType(kind) => Some((kind.ssl_server(), kind.ssl_client())),
+            _ => None,
+        });
         Some(Self {
             der: CertificateDer::from(der.get(..der.len() - rest.len())?.to_vec()),
             subject: rfc2253(parsed.subject().as_raw())?,
@@ -57,7 +76,9 @@ impl Certificate {
             subject_der: parsed.subject().as_raw().to_vec(),
             issuer_der: parsed.issuer().as_raw().to_vec(),
             public_key: parsed.public_key().raw.to_vec(),
+            common_name,
             alternative_names: names.map(alternative_name).collect(),
+            host_constraints: constraints.map(|it| HostConstraints::new(it.value)),
             not_before: parsed.validity().not_before.timestamp(),
             not_after: parsed.validity().not_after.timestamp(),
             version: parsed.version().0.saturating_add(1),
@@ -66,9 +87,11 @@ impl Certificate {
                 Ok(PublicKey::RSA(key)) if key.modulus.len() < RSA_MODULUS_BYTES_MIN
             ),
             is_ca: parsed.is_ca(),
-            may_sign_certificates: usage.is_none_or(|usage| usage.value.key_cert_sign()),
-            is_for_servers: purposes.is_none_or(|purposes| purposes.server_auth),
-            is_for_clients: purposes.is_none_or(|purposes| purposes.client_auth),
+            may_sign_certificates: usage.is_none_or(|usage| usage.key_cert_sign()),
+            may_sign_handshakes: usage.is_none_or(|usage| usage.digital_signature()),
+            is_for_servers: purposes.is_none_or(|it| it.server_auth || it.any),
+            is_for_clients: purposes.is_none_or(|it| it.client_auth || it.any),
+            netscape_type,
         })
     }
 
@@ -96,33 +119,39 @@ impl Certificate {
         date(self.not_after)
     }
 
-    /// Whether the certificate has any name that host name verification can match.
+    /// Whether the certificate has an alternative name that host name verification can match.
     #[must_use]
     pub fn has_host_names(&self) -> bool {
-        self.alternative_names
-            .iter()
-            .any(|name| name.starts_with("DNS:") || name.starts_with("IP:"))
+        self.has_names_of("DNS:") || self.has_names_of("IP:")
     }
 
-    /// Checks that the certificate is valid for a host name or address.
+    /// `kind` is the prefix of a type of alternative name.
+    pub(crate) fn has_names_of(&self, kind: &str) -> bool {
+        self.alternative_names.iter().any(|name| name.starts_with(kind))
+    }
+
+    /// Checks that the certificate is valid for a host name or address. As in Java, the common name
+    /// counts as a host name if there is no DNS name, and never as an address.
     ///
     /// # Errors
     /// The names that it has, and how to reissue it.
     pub fn check_host(&self, host: &str) -> Result<(), String> {
-        let name = ServerName::try_from(host).ok();
-        let parsed = ParsedCertificate::try_from(&self.der).ok();
-        if parsed.zip(name).is_some_and(|(own, name)| verify_server_name(&own, &name).is_ok()) {
+        let common_name = self.common_name.as_deref().filter(|_| !self.has_names_of("DNS:"));
+        let (kind, is_named) = match host.parse::<IpAddr>() {
+            Ok(address) => ("IP", self.alternative_names.contains(&format!("IP:{address}"))),
+            Err(_) => {
+                let names = self.alternative_names.iter().filter_map(|it| it.strip_prefix("DNS:"));
+                ("DNS", names.chain(common_name).any(|name| host_names::covers(name, host)))
+            }
+        };
+        if is_named {
             return Ok(());
         }
-        let kind = if host.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
         let problem = if self.has_host_names() {
             let names: Vec<&str> = self.alternative_names.iter().map(String::as_str).collect();
             format!("is not valid for {host}, only for {:?}", names.join(", "))
         } else {
-            format!(
-                "is not valid for {host}: it has no subjectAltName, and unlike Java, rustls does \
-                 not look for the host name in the CN"
-            )
+            format!("is not valid for {host}: it has no subjectAltName")
         };
         Err(format!(
             "{self} {problem}; reissue it with subjectAltName={kind}:{host} (openssl) or \
@@ -139,6 +168,12 @@ impl Certificate {
         self.check_dates_at(UnixTime::now())
     }
 
+    /// Whether the validity period has yet to begin, by the system's clock.
+    #[must_use]
+    pub fn is_not_valid_yet(&self) -> bool {
+        u64::try_from(self.not_before).is_ok_and(|start| UnixTime::now().as_secs() < start)
+    }
+
     pub(crate) fn check_dates_at(&self, now: UnixTime) -> Result<(), String> {
         match i64::try_from(now.as_secs()).unwrap_or(i64::MAX) {
             now if now > self.not_after => {
@@ -152,46 +187,43 @@ impl Certificate {
         }
     }
 
-    pub(crate) fn check_version(&self) -> Result<(), String> {
-        if self.version == 3 {
-            return Ok(());
-        }
-        Err(format!(
-            "{self} is X.509 v{}, which Java accepts and rustls does not; reissue it as v3 by \
-             signing it with an extension, as in openssl x509 -req -extfile <(echo \
-             subjectAltName=DNS:HOST), or with keytool -gencert",
-            self.version
-        ))
-    }
-
-    /// Checks that rustls accepts the certificate as a peer's own.
+    /// Checks that the certificate may be a peer's own.
     pub(crate) fn check_end_entity(&self, role: Role) -> Result<(), String> {
-        self.check_version()?;
-        if self.is_ca {
+        self.check_key()?;
+        if !self.may_sign_handshakes {
             return Err(format!(
-                "{self} is a CA certificate (basicConstraints CA:TRUE), which Java accepts as a \
-                 peer's own and rustls does not; reissue it with basicConstraints=CA:FALSE, which \
-                 openssl req -x509 takes as -addext basicConstraints=critical,CA:FALSE"
+                "{self} lacks digitalSignature in its keyUsage; reissue it with that usage"
             ));
         }
-        self.check_key()?;
+        let is_allowed = |(server, client)| if role == Role::Server { server } else { client };
+        if !self.netscape_type.is_none_or(is_allowed) {
+            return Err(format!(
+                "{self} has the nsCertType of another use; reissue it without one"
+            ));
+        }
         self.check_purpose(role)
     }
 
-    /// Checks that rustls accepts the certificate between a peer's own and a trusted one.
+    /// Checks that the certificate may be between a peer's own and a trusted one. An X.509 v1
+    /// certificate never may, because it cannot say that it is a CA.
     pub(crate) fn check_intermediate(&self, role: Role, now: UnixTime) -> Result<(), String> {
+        if self.version < 3 || !self.is_authority() {
+            return Err(format!(
+                "{self} may not issue certificates: it needs basicConstraints=CA:TRUE, and \
+                 keyCertSign if it has a keyUsage"
+            ));
+        }
         self.check_dates_at(now)?;
-        self.check_key()?;
         self.check_purpose(role)
     }
 
-    fn check_key(&self) -> Result<(), String> {
+    pub(crate) fn check_key(&self) -> Result<(), String> {
         if !self.has_short_key {
             return Ok(());
         }
         Err(format!(
-            "{self} has an RSA key below 2048 bits, which Java accepts and rustls does not; \
-             reissue it with a new key (openssl: -newkey rsa:2048; keytool: -keysize 2048)"
+            "{self} has an RSA key below 2048 bits; reissue it with a new key (openssl: -newkey \
+             rsa:2048; keytool: -keysize 2048)"
         ))
     }
 
@@ -203,16 +235,24 @@ impl Certificate {
         if !is_allowed {
             return Err(format!(
                 "{self} lacks {purpose} in its extendedKeyUsage; reissue it with that purpose \
-                 (a node's certificate needs serverAuth and clientAuth)"
+                 (a node needs serverAuth and clientAuth, in one certificate or in two)"
             ));
         }
         Ok(())
     }
 
-    /// Whether the certificate may vouch for others when it is in a trust store. As in Java, a v3
-    /// certificate must say so.
+    /// Whether the certificate may vouch for others when it is in a trust store. A v3 certificate must
+    /// say so, and an older one must be a root.
     pub(crate) fn is_authority(&self) -> bool {
-        self.version < 3 || (self.is_ca && self.may_sign_certificates)
+        match self.version {
+            ..3 => self.names_issuer(self),
+            _ => self.is_ca && self.may_sign_certificates,
+        }
+    }
+
+    /// Whether the issuer's name is that of `other`. The case and the encoding of a name do not count.
+    pub(crate) fn names_issuer(&self, other: &Self) -> bool {
+        self.issuer.eq_ignore_ascii_case(&other.subject)
     }
 }
 

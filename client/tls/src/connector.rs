@@ -7,7 +7,7 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, SignatureScheme,
+    ClientConfig, ClientConnection, SignatureScheme, StreamOwned,
     client::{ResolvesClientCert, Resumption},
     pki_types::ServerName,
     sign::CertifiedKey,
@@ -16,9 +16,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 use crate::{
-    Error, HandshakeError, Settings, Stores, Stream, stores::Identity, stream::ReadAhead,
-    verifier::Verifier,
+    Error, HandshakeError, Settings, Stores, Stream, certificate::Role, stores::Identity,
+    stream::ReadAhead, verifier::Verifier,
 };
+
+/// A TLS connection over a blocking socket, which is its field `sock`.
+pub type BlockingStream<IO> = StreamOwned<ClientConnection, IO>;
 
 /// Opens TLS connections. Clones share their configuration.
 #[derive(Clone)]
@@ -40,17 +43,13 @@ impl Connector {
     /// # Errors
     /// There is no trusted certificate.
     pub fn with_stores(settings: &Settings, stores: &Stores) -> Result<Self, Error> {
-        let verifier = Verifier {
-            trust: stores.trust()?,
-            requires_certificate: true,
-            verifies_host_names: settings.verifies_host_names(),
-        };
+        let verifier = Verifier::of_servers(stores.trust()?, settings.verifies_host_names());
         let mut config = ClientConfig::builder_with_provider(settings.client_suites.provider())
             .with_protocol_versions(&settings.client_suites.versions())
             .map_err(|error| Error::new("ssl.cipher.suites", error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_client_cert_resolver(Arc::new(Keys(stores.identities.clone())));
+            .with_client_cert_resolver(Arc::new(Keys(stores.identities_for(Role::Client))));
         // Connections are long-lived, and each should verify the server's current certificate.
         config.resumption = Resumption::disabled();
         Ok(Self { config: Arc::new(RwLock::new(Arc::new(config))) })
@@ -76,11 +75,8 @@ impl Connector {
     where
         IO: AsyncRead + AsyncWrite + Unpin,
     {
-        // No certificate names the placeholder, so it passes only with verification turned off.
-        let name = ServerName::try_from(host.to_owned())
-            .unwrap_or_else(|_| ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into()));
         let io = ReadAhead::new(io, Vec::new());
-        let handshake = Box::pin(TlsConnector::from(self.config()).connect(name, io));
+        let handshake = Box::pin(TlsConnector::from(self.config()).connect(server_name(host), io));
         handshake.await.map(Stream::new).map_err(|error| match HandshakeError::from_io(error) {
             HandshakeError::Io(error) => io::Error::new(
                 error.kind(),
@@ -92,6 +88,29 @@ impl Connector {
             refusal => io::Error::new(io::ErrorKind::InvalidData, refusal),
         })
     }
+
+    /// Like [`Self::connect`], over a blocking socket.
+    ///
+    /// # Errors
+    /// A message for the user.
+    pub fn connect_blocking<IO>(&self, host: &str, mut io: IO) -> io::Result<BlockingStream<IO>>
+    where
+        IO: io::Read + io::Write,
+    {
+        let session = ClientConnection::new(self.config(), server_name(host));
+        let mut session = session.map_err(io::Error::other)?;
+        session.complete_io(&mut io).map_err(|error| match HandshakeError::from_io(error) {
+            HandshakeError::Io(error) => error,
+            refusal => io::Error::new(io::ErrorKind::InvalidData, refusal),
+        })?;
+        Ok(StreamOwned::new(session, io))
+    }
+}
+
+/// No certificate names the placeholder for an invalid host, so it passes only with verification off.
+fn server_name(host: &str) -> ServerName<'static> {
+    ServerName::try_from(host.to_owned())
+        .unwrap_or_else(|_| ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into()))
 }
 
 impl fmt::Debug for Connector {

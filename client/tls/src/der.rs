@@ -1,6 +1,7 @@
-//! The little of DER that distinguished names and encrypted keys need.
+//! The little of DER that distinguished names, signatures and encrypted keys need.
 
 pub(crate) const INTEGER: u8 = 0x02;
+pub(crate) const BIT_STRING: u8 = 0x03;
 pub(crate) const OCTET_STRING: u8 = 0x04;
 pub(crate) const OID: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;

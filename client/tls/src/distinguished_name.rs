@@ -59,7 +59,7 @@ fn attribute(mut pair: &[u8]) -> Option<String> {
 
 /// Decodes a string. An invalid one is `None` and is then written in hexadecimal: with Java's
 /// replacement characters, two subjects would be one principal.
-fn text(tag: u8, content: &[u8]) -> Option<String> {
+pub(crate) fn text(tag: u8, content: &[u8]) -> Option<String> {
     match tag {
         UTF8_STRING => String::from_utf8(content.to_vec()).ok(),
         PRINTABLE_STRING | IA5_STRING | GENERAL_STRING if !content.is_ascii() => None,

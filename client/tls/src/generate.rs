@@ -89,7 +89,25 @@ impl Authority {
         hosts: &[&str],
         days: i32,
     ) -> Result<Issued, Error> {
-        let mut params = params(hosts, days)?;
+        self.sign(subject, params(hosts, days)?)
+    }
+
+    /// Like [`Self::issue`], for a certificate that is valid only after `delay`.
+    ///
+    /// # Errors
+    /// The subject or a host name is invalid.
+    pub fn issue_postdated(
+        &self,
+        subject: &str,
+        hosts: &[&str],
+        delay: Duration,
+    ) -> Result<Issued, Error> {
+        let mut params = params(hosts, LIFETIME_DAYS)?;
+        params.not_before += DAY + delay;
+        self.sign(subject, params)
+    }
+
+    fn sign(&self, subject: &str, mut params: CertificateParams) -> Result<Issued, Error> {
         // RFC 2253 writes the attributes in reverse.
         for attribute in subject.rsplit(',') {
             let (kind, value) = match attribute.split_once('=') {

@@ -9,12 +9,16 @@ mod distinguished_name;
 mod error;
 pub mod generate;
 mod handshake_error;
+mod host_names;
 mod pacing;
+mod path_validation;
 mod principal_mapping;
 mod protocols;
 mod settings;
+mod signatures;
 mod stores;
 mod stream;
+mod trust;
 mod verifier;
 
 #[cfg(test)]
@@ -22,13 +26,13 @@ mod tests;
 
 pub use acceptor::{Accepted, Acceptor};
 pub use certificate::Certificate;
-pub use connector::Connector;
+pub use connector::{BlockingStream, Connector};
 pub use error::Error;
 pub use handshake_error::{HandshakeError, is_refusal};
 pub use principal_mapping::PrincipalMapping;
-pub use protocols::provider;
+use protocols::provider;
 pub use settings::{ClientAuth, KEYS, Settings};
-pub use stores::{Stores, trusted_certificates};
+pub use stores::Stores;
 pub use stream::Stream;
 
 /// The entry point of the JKS fuzz target: reads a store, with and without its integrity check, and

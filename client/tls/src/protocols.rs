@@ -3,11 +3,11 @@
 //! Both settings list the allowed values, so using only the part that rustls implements honours
 //! them. A list of which nothing remains is an error.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use rustls::{
-    SupportedCipherSuite, SupportedProtocolVersion,
-    crypto::{CryptoProvider, aws_lc_rs},
+    SupportedCipherSuite, SupportedProtocolVersion, Tls12CipherSuite,
+    crypto::{CipherSuiteCommon, CryptoProvider, aws_lc_rs},
     version::{TLS12, TLS13},
 };
 
@@ -19,9 +19,26 @@ const CIPHER_SUITES: &str = "ssl.cipher.suites";
 /// The versions that Java can name and rustls does not implement.
 const OBSOLETE: [&str; 4] = ["TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello"];
 
-/// The cryptography of all TLS connections, with every supported cipher suite.
-#[must_use]
-pub fn provider() -> Arc<CryptoProvider> {
+/// The records that one side of a TLS 1.2 connection may send. That version cannot change its keys, so
+/// rustls then closes the connection. Its own limit for AES-GCM, 2^24, takes a busy client half an
+/// hour, and Java has none. At this one, an attacker's advantage stays below 2^-44.
+const TLS12_RECORDS_MAX: u64 = 1 << 32;
+
+/// The supported suites, in order of preference.
+static SUITES: LazyLock<Vec<SupportedCipherSuite>> = LazyLock::new(|| {
+    let with_limit = |suite: &SupportedCipherSuite| match *suite {
+        SupportedCipherSuite::Tls12(old) => {
+            let confidentiality_limit = old.common.confidentiality_limit.max(TLS12_RECORDS_MAX);
+            let common = CipherSuiteCommon { confidentiality_limit, ..old.common };
+            SupportedCipherSuite::Tls12(Box::leak(Box::new(Tls12CipherSuite { common, ..*old })))
+        }
+        newer => newer,
+    };
+    aws_lc_rs::DEFAULT_CIPHER_SUITES.iter().map(with_limit).collect()
+});
+
+/// The cryptography of all TLS connections.
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
@@ -31,7 +48,7 @@ pub(crate) struct Suites(Vec<SupportedCipherSuite>);
 
 impl Default for Suites {
     fn default() -> Self {
-        Self(aws_lc_rs::DEFAULT_CIPHER_SUITES.to_vec())
+        Self(SUITES.clone())
     }
 }
 
@@ -118,4 +135,19 @@ fn named_suites(
 /// The IANA name, which Java uses. rustls writes `TLS13_` for the suites of TLS 1.3.
 fn java_name(suite: &SupportedCipherSuite) -> String {
     suite.suite().as_str().unwrap_or_default().replacen("TLS13_", "TLS_", 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tls12_connection_outlasts_the_default_limit_of_aes_gcm() {
+        let provider = Suites::parse(&["TLSv1.2"], &[], &mut Vec::new()).unwrap().provider();
+        let limits = provider.cipher_suites.iter().map(|suite| match suite {
+            SupportedCipherSuite::Tls12(suite) => suite.common.confidentiality_limit,
+            SupportedCipherSuite::Tls13(_) => 0,
+        });
+        assert_eq!(limits.min(), Some(TLS12_RECORDS_MAX));
+    }
 }

@@ -6,10 +6,13 @@ pub(crate) mod jks;
 mod pem;
 mod pkcs12;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use protocol::Secret;
-use rustls::{pki_types::PrivateKeyDer, sign::CertifiedKey};
+use rustls::{
+    pki_types::{PrivateKeyDer, UnixTime},
+    sign::CertifiedKey,
+};
 
 use self::files::ReadFiles;
 use crate::{
@@ -20,7 +23,7 @@ use crate::{
         KEY_PASSWORD, KEYSTORE_CHAIN, KEYSTORE_KEY, KEYSTORE_LOCATION, KEYSTORE_PASSWORD,
         KeySource, TRUSTSTORE_CERTIFICATES, TRUSTSTORE_LOCATION, TRUSTSTORE_PASSWORD, TrustSource,
     },
-    verifier::Trust,
+    trust::{Purpose, Trust},
 };
 
 /// A private key with its certificate chain, the own certificate first.
@@ -33,7 +36,7 @@ pub(crate) struct Identity {
 /// The content of a key store and a trust store.
 #[derive(Clone, Debug)]
 pub struct Stores {
-    pub(crate) identities: Vec<Identity>,
+    identities: Vec<Identity>,
     /// Empty if no trust store is configured.
     trusted: Vec<Certificate>,
     files: ReadFiles,
@@ -98,7 +101,7 @@ impl Stores {
     /// Reads and decrypts the stores. It blocks.
     ///
     /// # Errors
-    /// A store is unreadable, a password is wrong, or rustls can't use a key or its certificate.
+    /// A store is unreadable, a password is wrong, or a key can't be used.
     pub fn load(settings: &Settings) -> Result<Self, Error> {
         let mut files = ReadFiles::default();
         let identities = identities(settings, &mut files)?;
@@ -121,7 +124,7 @@ impl Stores {
     pub fn issuer_certificates(&self) -> impl Iterator<Item = &Certificate> {
         let chains = || self.identities.iter().flat_map(|identity| &identity.chain);
         chains().chain(&self.trusted).filter(move |candidate| {
-            chains().any(|it| it.issuer_der == candidate.subject_der)
+            chains().any(|it| it.names_issuer(candidate))
                 && !self.own_certificates().any(|own| own == *candidate)
         })
     }
@@ -132,22 +135,53 @@ impl Stores {
         &self.trusted
     }
 
-    /// Checks for defects of the own certificates that rustls clients refuse and Java accepts.
+    /// The certificate that a listener presents to a client that supports every type of key.
+    #[must_use]
+    pub fn server_certificate(&self) -> Option<Certificate> {
+        self.identities_for(Role::Server).into_iter().next()?.chain.into_iter().next()
+    }
+
+    /// The keys for one side of a handshake, as Java's PKIX key manager orders them: those whose
+    /// certificate is valid now come first. If none has the purpose, all are returned, so that the
+    /// peer's log says why it refuses the certificate.
+    pub(crate) fn identities_for(&self, role: Role) -> Vec<Identity> {
+        let fits =
+            |own: &&Identity| own.chain.iter().take(1).all(|it| it.check_end_entity(role).is_ok());
+        let mut chosen: Vec<_> = self.identities.iter().filter(fits).cloned().collect();
+        if chosen.is_empty() {
+            chosen.clone_from(&self.identities);
+        }
+        chosen.sort_by_key(|own| own.chain.first().is_some_and(|it| it.check_dates().is_err()));
+        chosen
+    }
+
+    /// Checks that a listener has a certificate that its clients may accept.
     ///
     /// # Errors
     /// The defect, and how to reissue the certificate.
     pub fn check_as_server(&self) -> Result<(), String> {
-        self.own_certificates().try_for_each(|own| own.check_end_entity(Role::Server))
+        self.server_certificate().map_or(Ok(()), |own| own.check_end_entity(Role::Server))
     }
 
-    /// Checks that two nodes with these stores would accept each other, apart from host names.
+    /// Checks that two nodes with these stores would accept each other, apart from host names. A
+    /// certificate that is not valid yet is checked as of the time when it will be.
     ///
     /// # Errors
     /// The reason why the handshake would fail.
     pub fn check_between_peers(&self, settings: &Settings) -> Result<(), Error> {
         let trust = self.trust()?;
+        let verify = |own: &Identity, role| {
+            let Some((peer, sent)) = own.chain.split_first() else { return Ok(()) };
+            let issued = own.chain.iter().filter(|it| !it.names_issuer(it) || *it == peer);
+            let start = issued.filter_map(|it| u64::try_from(it.not_before).ok()).max();
+            let start = start.unwrap_or_default().max(UnixTime::now().as_secs());
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(start));
+            let verify_at = |now| trust.verify(peer, sent, Purpose { role, now, host: None });
+            verify_at(UnixTime::now()).or_else(|reason| verify_at(now).map_err(|_| reason))
+        };
         let check = |role| {
-            let mut results = self.identities.iter().map(|own| trust.verify_own(&own.chain, role));
+            let identities = self.identities_for(role);
+            let mut results = identities.iter().map(|own| verify(own, role));
             let first = results.next().unwrap_or(Ok(()));
             first.or_else(|reason| results.find(Result::is_ok).unwrap_or(Err(reason)))
         };
@@ -161,23 +195,17 @@ impl Stores {
 
     pub(crate) fn trust(&self) -> Result<Trust, Error> {
         match self.trusted.is_empty() {
-            true => Trust::new(&system_roots()?),
-            false => Trust::new(&self.trusted),
+            true => system_roots().map(Trust::new),
+            false => Ok(Trust::new(self.trusted.clone())),
         }
     }
-}
 
-/// The DER encodings of the authorities in the trust store, or of the system's roots if none is
-/// configured, for an HTTPS client. It blocks.
-///
-/// # Errors
-/// The trust store can't be read.
-pub fn trusted_certificates(settings: &Settings) -> Result<Vec<Vec<u8>>, Error> {
-    let all = match settings.has_trust_store() {
-        true => trusted(settings, &mut ReadFiles::default())?,
-        false => system_roots()?,
-    };
-    Ok(all.iter().map(|certificate| certificate.der.to_vec()).collect())
+    /// Also trusts the certificates that `other` trusts, which may be the system's roots.
+    #[must_use]
+    pub fn trusting_also(mut self, other: &Self) -> Self {
+        self.trusted.extend(other.trust().into_iter().flat_map(|trust| trust.certificates));
+        self
+    }
 }
 
 fn system_roots() -> Result<Vec<Certificate>, Error> {
@@ -197,25 +225,21 @@ fn exposed(password: Option<&Secret<String>>) -> Option<&str> {
 fn identities(settings: &Settings, files: &mut ReadFiles) -> Result<Vec<Identity>, Error> {
     let store_password = exposed(settings.keystore_password.as_ref());
     let key_password = exposed(settings.key_password.as_ref()).or(store_password);
-    let identities = match &settings.key_source {
-        None => Vec::new(),
+    match &settings.key_source {
+        None => Ok(Vec::new()),
         Some(KeySource::Inline { key, chain }) => {
             let of = |key| move |error: StoreError| error.of("the value", key, KEY_PASSWORD);
             let key = pem::private_key(key.expose(), key_password).map_err(of(KEYSTORE_KEY))?;
             let chain = pem::certificates(chain.expose()).map_err(of(KEYSTORE_CHAIN))?;
-            vec![identity(key, &chain).map_err(of(KEYSTORE_KEY))?]
+            Ok(vec![identity(key, &chain).map_err(of(KEYSTORE_KEY))?])
         }
         Some(KeySource::File(path)) => files
             .read(path)
             .and_then(|bytes| file_identities(&bytes, store_password, key_password))
             .map_err(|error| {
                 error.of(&path.display().to_string(), KEYSTORE_LOCATION, KEYSTORE_PASSWORD)
-            })?,
-    };
-    for own in identities.iter().filter_map(|identity| identity.chain.first()) {
-        own.check_version().map_err(|reason| Error::new(settings.certificate_key(), reason))?;
+            }),
     }
-    Ok(identities)
 }
 
 fn file_identities(
@@ -271,7 +295,7 @@ fn identity(
     // Several certificates may have the issuer's name, if it was renewed or cross-signed.
     let mut chain = vec![own.clone()];
     while let Some(issuer) = certificates.iter().find(|candidate| {
-        chain.iter().any(|it| it.issuer_der == candidate.subject_der) && !chain.contains(candidate)
+        chain.iter().any(|it| it.names_issuer(candidate)) && !chain.contains(candidate)
     }) {
         chain.push(issuer.clone());
     }

@@ -1,5 +1,6 @@
 //! Tests of the crate as a whole, on the stores that `testdata/generate.sh` has written.
 
+mod chains;
 mod changed_files;
 mod handshakes;
 mod mapping_rules;

@@ -60,7 +60,7 @@ keytool -genkeypair -keystore dsa.jks -storetype JKS "${store[@]}" -keypass stor
     -keyalg DSA -dname CN=node -validity $days
 cp keytool*.jks keytool*.p12 dsa.jks "$out"
 
-# Certificates that Java accepts and rustls refuses. Only OpenSSL before 3.2 writes v1 like this.
+# Unusual certificates that Java accepts. Only OpenSSL before 3.2 writes v1 like this.
 issue v1 /CN=localhost ca ''
 issue cn-only /CN=localhost ca basicConstraints=CA:FALSE
 issue sha1 /CN=localhost ca "$names" -sha1
@@ -83,3 +83,17 @@ issue signed-by-peer /CN=admin self-signed basicConstraints=CA:FALSE
 issue subject '/DC=com/DC=example/C=DE/ST=Süd/L=#1/street=a;b/O=Example, "Inc."/OU=a+UID=7/serialNumber=42/CN= x=\+<y>\\ /emailAddress=a@example.com' \
     ca basicConstraints=CA:FALSE
 cp {v1,cn-only,sha1,server-only,own-ca,self-signed,signed-by-peer,subject}.pem "$out"
+
+# Key stores with one certificate for servers and another for clients, in both orders.
+openssl req -x509 "${ec[@]}" -keyout two.key -subj /CN=two-purposes-ca -days $days -out two.crt
+cp two.crt "$out/two-purposes-ca.pem"
+for side in server client; do
+    issue $side /CN=$side two "$names"$'\n'"extendedKeyUsage=${side}Auth"
+    openssl pkcs12 -export -passout pass:store-secret -inkey $side.key -in $side.crt -name $side -out $side.p12
+done
+for order in 'server client' 'client server'; do
+    read -r first second <<< "$order"
+    cp "$first.p12" "$out/$first-first.p12"
+    keytool -importkeystore -srckeystore "$second.p12" -srcstorepass store-secret \
+        -destkeystore "$out/$first-first.p12" -deststorepass store-secret
+done

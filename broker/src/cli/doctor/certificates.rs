@@ -23,6 +23,9 @@ pub(super) async fn check(config: &BrokerConfig) -> Vec<Finding> {
         for defect in listener.defects() {
             findings.push(about.warning(defect, "reissue the certificate if a peer refuses it"));
         }
+        for reason in listener.future_certificates() {
+            findings.push(about.warning(reason, "the node starts, but peers refuse it until then"));
+        }
         for ((role, subject), expires_at) in listener.expiries() {
             let name = format!("{role} certificate {subject:?}");
             findings.push(judge_expiry(&about, &name, expires_at - now_seconds));

@@ -195,6 +195,14 @@ impl ListenerTls {
         self.current.load().defects(&self.config)
     }
 
+    /// The certificates in use that are not valid yet, each with its date.
+    #[cfg(feature = "cli")]
+    pub(crate) fn future_certificates(&self) -> Vec<String> {
+        let current = self.current.load();
+        let future = current.stores.own_certificates().filter(|own| own.is_not_valid_yet());
+        future.filter_map(|own| own.check_dates().err()).collect()
+    }
+
     /// The expiry of the certificates in use, by role and subject, in seconds since the Unix epoch.
     pub(crate) fn expiries(&self) -> BTreeMap<(&'static str, String), i64> {
         self.current.load().expiries()
@@ -210,8 +218,10 @@ fn log_certificates(config: &TlsListener, loaded: &Loaded, event: &str) {
         trusted = loaded.stores.trusted_certificates().len(),
         "{event}"
     );
-    let dates = loaded.stores.own_certificates().filter_map(|own| own.check_dates().err());
-    for warning in dates.chain(loaded.defects(config)) {
+    for reason in loaded.stores.own_certificates().filter_map(|own| own.check_dates().err()) {
+        warn!(listener, "peers refuse this listener's certificate until it is valid: {reason}");
+    }
+    for warning in loaded.defects(config) {
         warn!(listener, "some peers will refuse this listener's certificate: {warning}");
     }
 }

@@ -50,7 +50,7 @@ impl Loaded {
             if settings.verifies_host_names()
                 && !stores.own_certificates().any(Certificate::has_host_names)
                 && let (Some(own), Some(host)) =
-                    (stores.own_certificates().next(), &config.advertised_host)
+                    (stores.server_certificate(), &config.advertised_host)
             {
                 own.check_host(host).map_err(|reason| for_nodes(&reason))?;
             }
@@ -65,7 +65,7 @@ impl Loaded {
         }
         let host = config.advertised_host.as_ref();
         let host = host.filter(|_| !config.is_for_nodes || self.settings.verifies_host_names());
-        let own = self.stores.own_certificates().next();
+        let own = self.stores.server_certificate();
         let wrong_host = own.zip(host).and_then(|(own, host)| own.check_host(host).err());
         self.stores.check_as_server().err().into_iter().chain(wrong_host).collect()
     }

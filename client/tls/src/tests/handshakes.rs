@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use super::{assert_contains, settings};
 use crate::{
-    Accepted, Acceptor, Connector, HandshakeError, Stream, generate::Authority, is_refusal,
+    Accepted, Acceptor, Connector, HandshakeError, Stores, Stream, generate::Authority, is_refusal,
     provider,
 };
 
@@ -102,16 +102,11 @@ async fn host_name_is_verified_unless_turned_off() {
 
 #[tokio::test]
 async fn refused_certificate_comes_with_the_remedy() {
+    let (_, client) = refusal(&["keystore.location=cn-only.pem"], &[], "127.0.0.1").await;
+    assert_contains(client, "no subjectAltName; reissue it with subjectAltName=IP:127.0.0.1");
+    let (_, client) = refusal(&["keystore.location=sha1.pem"], &[], "localhost").await;
+    assert_contains(client, "reissue it with SHA-256");
     for (file, words) in [
-        ("cn-only.pem", "in the CN; reissue it with subjectAltName=DNS:localhost"),
-        ("own-ca.pem", "reissue it with basicConstraints=CA:FALSE"),
-        ("sha1.pem", "reissue it with SHA-256"),
-    ] {
-        let (_, client) = refusal(&[&format!("keystore.location={file}")], &[], "localhost").await;
-        assert_contains(client, words);
-    }
-    for (file, words) in [
-        ("own-ca.pem", "CA:FALSE"),
         ("server-only.pem", "lacks clientAuth"),
         ("below-server-ca.pem", "\"CN=server-ca\" lacks clientAuth"),
     ] {
@@ -147,9 +142,38 @@ async fn present(certificate: &[u8], key: &[u8], server: &[&str]) -> Server {
 #[tokio::test]
 async fn certificate_that_only_other_clients_can_present_is_explained() {
     let v1 = include_bytes!("../../testdata/v1.pem");
-    assert_contains(present(v1, v1, &[]).await.unwrap_err(), "X.509 v1");
     let short = include_bytes!("../../testdata/short-key.pem");
     assert_contains(present(short, v1, &[]).await.unwrap_err(), "below 2048 bits");
+}
+
+#[tokio::test]
+async fn certificates_of_the_usual_tutorials_work_on_both_sides() {
+    for version in ["enabled.protocols=TLSv1.2", "enabled.protocols=TLSv1.3"] {
+        for (file, trusted) in [("v1", "ca"), ("cn-only", "ca"), ("own-ca", "own-ca")] {
+            let own = format!("keystore.location={file}.pem");
+            let trust = format!("truststore.location={trusted}.pem");
+            let found = subject(&[version, REQUIRED, &own, &trust], &[&own, &trust]).await;
+            assert_eq!(found.as_deref(), Some("CN=localhost"), "{file}");
+        }
+        // The certificate is worthless without its key.
+        let other_key = include_bytes!("../../testdata/cn-only.pem");
+        let accepted =
+            present(include_bytes!("../../testdata/v1.pem"), other_key, &[version]).await;
+        assert_contains(accepted.unwrap_err(), "BadSignature");
+    }
+}
+
+#[tokio::test]
+async fn each_side_presents_the_certificate_of_its_purpose() {
+    for file in ["server-first", "client-first"] {
+        let own = format!("keystore.location={file}.p12");
+        let trust = "truststore.location=two-purposes-ca.pem";
+        let both = [&own, "keystore.password=store-secret", trust, REQUIRED];
+        assert_eq!(subject(&both, &both).await.as_deref(), Some("CN=client"), "{file}");
+        let stores = Stores::load(&settings(&both)).unwrap();
+        assert_eq!(stores.check_between_peers(&settings(&both)), Ok(()));
+        assert_eq!(stores.check_as_server(), Ok(()));
+    }
 }
 
 #[tokio::test]

@@ -77,7 +77,6 @@ fn unusable_store_names_the_key_and_no_password() {
         ("dek-info.pem", "", "ssl.keystore.location", "openssl pkcs8 -topk8"),
         ("scrypt.pem", "", "ssl.keystore.location", "-v2 aes-256-cbc"),
         ("dsa.jks", "key.password=", "ssl.keystore.location", "DSA"),
-        ("v1.pem", "", "ssl.keystore.location", "X.509 v1"),
         ("keytool-trust.jks", "", "ssl.keystore.location", "no private key"),
         ("generate.sh", "", "ssl.keystore.location", "not in the format"),
         ("missing", "", "ssl.keystore.location", "No such file"),
