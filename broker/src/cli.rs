@@ -12,6 +12,7 @@ mod doctor;
 mod error;
 mod exit;
 mod format;
+mod host_name;
 mod import;
 mod logging;
 mod man_pages;

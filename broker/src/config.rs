@@ -21,6 +21,7 @@ mod error;
 mod groups;
 mod image_secrets;
 mod initial_users;
+mod jvm_options;
 mod keys;
 mod listener;
 mod peers;
@@ -29,6 +30,7 @@ mod quorum;
 mod quotas;
 mod replica_selector;
 mod reserve;
+mod restrictions;
 mod roles;
 mod rules;
 mod sasl;
@@ -83,6 +85,9 @@ pub(crate) use reserve::Reserve;
 pub(crate) use system::read_text;
 
 use endpoints::Endpoints;
+use jvm_options::JvmOptions;
+#[cfg(feature = "cli")]
+pub(crate) use jvm_options::has_jvm_trust_store;
 use sources::{FOREVER, Settings};
 
 /// The number of Raft heartbeats that a voter must miss before it starts an election.
@@ -138,7 +143,8 @@ pub struct BrokerConfig {
     pub formats_itself: bool,
     /// The cluster id from the environment. Empty directories are formatted with it.
     pub cluster_id: Option<ClusterId>,
-    /// The voters of Bitnami's `KAFKA_INITIAL_CONTROLLERS`, if this controller is one of them.
+    /// The voters of `KAFKA_INITIAL_CONTROLLERS` or `STORAGE_FORMAT_ARGS`, if this controller is one of
+    /// them.
     pub initial_voters: Vec<Voter>,
     /// The brokers that must report that they have no data, before a new quorum is bootstrapped.
     pub quorum_bootstrap_brokers: Vec<BrokerId>,
@@ -290,19 +296,35 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
+/// Whether a command needs the SASL logins. Often only the service's environment names their file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Logins {
+    Required,
+    /// No node starts with a configuration whose logins are missing.
+    Optional,
+}
+
 impl BrokerConfig {
     /// Merges the sources and validates the result.
     ///
     /// # Errors
     /// One line that names the key, its value, where it was set, and what to do.
     pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
+        Self::load_with(sources, Logins::Required)
+    }
+
+    pub(crate) fn load_with(sources: &Sources, logins: Logins) -> Result<Loaded, ConfigError> {
         let mut settings = Settings::merge(sources)?;
-        let config =
-            Self::from_settings(&mut settings, sources).map_err(|error| settings.redact(error))?;
+        let config = Self::from_settings(&mut settings, sources, logins);
+        let config = config.map_err(|error| settings.redact(error))?;
         Ok(Loaded { config, warnings: settings.warnings })
     }
 
-    fn from_settings(settings: &mut Settings, sources: &Sources) -> Result<Self, ConfigError> {
+    fn from_settings(
+        settings: &mut Settings,
+        sources: &Sources,
+        logins: Logins,
+    ) -> Result<Self, ConfigError> {
         let roles = Roles::from_settings(settings)?;
         let node_id = roles::node_id(settings)?;
         let endpoints = Endpoints::from_settings(settings, roles, &sources.hostname)?;
@@ -311,6 +333,9 @@ impl BrokerConfig {
         image_secrets::apply(settings, &endpoints, &sources.environment, secrets_dir)?;
         rules::check(settings)?;
         rules::check_security_providers(settings, &endpoints)?;
+        restrictions::check(settings, &endpoints)?;
+        let jvm = JvmOptions(&sources.environment);
+        settings.warnings.extend(jvm.check(&endpoints)?);
         let admin_listener = endpoints.admin_listener(settings)?;
         let console = ConsoleSettings::from_settings(
             settings,
@@ -324,7 +349,7 @@ impl BrokerConfig {
             None => log_dirs.first().expect("log_dirs is not empty").clone(),
         };
         let initial_voters = match roles.controller && quorum.voters.is_empty() {
-            true => quorum::initial_voters(&sources.environment, node_id)?,
+            true => quorum::initial_voters(&sources.environment, node_id, &endpoints)?,
             false => Vec::new(),
         };
         let is_quorum_of_one = roles.controller
@@ -335,11 +360,21 @@ impl BrokerConfig {
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
-        let tls = TlsSettings::from_settings(settings, &endpoints)?;
-        let sasl = SaslSettings::from_settings(settings, &endpoints, &sources.environment)?;
+        let tls = TlsSettings::from_settings(settings, &endpoints, &jvm.default_trust())?;
         let has_other_voters = roles.controller && !is_quorum_of_one;
-        let peers =
-            PeerSettings::from_settings(settings, &endpoints, &sasl, roles, has_other_voters)?;
+        let found = SaslSettings::from_settings(settings, &endpoints, jvm).and_then(|sasl| {
+            let peers =
+                PeerSettings::from_settings(settings, &endpoints, &sasl, roles, has_other_voters)?;
+            Ok((sasl, peers))
+        });
+        let (sasl, peers) = match found {
+            Err(error) if logins == Logins::Optional => {
+                let error = settings.redact(error);
+                settings.warnings.push(format!("the node's start will need its logins: {error}"));
+                (SaslSettings::without_logins(), PeerSettings::without_logins())
+            }
+            found => found?,
+        };
         let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised

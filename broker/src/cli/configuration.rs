@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::config::{BrokerConfig, ConfigError, Loaded, Sources, read_text};
+use crate::config::{BrokerConfig, ConfigError, Loaded, Logins, Sources, read_text};
 
-use super::Process;
+use super::{Process, host_name};
 
 /// The sources of a node's configuration.
 #[derive(Debug, Args)]
@@ -25,11 +25,28 @@ pub(super) struct Configuration {
 
 impl Configuration {
     pub(super) fn load(&self, process: &Process) -> Result<Loaded, ConfigError> {
+        self.load_with(process, Logins::Required)
+    }
+
+    pub(super) fn load_with(
+        &self,
+        process: &Process,
+        logins: Logins,
+    ) -> Result<Loaded, ConfigError> {
+        let sources = self.sources(process)?;
+        let loaded = BrokerConfig::load_with(&sources, logins)?;
+        match host_name::to_advertise(&loaded.config, &sources.hostname, host_name::canonical) {
+            Some(hostname) => BrokerConfig::load_with(&Sources { hostname, ..sources }, logins),
+            None => Ok(loaded),
+        }
+    }
+
+    pub(super) fn sources(&self, process: &Process) -> Result<Sources, ConfigError> {
         let read = |path: &PathBuf| match read_text(path) {
             Ok(text) => Ok((path.clone(), text)),
             Err(source) => Err(ConfigError::Read { path: path.clone(), source }),
         };
-        BrokerConfig::load(&Sources {
+        Ok(Sources {
             file: self.config.as_ref().map(read).transpose()?,
             environment: process.environment.clone(),
             sets: self.sets.clone(),

@@ -15,6 +15,7 @@ mod limits;
 mod listeners;
 mod lock;
 mod resolver;
+mod upgrade;
 
 use std::{io, time::Duration};
 
@@ -78,7 +79,10 @@ impl Doctor {
             Ok(loaded) => tokio::select! {
                 biased;
                 () = &mut process.stop => return Err(Error::Interrupted),
-                findings = Box::pin(check(loaded, &process.environment)) => findings,
+                findings = Box::pin(check(loaded, &process.environment)) => {
+                    let sources = self.configuration.sources(&process)?;
+                    [findings, upgrade::check(&loaded.config, &sources)].concat()
+                }
             },
             Err(error) => {
                 let finding = Finding::of("configuration", "")

@@ -7,7 +7,7 @@ use tracing::warn;
 
 use crate::{
     DirectoryFormatted, Env, FormatMode, InitialControllers,
-    config::{ClusterId, InitialUser, Loaded},
+    config::{ClusterId, InitialUser, Loaded, Logins},
     format_node,
 };
 
@@ -61,7 +61,8 @@ fn secret(text: &str) -> Result<Secret<String>, std::convert::Infallible> {
 
 impl Format {
     pub(super) fn run(self, mut process: Process) -> Result<(), Error> {
-        let Loaded { mut config, warnings } = self.configuration.load(&process)?;
+        let Loaded { mut config, warnings } =
+            self.configuration.load_with(&process, Logins::Optional)?;
         for warning in warnings {
             warn!("{warning}");
         }

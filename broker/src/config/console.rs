@@ -50,7 +50,7 @@ impl ConsoleSettings {
         let own_hosts = listeners
             .map(|listener| listener.host.as_str())
             .chain(admin_listener.map(|address| address.host.as_str()))
-            .chain([hostname])
+            .chain([hostname, hostname.split('.').next().unwrap_or_default()])
             .filter(|host| !host.is_empty());
         Ok(Self {
             is_enabled: settings.boolean("ottla.console.enable"),

@@ -3,21 +3,33 @@
 use std::collections::BTreeSet;
 
 use metadata::config::{
-    ConfigDef, ConfigEntry, ConfigSource, ConfigType, Layers, SynonymEntry, Update,
+    ConfigDef, ConfigEntry, ConfigSource, ConfigType, Layers, Overrides, SynonymEntry, Update,
     listener_limit_key, listener_tls_key,
 };
 
 use super::keys;
 
+/// The keys that Kafka describes only while they are set. Cruise Control waits for a throttle that it
+/// has removed to disappear.
+const WITHOUT_DESCRIBED_DEFAULT: [&str; 5] = [
+    "allow.everyone.if.no.acl.found",
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+    "super.users",
+];
+
 /// Describes every public key of one broker, sorted by name.
 #[must_use]
 pub fn describe_broker(layers: &Layers<'_>) -> Vec<ConfigEntry> {
+    let layers = &Layers { static_broker: &with_both_ids(layers.static_broker), ..*layers };
     let mut entries: Vec<ConfigEntry> = keys::all()
         .filter(|def| !def.internal)
-        .map(|def| {
+        .filter_map(|def| {
             let synonyms = synonyms(def, layers);
+            let is_absent = synonyms.is_empty() && WITHOUT_DESCRIBED_DEFAULT.contains(&def.name);
             let own = synonyms.first().and_then(|effective| effective.value.clone());
-            entry(def, own, synonyms)
+            (!is_absent).then(|| entry(def, own, synonyms))
         })
         .collect();
     let sources = [layers.dynamic_broker, layers.dynamic_cluster, layers.static_broker];
@@ -46,13 +58,21 @@ pub fn describe_cluster_default(layers: &Layers<'_>) -> Vec<ConfigEntry> {
         .collect()
 }
 
+/// `node.id` and `broker.id` both have the node's id, whichever is set.
+fn with_both_ids(settings: &Overrides) -> Overrides {
+    const KEYS: [&str; 2] = ["node.id", "broker.id"];
+    let id = KEYS.iter().find_map(|key| settings.get(*key));
+    let ids = KEYS.iter().filter_map(|key| Some(((*key).to_owned(), id?.clone())));
+    settings.clone().into_iter().chain(ids).collect()
+}
+
 /// The sources that set a key, starting at the first that uses this exact name. A synonym with
 /// higher precedence is left out, because its value may be in another unit.
 fn synonyms(def: &'static ConfigDef, layers: &Layers<'_>) -> Vec<SynonymEntry> {
-    let names: Vec<_> = keys::synonyms(def.name)
-        .into_iter()
-        .map(|name| (name, keys::key(name).and_then(|def| def.default)))
-        .collect();
+    let default =
+        |name| keys::key(name)?.default.filter(|_| !WITHOUT_DESCRIBED_DEFAULT.contains(&name));
+    let names: Vec<_> =
+        keys::synonyms(def.name).into_iter().map(|name| (name, default(name))).collect();
     layers.broker_synonyms(def.name, &names, def.is_sensitive())
 }
 

@@ -73,7 +73,12 @@ impl Endpoints {
         self.listeners.iter().map(|own| own.protocol).chain(peers)
     }
 
-    /// Whether any of those has TLS or SASL.
+    /// The names of all listeners that have a protocol, also those of other nodes.
+    pub(super) fn listener_names(&self) -> impl Iterator<Item = &str> {
+        self.protocols.keys().map(String::as_str)
+    }
+
+    /// Whether this node's listeners, or those that it connects to, have TLS or SASL.
     pub(super) fn is_secured(&self) -> bool {
         self.protocols_in_use().any(|protocol| protocol != SecurityProtocol::Plaintext)
     }

@@ -1,6 +1,10 @@
 //! Settings from the environment, named as Kafka's container images name them:
 //! `KAFKA_LOG_DIRS=/data` and Bitnami's `KAFKA_CFG_LOG_DIRS=/data` are `log.dirs=/data`.
 
+use sasl::Mechanism;
+
+use super::keys;
+
 /// The prefix of Bitnami's variables. Unlike `KAFKA_`, it is used for keys only.
 pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
@@ -47,15 +51,57 @@ pub(crate) fn candidate_keys(variable: &str) -> Vec<String> {
     }
 }
 
+/// Restores the underscores and dashes of the listener and the mechanism in a variable's key, which
+/// became dots: `listener.name.sasl.ssl.ssl.client.auth` is a key of the listener `SASL_SSL`. Of two
+/// listeners that fit, the one with the longer name wins.
+pub(super) fn with_listener_name(key: &str, listeners: &[String]) -> Option<String> {
+    let rest = key.strip_prefix("listener.name.")?;
+    let after = |text: &'_ str, name: &str| {
+        let forms = [format!("{name}."), format!("{}.", name.replace(['_', '-'], "."))];
+        forms.iter().find_map(|form| text.strip_prefix(form)).map(str::to_owned)
+    };
+    let restored = listeners.iter().filter_map(|listener| {
+        let rest = after(rest, listener)?;
+        let of_mechanism = |mechanism: Mechanism| {
+            let name = mechanism.name().to_ascii_lowercase();
+            let own = after(&rest, &name)?;
+            keys::key(&own).map(|_| format!("{name}.{own}"))
+        };
+        let own = keys::key(&rest).map(|_| rest.clone());
+        Some((listener, own.or_else(|| Mechanism::ALL.into_iter().find_map(of_mechanism))?))
+    });
+    let (listener, own) = restored.max_by_key(|(listener, _)| listener.len())?;
+    Some(format!("listener.name.{listener}.{own}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn no_key_is_taken_for_a_service_link() {
-        for def in crate::config::keys::all() {
+        for def in keys::all() {
             let variable = format!("KAFKA_{}", def.name.to_uppercase().replace('.', "_"));
             assert!(!is_service_link(&variable, "9092"), "{variable}");
+        }
+    }
+
+    #[test]
+    fn listener_and_mechanism_keep_their_underscores_and_dashes() {
+        let listeners = ["sasl", "sasl_ssl", "in-tls"].map(str::to_owned);
+        for (variable, expected) in [
+            ("SASL_SSL_SSL_CLIENT_AUTH", Some("sasl_ssl.ssl.client.auth")),
+            ("SASL__SSL_SSL_CLIENT_AUTH", Some("sasl_ssl.ssl.client.auth")),
+            ("SASL_SSL_CLIENT_AUTH", Some("sasl.ssl.client.auth")),
+            (
+                "IN_TLS_SCRAM_SHA_512_SASL_JAAS_CONFIG",
+                Some("in-tls.scram-sha-512.sasl.jaas.config"),
+            ),
+            ("OUT_TLS_SSL_CLIENT_AUTH", None),
+        ] {
+            let key = &candidate_keys(&format!("KAFKA_LISTENER_NAME_{variable}"))[0];
+            let expected = expected.map(|key| format!("listener.name.{key}"));
+            assert_eq!(with_listener_name(key, &listeners), expected);
         }
     }
 

@@ -109,6 +109,11 @@ fn read_password(variable: &str, path: &Path) -> Result<String, ConfigError> {
     Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
+/// Whether [`apply`] refuses the variable, if a listener has TLS.
+pub(super) fn is_bitnami_tls(variable: &str) -> bool {
+    BITNAMI_TLS.iter().any(|(prefix, _)| variable.starts_with(prefix))
+}
+
 #[cfg(test)]
 #[allow(clippy::disallowed_methods)] // The test writes a real file.
 mod tests {

@@ -107,13 +107,12 @@ pub(crate) fn lookup(name: &str) -> Option<KeyKind> {
     removed.map(|(_, reason)| KeyKind::Removed(reason))
 }
 
-/// A key and its synonyms (another unit or an older name), highest precedence first.
+/// A key and its synonyms in other units, highest precedence first.
 pub(crate) fn synonyms(name: &'static str) -> Vec<&'static str> {
-    const SYNONYMS: [&[&str]; 4] = [
+    const SYNONYMS: [&[&str]; 3] = [
         &["log.roll.ms", "log.roll.hours"],
         &["log.roll.jitter.ms", "log.roll.jitter.hours"],
         &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
-        &["node.id", "broker.id"],
     ];
     // The scheduler interval is a setting of its own, and also this key's default.
     if name == "log.flush.interval.ms" {

@@ -80,6 +80,11 @@ impl PeerSettings {
         settings.warnings.extend(warnings);
         Ok(Self { inter_broker, controllers })
     }
+
+    /// Settings with which no connection is opened.
+    pub(super) fn without_logins() -> Self {
+        Self { inter_broker: Err("the logins are missing".to_owned()), controllers: Vec::new() }
+    }
 }
 
 struct Reader<'a> {
@@ -114,10 +119,15 @@ impl Reader<'_> {
         }
         let entry = self.sasl.node_jaas(listener, mechanism)?;
         if mechanism == Mechanism::OAuthBearer {
+            let mut entry = entry.clone();
+            if !entry.options.keys().any(|key| key.starts_with("ssl.truststore.")) {
+                let default_trust = self.sasl.default_trust.iter().cloned();
+                entry.options.extend(default_trust.map(|(key, value)| (key.to_owned(), value)));
+            }
             return Ok(NodeLogin::OAuth(oauth_properties(
                 &self.settings.overrides(),
                 listener,
-                entry,
+                &entry,
             )));
         }
         Login::from_jaas(mechanism, entry).map(NodeLogin::Password).map_err(|error| {

@@ -8,6 +8,8 @@ use super::{Address, ConfigError, Listener, Roles, endpoints::Endpoints, sources
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
+const BITNAMI_VOTERS: &str = "KAFKA_INITIAL_CONTROLLERS";
+const FORMAT_ARGUMENTS: &str = "STORAGE_FORMAT_ARGS";
 
 /// A larger quorum is slower and hardly safer, so it causes a warning.
 const VOTERS_ADVISED_MAX: usize = 7;
@@ -108,7 +110,9 @@ impl Quorum {
             ([only], _) => only.id == node,
             ([], [only]) => own().is_some_and(|own| {
                 let is_local = settings.is_single_node && is_loopback(&only.host);
-                own.port == only.port && (own.host == only.host || is_local)
+                // The machine's name may be advertised in full, and listed without its domain.
+                let is_short_name = own.host.split_once('.').is_some_and(|it| it.0 == only.host);
+                own.port == only.port && (own.host == only.host || is_short_name || is_local)
             }),
             _ => false,
         }
@@ -129,16 +133,55 @@ fn parse_address(text: &str) -> Option<Address> {
     Address::parse(text.split_once("://").map_or(text, |(_, address)| address))
 }
 
-/// The voters of `KAFKA_INITIAL_CONTROLLERS`; none unless this node is one of them.
+/// The initial voters that a container's variables name: Bitnami's list, or the arguments that the
+/// apache/kafka image passes to its storage tool. None unless this node is one of them.
 ///
 /// Their directory ids are dropped. A voter that lost its disk would otherwise format itself with
 /// its old id, and vote as if it still had its log.
 pub(super) fn initial_voters(
     environment: &[(String, String)],
     node: BrokerId,
+    endpoints: &Endpoints,
 ) -> Result<Vec<Voter>, ConfigError> {
-    const VARIABLE: &str = "KAFKA_INITIAL_CONTROLLERS";
-    let list = environment.iter().find(|(name, _)| name == VARIABLE).map_or("", |(_, list)| list);
+    let value = |variable| environment.iter().find(|(name, _)| name == variable).map(|it| &it.1);
+    if let Some(list) = value(BITNAMI_VOTERS).filter(|list| !list.trim().is_empty()) {
+        return parse_initial_voters(BITNAMI_VOTERS, list, node);
+    }
+    let arguments = value(FORMAT_ARGUMENTS).map_or("", String::as_str);
+    let mut words = arguments.split_whitespace();
+    let mut voters = Vec::new();
+    while let Some(word) = words.next() {
+        let (flag, attached) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
+        match flag {
+            "--initial-controllers" | "-I" => {
+                let list = attached.or_else(|| words.next()).unwrap_or_default();
+                voters =
+                    parse_initial_voters(FORMAT_ARGUMENTS, list.trim_matches(['"', '\'']), node)?;
+            }
+            "--standalone" | "-s" => {
+                let own = own_address(endpoints).map(|own| Address::new(&own.host, own.port));
+                voters.extend(own.map(|address| Voter { id: node, address }));
+            }
+            "--no-initial-controllers" | "-N" | "--ignore-formatted" | "-g" => {}
+            // The argument of a flag may be a password.
+            _ => {
+                let flag = if flag.starts_with('-') { flag } else { "an argument" };
+                return Err(ConfigError::Rule(format!(
+                    "{FORMAT_ARGUMENTS}: {flag} is not supported; only --initial-controllers, \
+                     --standalone and --no-initial-controllers are. For --add-scram, set \
+                     ottla.scram.initial.users"
+                )));
+            }
+        }
+    }
+    Ok(voters)
+}
+
+fn parse_initial_voters(
+    variable: &str,
+    list: &str,
+    node: BrokerId,
+) -> Result<Vec<Voter>, ConfigError> {
     let mut voters: Vec<Voter> = Vec::new();
     for text in list.split(',').map(str::trim).filter(|text| !text.is_empty()) {
         let parse = || {
@@ -150,7 +193,7 @@ pub(super) fn initial_voters(
         };
         let voter = parse().ok_or_else(|| {
             ConfigError::Rule(format!(
-                "{VARIABLE}: {text} isn't of the form id@host:port:directory-id with a unique id"
+                "{variable}: {text} isn't of the form id@host:port:directory-id with a unique id"
             ))
         })?;
         voters.push(voter);

@@ -14,7 +14,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use sasl::{Mechanism, jaas::Entry, plain};
 
-use super::{ConfigError, endpoints::Endpoints, listener::parse_protocols, sources::Settings};
+use super::{
+    ConfigError,
+    endpoints::Endpoints,
+    jvm_options::{DefaultTrust, JvmOptions},
+    listener::parse_protocols,
+    sources::Settings,
+};
 use jaas::{JaasFile, Modules};
 use lookup::Lookup;
 pub(crate) use oauth::{JwksSource, OAuthSettings};
@@ -68,6 +74,8 @@ pub struct SaslSettings {
     pub(crate) listeners: BTreeMap<String, SaslListener>,
     /// The JAAS entry with which the node logs in to other nodes, or the reason why there is none.
     node_jaas: BTreeMap<(String, Mechanism), Result<Entry, String>>,
+    /// The trust store that replaces the system's roots towards an identity provider.
+    pub(super) default_trust: DefaultTrust,
     /// The time from a connection's start within which it must log in.
     pub(crate) login_timeout: Duration,
     /// `connection.failed.authentication.delay.ms`.
@@ -90,10 +98,10 @@ impl SaslSettings {
     pub(super) fn from_settings(
         settings: &mut Settings,
         endpoints: &Endpoints,
-        environment: &[(String, String)],
+        jvm: JvmOptions<'_>,
     ) -> Result<Self, ConfigError> {
         let overrides = settings.overrides();
-        let file = JaasFile::new(environment);
+        let file = JaasFile::new(jvm);
         let mut listeners = BTreeMap::new();
         for listener in endpoints.listeners.iter().filter(|own| own.protocol.uses_sasl()) {
             let lookup = Lookup::new(&overrides, &listener.name);
@@ -129,9 +137,21 @@ impl SaslSettings {
         Ok(Self {
             listeners,
             node_jaas,
+            default_trust: jvm.default_trust(),
             login_timeout: settings.millis("ottla.sasl.login.timeout.ms")?,
             failure_delay: settings.millis("connection.failed.authentication.delay.ms")?,
         })
+    }
+
+    /// Settings with which no SASL listener starts.
+    pub(super) fn without_logins() -> Self {
+        Self {
+            listeners: BTreeMap::new(),
+            node_jaas: BTreeMap::new(),
+            default_trust: Vec::new(),
+            login_timeout: Duration::ZERO,
+            failure_delay: Duration::ZERO,
+        }
     }
 
     /// The JAAS entry with which this node logs in to the inter-broker listener or a controller
@@ -169,7 +189,8 @@ impl SaslListener {
             if mechanism == Mechanism::Plain {
                 listener.plain_users = modules.plain_users(warnings)?;
             } else if mechanism == Mechanism::OAuthBearer {
-                listener.oauth = Some(OAuthSettings::new(lookup, &modules, warnings)?);
+                listener.oauth =
+                    Some(OAuthSettings::new(lookup, &modules, file.jvm.default_trust(), warnings)?);
             }
             let lifetime = lookup.millis("connections.max.reauth.ms");
             listener.mechanisms.insert(mechanism, lifetime.filter(|max| !max.is_zero()));

@@ -17,9 +17,10 @@ use metadata::{
 use storage::properties;
 
 use super::{
-    ConfigError, Origin, defaults, environment,
+    ConfigError, Origin, defaults, environment, image_secrets,
     keys::{self, KeyKind},
     providers::Providers,
+    restrictions::is_restriction,
 };
 
 /// The inputs from which a configuration is loaded.
@@ -128,12 +129,13 @@ impl Settings {
             Some((path, text)) => settings.read_file(path, text)?,
             None => Vec::new(),
         };
-        assignments.extend(settings.read_environment(&sources.environment));
+        assignments.extend(settings.read_environment(&sources.environment)?);
         for set in &sources.sets {
             let (key, value) =
                 set.split_once('=').ok_or_else(|| ConfigError::NoValue(set.clone()))?;
             assignments.push(Assignment::new(key.trim(), value, Origin::CommandLine));
         }
+        restore_listener_names(&mut assignments);
         // Only the last assignment of a key is checked: the others may be placeholders.
         let mut seen = BTreeSet::new();
         assignments.reverse();
@@ -142,7 +144,7 @@ impl Settings {
 
         let providers = Providers::new(&assignments, &sources.environment)?;
         for assignment in assignments.iter().filter(|set| !providers.is_configured_by(&set.key)) {
-            settings.set(assignment, &providers)?;
+            settings.set(assignment, &providers, &seen)?;
         }
         let is_container = environment::is_container(&sources.environment);
         if is_container {
@@ -175,21 +177,29 @@ impl Settings {
         Ok(assignments)
     }
 
-    fn read_environment(&mut self, variables: &[(String, String)]) -> Vec<Assignment> {
+    fn read_environment(
+        &mut self,
+        variables: &[(String, String)],
+    ) -> Result<Vec<Assignment>, ConfigError> {
         let mut variables: Vec<_> = variables.iter().collect();
         variables.retain(|(variable, value)| !environment::is_service_link(variable, value));
         variables.sort_by_key(|&(variable, _)| (environment::precedence(variable), variable));
         let mut assignments = Vec::new();
         for (variable, value) in variables {
             let candidates = environment::candidate_keys(variable);
-            let nearest = |key: &String| near_miss::nearest(key, keys::all().map(|def| def.name));
             if let Some(key) = candidates.iter().find(|key| keys::lookup(key).is_some()) {
                 assignments.push(Assignment::new(
                     key,
                     value,
                     Origin::Environment(variable.clone()),
                 ));
-            } else if let Some(meant) = candidates.iter().find_map(nearest) {
+            } else if let Some(meant) = candidates.iter().find_map(|key| meant_key(key)) {
+                if is_restriction(meant, value) && !image_secrets::is_bitnami_tls(variable) {
+                    return Err(ConfigError::Rule(format!(
+                        "environment variable {variable} would restrict access, but names no key: \
+                         did you mean {meant}?"
+                    )));
+                }
                 self.warnings.push(format!(
                     "environment variable {variable} is ignored: did you mean the key {meant}?"
                 ));
@@ -201,14 +211,15 @@ impl Settings {
                 ));
             }
         }
-        assignments
+        Ok(assignments)
     }
 
-    /// Validates an assignment, and stores it if its key is in the tables.
+    /// Validates an assignment, and stores it if its key is in the tables. `assigned` has all keys.
     fn set(
         &mut self,
         assignment: &Assignment,
         providers: &Providers<'_>,
+        assigned: &BTreeSet<String>,
     ) -> Result<(), ConfigError> {
         let Assignment { key, text, origin } = assignment;
         let reason = match keys::lookup(key) {
@@ -266,7 +277,16 @@ impl Settings {
                 format!("Kafka 4 removed it; {reason}")
             }
             Some(KeyKind::Removed(_)) | None => {
-                let meant = near_miss::nearest(key, keys::all().map(|def| def.name));
+                // Beside the key that it resembles, it is more likely another program's, such as the
+                // `logs.dir` of Bitnami's chart. The advice to rename it would replace that value.
+                let is_assigned = |meant: &str| match meant {
+                    "log.dir" | "log.dirs" => {
+                        assigned.contains("log.dir") || assigned.contains("log.dirs")
+                    }
+                    _ => assigned.contains(meant) || key.starts_with("listener.name."),
+                };
+                let meant = meant_key(key)
+                    .filter(|meant| !is_assigned(meant) || is_restriction(meant, text));
                 if meant.is_some() || self.strict {
                     let (key, origin) = (key.clone(), origin.clone());
                     return Err(ConfigError::UnknownKey { key, origin, meant });
@@ -434,6 +454,30 @@ impl Settings {
 
     fn negative_value_error(&self, name: &str) -> ConfigError {
         ConfigError::Rule(format!("{}: the value can't be negative", self.describe(name)))
+    }
+}
+
+/// Gives the keys of single listeners from the environment the names of the configured listeners.
+fn restore_listener_names(assignments: &mut [Assignment]) {
+    let last = |key: &str| assignments.iter().rfind(|set| set.key == key).map(|set| &set.text);
+    let lists = ["listeners", "listener.security.protocol.map"].into_iter().filter_map(last);
+    let items = lists.flat_map(|list| list.split(','));
+    let names = items.filter_map(|item| item.split(':').next()).map(str::trim);
+    let names = names.chain(["SASL_SSL", "SASL_PLAINTEXT"]).map(str::to_ascii_lowercase);
+    let names: Vec<_> = names.collect();
+    for set in assignments.iter_mut().filter(|set| matches!(set.origin, Origin::Environment(_))) {
+        if let Some(key) = environment::with_listener_name(&set.key, &names) {
+            set.key = key;
+        }
+    }
+}
+
+/// The key of the tables that an unknown one resembles, after the prefix of a listener if it has one.
+fn meant_key(key: &str) -> Option<&'static str> {
+    let nearest = |key: &str| near_miss::nearest(key, keys::all().map(|def| def.name));
+    match key.strip_prefix("listener.name.") {
+        Some(rest) => rest.match_indices('.').find_map(|(at, _)| nearest(&rest[at + 1..])),
+        None => nearest(key),
     }
 }
 

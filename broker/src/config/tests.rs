@@ -2,6 +2,7 @@ mod docs;
 mod images;
 mod peers;
 mod providers;
+mod restrictions;
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -232,8 +233,8 @@ fn unknown_keys_fail_if_misspelled_and_warn_otherwise() {
              ZooKeeper (--set)",
         ),
         (
-            "create.topic.policy.class.name=org.example.Policy",
-            "create.topic.policy.class.name has no effect: Java classes can't be loaded (--set)",
+            "client.quota.callback.class=org.example.Callback",
+            "client.quota.callback.class has no effect: Java classes can't be loaded (--set)",
         ),
         (
             "num.io.threads=16",
@@ -515,7 +516,8 @@ fn describe_shows_every_public_key_with_its_source() {
         Layers { static_broker: &config.static_overrides, dynamic_cluster, ..Layers::default() };
     let entries = describe_broker(&layers);
     assert!(entries.is_sorted_by(|a, b| a.name < b.name));
-    assert_eq!(entries.len(), keys::all().filter(|def| !def.internal).count());
+    // As in Kafka, five keys are described only while they are set.
+    assert_eq!(entries.len() + 5, keys::all().filter(|def| !def.internal).count());
     let entry = |name: &str| entries.iter().find(|entry| entry.name == name).unwrap();
 
     let hours = entry("log.retention.hours");

@@ -14,7 +14,10 @@ use metadata::config::{Overrides, TLS_STORE_KEYS};
 use protocol::Secret;
 
 use super::{
-    ConfigError, SecurityProtocol, endpoints::Endpoints, listener::parse_protocols,
+    ConfigError, SecurityProtocol,
+    endpoints::Endpoints,
+    jvm_options::{DefaultTrust, JvmOptions},
+    listener::parse_protocols,
     sources::Settings,
 };
 
@@ -65,6 +68,8 @@ pub(crate) struct TlsListener {
     values: Values,
     /// The keys whose static value has the listener's prefix.
     prefixed: BTreeSet<&'static str>,
+    /// Whether the trust store is that of the JVM options.
+    has_default_trust: bool,
     store_dirs: Vec<PathBuf>,
 }
 
@@ -84,6 +89,7 @@ impl TlsSettings {
     pub(super) fn from_settings(
         settings: &mut Settings,
         endpoints: &Endpoints,
+        default_trust: &DefaultTrust,
     ) -> Result<Self, ConfigError> {
         let overrides = settings.overrides();
         let protocols = settings.text("listener.security.protocol.map").unwrap_or_default();
@@ -106,7 +112,12 @@ impl TlsSettings {
                     false => DynamicValues::Refused,
                 },
                 store_dirs: store_dirs.clone(),
-                ..TlsListener::new(name, &overrides, *protocol == SecurityProtocol::Ssl)
+                ..TlsListener::new(
+                    name,
+                    &overrides,
+                    default_trust,
+                    *protocol == SecurityProtocol::Ssl,
+                )
             };
             if listener.is_served || listener.is_for_nodes {
                 listeners.insert(name.clone(), listener);
@@ -114,7 +125,7 @@ impl TlsSettings {
         }
         let has_admin = settings.text("ottla.admin.listener").is_some()
             && settings.text("ottla.admin.security.protocol").is_some_and(|it| it == "SSL");
-        let mut admin = TlsListener::new(ADMIN, &overrides, false);
+        let mut admin = TlsListener::new(ADMIN, &overrides, default_trust, false);
         if listeners.contains_key(&ADMIN.to_ascii_uppercase()) {
             admin.dynamic_values = DynamicValues::Ignored;
         }
@@ -167,7 +178,12 @@ impl TlsSettings {
 impl TlsListener {
     /// As in Kafka, a listener that has SASL does not inherit `ssl.client.auth`. Nor does the admin
     /// port, whose probes have no certificate.
-    fn new(name: &str, overrides: &Overrides, inherits_client_auth: bool) -> Self {
+    fn new(
+        name: &str,
+        overrides: &Overrides,
+        default_trust: &DefaultTrust,
+        inherits_client_auth: bool,
+    ) -> Self {
         let mut listener = Self {
             name: name.to_owned(),
             is_served: true,
@@ -177,6 +193,7 @@ impl TlsListener {
             dynamic_values: DynamicValues::Refused,
             values: layer(overrides, ""),
             prefixed: BTreeSet::new(),
+            has_default_trust: false,
             store_dirs: Vec::new(),
         };
         if !inherits_client_auth {
@@ -185,7 +202,17 @@ impl TlsListener {
         let own = layer(overrides, &listener.prefix());
         listener.prefixed = own.keys().copied().collect();
         overlay(&mut listener.values, own);
+        if !default_trust.is_empty() && listener.static_trust_key().is_none() {
+            listener.values.extend(default_trust.iter().cloned());
+            listener.has_default_trust = true;
+        }
         listener
+    }
+
+    fn static_trust_key(&self) -> Option<&'static str> {
+        let is_set =
+            |key: &&str| self.values.get(*key).is_some_and(|it| !it.expose().trim().is_empty());
+        TRUST_SOURCES.into_iter().find(is_set)
     }
 
     /// `listener.name.NAME.`
@@ -256,9 +283,7 @@ impl TlsListener {
         let settings =
             tls::Settings::from_lookup(|key| values.get(key).map(|value| value.expose().clone()))
                 .map_err(|error| self.explain(&error))?;
-        let is_set =
-            |key: &&str| self.values.get(*key).is_some_and(|it| !it.expose().trim().is_empty());
-        match TRUST_SOURCES.into_iter().find(is_set) {
+        match self.static_trust_key() {
             Some(key) if !settings.has_trust_store() => Err(format!(
                 "{prefix}{key} can't be emptied dynamically, because the listener would then \
                  trust every CA of this system"
@@ -300,9 +325,13 @@ impl TlsListener {
         format!("{}: {} (listener {})", self.written_key(error.key), error.reason, self.name)
     }
 
-    /// A key with the listener's prefix, if the static configuration has it so.
+    /// A key with the listener's prefix, or the JVM option in its place, if the operator wrote it so.
     pub(crate) fn written_key(&self, key: &str) -> String {
-        if self.prefixed.contains(key) { format!("{}{key}", self.prefix()) } else { key.to_owned() }
+        match JvmOptions::property_of(key).filter(|_| self.has_default_trust) {
+            Some(property) => format!("-D{property}"),
+            None if self.prefixed.contains(key) => format!("{}{key}", self.prefix()),
+            None => key.to_owned(),
+        }
     }
 
     pub(crate) fn allows_dn_changes(&self) -> bool {

@@ -45,6 +45,7 @@ mod group_configs;
 mod groups;
 mod health;
 mod hung_file_system;
+mod kafka_configs;
 mod level_3_data;
 mod level_4_data;
 mod level_5_data;

@@ -77,12 +77,14 @@ pub fn parse(text: &str) -> Result<Entry, Error> {
 }
 
 /// Parses a JAAS file into its sections, such as `KafkaServer`. As in Java, `${name}` in a value
-/// stands for a system property, which `property` looks up.
+/// stands for a system property, which `property` looks up. A section that is not `is_used` keeps
+/// those names, so that it may have properties that only a JVM defines.
 ///
 /// # Errors
 /// The position of the first syntax error.
 pub fn parse_file(
     text: &str,
+    is_used: impl Fn(&str) -> bool,
     property: impl Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<String, Vec<Entry>>, Error> {
     let mut tokens = Tokenizer::new(text);
@@ -101,6 +103,9 @@ pub fn parse_file(
         loop {
             match tokens.next_token()? {
                 Token::Symbol('}') => break,
+                Token::Word(module) if !is_used(&name) => {
+                    entries.push(entry(&mut tokens, module, &Ok)?);
+                }
                 Token::Word(module) => {
                     entries.push(entry(&mut tokens, module, &|value| expand(&value, &property))?);
                 }

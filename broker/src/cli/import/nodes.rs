@@ -48,7 +48,8 @@ impl Nodes {
         let files = self.config.iter().cloned().map(Some);
         for config in files.chain(self.config.is_empty().then_some(None)) {
             let configuration = Configuration { config, sets: self.sets.clone(), strict: false };
-            let Loaded { config, warnings } = configuration.load(process)?;
+            let Loaded { config, warnings } =
+                configuration.load_with(process, crate::config::Logins::Optional)?;
             warnings.iter().for_each(|warning| warn!("{warning}"));
             configs.push(config);
         }

@@ -18,8 +18,7 @@ metadata::config_keys! {
     "allow.everyone.if.no.acl.found": Boolean = "false", low;
     /// A Java class that builds a connection's principal. With TLS, SASL or ACLs, any but the default
     /// stops the node from starting.
-    "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
-        per_broker;
+    "principal.builder.class": Class = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     /// Java classes that create security providers. With TLS or SASL, they stop the node from starting.
     "security.providers": String = null, low, plugin;
     /// The lifetime of a SASL session, in milliseconds, within which the client must
@@ -27,7 +26,7 @@ metadata::config_keys! {
     "connections.max.reauth.ms": Long = "0";
     /// Whether clients must present a certificate. A SASL_SSL listener and the admin port use only
     /// the key with their own prefix.
-    "ssl.client.auth": String = "none", one_of(&["required", "requested", "none"]), per_broker;
+    "ssl.client.auth": String = "none", one_of(&["required", "requested", "none"]);
     /// The rules that map a certificate's distinguished name to a principal.
     "ssl.principal.mapping.rules": String = "DEFAULT", low;
     /// Whether a reloaded certificate may have another distinguished name.
@@ -35,11 +34,11 @@ metadata::config_keys! {
     /// Whether a reloaded certificate may lack subject alternative names of the previous one.
     "ssl.allow.san.changes": Boolean = "false", low;
     /// With `TLSv1.2`, the connections that this node opens do not use TLS 1.3.
-    "ssl.protocol": String = "TLSv1.3", per_broker;
+    "ssl.protocol": String = "TLSv1.3";
     /// The Java security provider for TLS. Any but `SunJSSE` stops the node from starting.
-    "ssl.provider": String = null, per_broker;
+    "ssl.provider": String = null;
     /// The enabled TLS versions. Those before 1.2 stay disabled.
-    "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3", per_broker;
+    "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3";
     /// `JKS`, `PKCS12` or `PEM`. The file's content decides among them.
     "ssl.keystore.type": String = "JKS", per_broker;
     /// The file of the key store. It is reloaded when it changes.
@@ -62,19 +61,19 @@ metadata::config_keys! {
     /// The trusted certificates themselves, as PEM.
     "ssl.truststore.certificates": Password = null, per_broker;
     /// The algorithm of Java's key manager. The JDK's own all have the same effect.
-    "ssl.keymanager.algorithm": String = "SunX509", per_broker;
+    "ssl.keymanager.algorithm": String = "SunX509";
     /// The algorithm of Java's trust manager. The JDK's own all have the same effect.
-    "ssl.trustmanager.algorithm": String = "PKIX", per_broker;
+    "ssl.trustmanager.algorithm": String = "PKIX";
     /// With `https`, this node checks that the certificate of another node names its host. An empty
     /// value turns the check off.
-    "ssl.endpoint.identification.algorithm": String = "https", low, per_broker;
+    "ssl.endpoint.identification.algorithm": String = "https", low;
     /// Java's `SecureRandom` implementation.
     "ssl.secure.random.implementation": String = null,
-        low, per_broker, ignored("random numbers come from the operating system");
+        low, ignored("random numbers come from the operating system");
     /// The enabled cipher suites, by their Java names. If empty, all that are supported.
-    "ssl.cipher.suites": List = "", per_broker;
+    "ssl.cipher.suites": List = "";
     /// A Java class that creates TLS engines. Any but Kafka's own stops the node from starting.
-    "ssl.engine.factory.class": Class = null, low, per_broker;
+    "ssl.engine.factory.class": Class = null, low;
     /// The time from a connection's start within which its TLS handshake must complete, in
     /// milliseconds.
     "ottla.ssl.handshake.timeout.ms": Long = "10000", at_least(1), low;
@@ -122,13 +121,13 @@ metadata::config_keys! {
     /// The rules that map a Kerberos principal to a short name.
     "sasl.kerberos.principal.to.local.rules": List = "DEFAULT", ignored(NO_KERBEROS);
     /// The fraction of a token's lifetime after which it is refreshed.
-    "sasl.login.refresh.window.factor": Double = "0.8", per_broker, ignored(FIXED_TOKEN_TIMING);
+    "sasl.login.refresh.window.factor": Double = "0.8", ignored(FIXED_TOKEN_TIMING);
     /// The jitter of the token refresh time.
-    "sasl.login.refresh.window.jitter": Double = "0.05", per_broker, ignored(FIXED_TOKEN_TIMING);
+    "sasl.login.refresh.window.jitter": Double = "0.05", ignored(FIXED_TOKEN_TIMING);
     /// The minimum time between two token refreshes, in seconds.
-    "sasl.login.refresh.min.period.seconds": Short = "60", per_broker, ignored(FIXED_TOKEN_TIMING);
+    "sasl.login.refresh.min.period.seconds": Short = "60", ignored(FIXED_TOKEN_TIMING);
     /// The minimum time left before expiry when a token is refreshed, in seconds.
-    "sasl.login.refresh.buffer.seconds": Short = "300", per_broker, ignored(FIXED_TOKEN_TIMING);
+    "sasl.login.refresh.buffer.seconds": Short = "300", ignored(FIXED_TOKEN_TIMING);
     /// The timeout for connecting to the identity provider, in milliseconds.
     "sasl.login.connect.timeout.ms": Int = null, low, ignored(FIXED_TOKEN_TIMING);
     /// The timeout for reading from the identity provider, in milliseconds.

@@ -18,9 +18,9 @@ metadata::config_keys! {
     "auto.create.topics.enable": Boolean = "true", high;
     /// Whether topics can be deleted.
     "delete.topic.enable": Boolean = "true", high;
-    /// A Java class that validates new topics.
+    /// A Java class that validates new topics. It stops the node from starting.
     "create.topic.policy.class.name": Class = null, low, plugin;
-    /// A Java class that validates configuration changes.
+    /// A Java class that validates configuration changes. It stops the node from starting.
     "alter.config.policy.class.name": Class = null, low, plugin;
     /// Whether a broker moves its leaderships to other replicas before it stops.
     "controlled.shutdown.enable": Boolean = "true";

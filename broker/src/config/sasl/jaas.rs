@@ -12,52 +12,39 @@ use sasl::{
 };
 
 use super::lookup::Lookup;
-use crate::config::system;
+use crate::config::{
+    jvm_options::{JAAS_FILE, JvmOptions},
+    system,
+};
 
 pub(super) const KEY: &str = "sasl.jaas.config";
-
-/// The variable in which Kafka's scripts and images take the options of the JVM.
-const JVM_OPTIONS: &str = "KAFKA_OPTS";
-
-/// The system property that names the JAAS file.
-const FILE_PROPERTY: &str = "java.security.auth.login.config";
 
 type Sections = BTreeMap<String, Vec<Entry>>;
 
 /// The JAAS file. It is read when a listener first needs it.
 pub(super) struct JaasFile<'a> {
-    jvm_options: &'a str,
+    pub(super) jvm: JvmOptions<'a>,
     sections: OnceCell<Result<Sections, String>>,
 }
 
 impl<'a> JaasFile<'a> {
-    pub(super) fn new(environment: &'a [(String, String)]) -> Self {
-        let variable = environment.iter().find(|(name, _)| name == JVM_OPTIONS);
-        let jvm_options = variable.map_or("", |(_, value)| value.as_str());
-        Self { jvm_options, sections: OnceCell::new() }
-    }
-
-    /// The value of the last `-Dname=value`.
-    fn property(&self, name: &str) -> Option<&'a str> {
-        let unquoted = |text: &'a str| text.trim_matches(['"', '\'']);
-        let mut options = self.jvm_options.split_whitespace().rev().map(unquoted);
-        let value =
-            options.find_map(|it| it.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('='));
-        value.map(unquoted)
+    pub(super) fn new(jvm: JvmOptions<'a>) -> Self {
+        Self { jvm, sections: OnceCell::new() }
     }
 
     /// The origin and the entries of a listener's section.
     fn section(&self, listener: &str) -> Result<Option<(String, Vec<Entry>)>, String> {
-        let Some(path) = self.property(FILE_PROPERTY) else { return Ok(None) };
+        let Some((path, variable)) = self.jvm.property(JAAS_FILE) else { return Ok(None) };
         // For Java, a second `=` excludes the default files, and the value may be a URL.
         let path = path.trim_start_matches('=');
         let path =
             path.strip_prefix("file://").or_else(|| path.strip_prefix("file:")).unwrap_or(path);
-        let origin = format!("{path} (-D{FILE_PROPERTY} in {JVM_OPTIONS})");
+        let origin = format!("{path} (-D{JAAS_FILE} in {variable})");
         let sections = self.sections.get_or_init(|| {
             let text = system::read_text(Path::new(path))
                 .map_err(|error| format!("can't read {origin}: {error}"))?;
-            jaas::parse_file(&text, |name| self.property(name).map(str::to_owned))
+            let is_used = |section: &str| section.ends_with("KafkaServer");
+            jaas::parse_file(&text, is_used, |name| self.jvm.expand(name).map(str::to_owned))
                 .map_err(|error| format!("{origin}, {error}"))
         });
         let sections = sections.as_ref().map_err(Clone::clone)?;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use protocol::Secret;
 use sasl::{Mechanism, jwt::Rules};
 
-use super::{jaas::Modules, lookup::Lookup};
+use super::{DefaultTrust, jaas::Modules, lookup::Lookup};
 
 pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
@@ -20,6 +20,8 @@ pub(crate) struct OAuthSettings {
     pub(crate) jwks_key: String,
     /// The `ssl.*` keys of the trust store for an https URL.
     pub(crate) trust_store: BTreeMap<&'static str, Secret<String>>,
+    /// The same for the JVM's default trust store. Without one, the system's roots are trusted too.
+    pub(crate) default_trust: BTreeMap<&'static str, Secret<String>>,
     pub(crate) refresh_interval: Duration,
     pub(crate) retry_backoff: Duration,
     pub(crate) retry_backoff_max: Duration,
@@ -35,6 +37,7 @@ impl OAuthSettings {
     pub(super) fn new(
         lookup: Lookup<'_>,
         modules: &Modules,
+        default_trust: DefaultTrust,
         warnings: &mut Vec<String>,
     ) -> Result<Self, String> {
         let (jwks_key, listener) = (lookup.key(URL), lookup.listener);
@@ -88,6 +91,7 @@ impl OAuthSettings {
             jwks,
             jwks_key,
             trust_store: trust_store(lookup, modules),
+            default_trust: default_trust.into_iter().collect(),
             refresh_interval: interval("refresh.ms")?,
             retry_backoff: interval("retry.backoff.ms")?,
             retry_backoff_max: interval("retry.backoff.max.ms")?,

@@ -84,6 +84,25 @@ fn bitnami_environments_describe_their_nodes() {
 }
 
 #[test]
+fn arguments_of_the_storage_tool_name_the_initial_voters() {
+    let node = "CLUSTER_ID=abc KAFKA_NODE_ID=1 KAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://a:9093 \
+        KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:9093,b:9093 STORAGE_FORMAT_ARGS=";
+    let directory = "u_ucTMKWRwGUGuWNYVmUTA";
+    let list = format!("--initial-controllers=1@a:9093:{directory},2@b:9093:{directory}");
+    for (arguments, voters) in [(list.as_str(), 2), ("--standalone", 1), ("-N", 0)] {
+        let summary = summary(&format!("{node}{arguments}"));
+        assert!(summary.ends_with(&format!("voters={voters} abc")), "{arguments}: {summary}");
+    }
+}
+
+#[test]
+fn misspelled_key_only_warns_beside_the_key_that_it_resembles() {
+    let warnings = from_sets(&["log.dir=/data", "logs.dir=/logs"]).unwrap().warnings;
+    assert!(matches!(&warnings[..], [only] if only.contains("logs.dir")), "{warnings:?}");
+    assert!(load_error(&["logs.dir=/logs"]).contains("log.dir"));
+}
+
+#[test]
 fn the_more_specific_variable_wins() {
     let variables = "KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_CFG_COLOUR=red \
         CLUSTER_ID=a KAFKA_CLUSTER_ID=b OTTLA_CLUSTER_ID=";

@@ -72,8 +72,8 @@ fn settings_that_cannot_be_honoured_stop_the_start() {
 
 #[test]
 fn key_of_an_unknown_listener_warns() {
-    let warnings = load(&["listener.name.c.ssl.client.auth=required"]).unwrap().warnings;
-    assert!(warnings.iter().any(|it| it.starts_with("listener.name.c.ssl.client.auth has no")));
+    let warnings = load(&["listener.name.c.ssl.keystore.type=PEM"]).unwrap().warnings;
+    assert!(warnings.iter().any(|it| it.starts_with("listener.name.c.ssl.keystore.type has no")));
 }
 
 /// CVE-2024-31141 and CVE-2025-27817.

@@ -47,8 +47,8 @@ pub(super) fn format_empty_directories(
         initial.check(config).map_err(|reason| {
             Error::InitialControllers(format!(
                 "to format itself, a controller needs controller.quorum.voters, or an entry in \
-                 KAFKA_INITIAL_CONTROLLERS, or controller.quorum.auto.join.enable to join an \
-                 existing quorum; with `ottla format`, {reason}"
+                 KAFKA_INITIAL_CONTROLLERS or STORAGE_FORMAT_ARGS, or \
+                 controller.quorum.auto.join.enable to join an existing quorum; with `ottla format`, {reason}"
             ))
         })?;
         // A sole voter has no peer to restore its store from: a new store would orphan every log of
@@ -106,8 +106,9 @@ fn check_unused(
         }
         if is_partition_directory(&entry.name) {
             return refuse(format!(
-                "holds the log {} but no meta.properties, so its cluster is unknown: empty the \
-                 directory, or run `ottla format` if the logs belong to cluster {cluster_id}",
+                "holds the log {} but no meta.properties, so its cluster is unknown: run `ottla \
+                 format` if the logs belong to cluster {cluster_id}, and otherwise choose another \
+                 directory",
                 entry.name
             ));
         }

@@ -102,7 +102,7 @@ enum Listed {
 
 impl Listed {
     fn parse(text: &str, local: BrokerId) -> Self {
-        if text.trim() == "*" {
+        if text.split(',').any(|item| item.trim() == "*") {
             return Self::All;
         }
         let own = |pair: &str| {

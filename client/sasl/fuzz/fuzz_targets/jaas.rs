@@ -8,7 +8,7 @@ use sasl::jaas::{parse, parse_file, quote};
 
 fuzz_target!(|text: &str| {
     let _ = parse(text);
-    let _ = parse_file(text, |name| (name.len() == 1).then(|| "${x}".to_owned()));
+    let _ = parse_file(text, |_| true, |name| (name.len() == 1).then(|| "${x}".to_owned()));
     let entry = parse(&format!("M required key={};", quote(text))).expect("quoted text parses");
     assert_eq!(entry.option("key"), Some(text));
 });

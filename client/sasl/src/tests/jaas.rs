@@ -46,15 +46,22 @@ fn errors_give_a_position_and_no_text() {
 }
 
 #[test]
+fn unknown_property_is_an_error_only_in_a_section_in_use() {
+    let text = r#"Client { Krb5 required keyTab="${unknown}"; }; KafkaServer { Plain required; };"#;
+    parse_file(text, |section| section == "KafkaServer", |_| None).unwrap();
+    assert!(parse_file(text, |_| true, |_| None).is_err());
+}
+
+#[test]
 fn a_file_has_sections_and_system_properties() {
     let text = "\u{feff}KafkaServer { A required p=\"${x}${/}${{y}}${\"; B optional; };
         ext.KafkaServer {};";
     let property = |name: &str| (name == "x").then(|| "1".to_owned());
-    let sections = parse_file(text, property).unwrap();
+    let sections = parse_file(text, |_| true, property).unwrap();
     assert_eq!(sections["KafkaServer"][0].option("p"), Some("1/${{y}}${"));
     assert_eq!((sections["KafkaServer"].len(), sections["ext.KafkaServer"].len()), (2, 0));
     for text in ["A {}; A {};", "A {}", "A { M required }", "A { M required p=\"${z}\"; };"] {
-        assert!(parse_file(text, property).is_err(), "{text}");
+        assert!(parse_file(text, |_| true, property).is_err(), "{text}");
     }
 }
 
@@ -84,7 +91,7 @@ proptest! {
     fn an_error_points_into_the_text(
         text in r#"(M| required |[{};="'\\\n]|/\*|\*/|//|\$\{|é|.){0,20}"#,
     ) {
-        for error in [parse(&text).err(), parse_file(&text, |_| None).err()].into_iter().flatten() {
+        for error in [parse(&text).err(), parse_file(&text, |_| true, |_| None).err()].into_iter().flatten() {
             let line = text.split('\n').nth(error.line - 1).unwrap();
             prop_assert!(error.column <= line.chars().count() + 1);
         }

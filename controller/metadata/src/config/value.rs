@@ -102,19 +102,14 @@ impl ConfigValue {
             ConfigType::Long => number::<i64>(text)
                 .map(Self::Number)
                 .ok_or_else(|| invalid("Not a number of type LONG"))?,
-            ConfigType::Double => number::<f64>(text)
+            ConfigType::Double => double(text)
                 .map(Self::Double)
                 .ok_or_else(|| invalid("Not a number of type DOUBLE"))?,
             ConfigType::String | ConfigType::Class | ConfigType::Password | ConfigType::Unknown => {
                 Self::Text(text.to_owned())
             }
-            ConfigType::List => Self::List(list(text)),
+            ConfigType::List => Self::List(list(def, text)?),
         };
-        if let Self::List(items) = &value
-            && items.iter().any(String::is_empty)
-        {
-            return Err(InvalidConfig::EmptyItem(def.name.to_owned()));
-        }
         match constraint_violation(def, &value) {
             None => Ok(value),
             Some(reason) => Err(invalid(&reason)),
@@ -186,11 +181,29 @@ fn number<N: FromStr>(text: &str) -> Option<N> {
     text.parse().ok()
 }
 
-fn list(text: &str) -> Vec<String> {
-    match text {
-        "" => Vec::new(),
-        _ => text.split(',').map(|item| item.trim().to_owned()).collect(),
+/// Java also reads a number with the suffix of its type.
+fn double(text: &str) -> Option<f64> {
+    number(text).or_else(|| number(text.strip_suffix(['f', 'F', 'd', 'D'])?))
+}
+
+/// Empty items are skipped. A list of nothing else is refused: it is usually made of variables that are
+/// not set, and an empty list turns some checks off.
+fn list(def: &ConfigDef, text: &str) -> Result<Vec<String>, InvalidConfig> {
+    if text.is_empty() {
+        return Ok(Vec::new());
     }
+    let mut items: Vec<_> = text.split(',').map(|item| item.trim().to_owned()).collect();
+    let is_refused = match def.valid {
+        // Kafka keeps the empty items here, and tools compare the described value with their own.
+        Valid::ThrottledReplicas => return Ok(items),
+        Valid::SubsetOf(_) => items.iter().any(String::is_empty),
+        _ => items.iter().all(String::is_empty),
+    };
+    if is_refused {
+        return Err(InvalidConfig::EmptyItem(def.name.to_owned()));
+    }
+    items.retain(|item| !item.is_empty());
+    Ok(items)
 }
 
 /// Checks a parsed value against its key's constraint, and returns the violation, if any.
@@ -258,7 +271,7 @@ fn throttled_replicas(items: &[String]) -> bool {
             partition.parse::<u32>().is_ok() && broker.parse::<u32>().is_ok()
         })
     };
-    matches!(items, [all] if all == "*") || items.iter().all(is_pair)
+    items.concat() == "*" || items.iter().all(|item| item.is_empty() || is_pair(item))
 }
 
 /// Formats a value for DescribeConfigs, in the same way as Java.
