@@ -46,7 +46,7 @@ impl Authenticator {
     /// Fetches the JWKS of each listener that has OAUTHBEARER.
     ///
     /// # Errors
-    /// If a listener would have no key to verify a token with.
+    /// If a listener could never get a key to verify a token with.
     pub(crate) async fn load(config: &BrokerConfig) -> Result<Self, ConfigError> {
         let mut listeners = BTreeMap::new();
         for listener in config.listeners.iter().filter(|own| own.protocol.uses_sasl()) {

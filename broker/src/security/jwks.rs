@@ -1,20 +1,23 @@
 //! The signing keys of an identity provider, kept fresh.
 //!
 //! The keys are fetched at start, on a timer, and when a token names an unknown key. After a failed
-//! fetch the last keys stay, so that an outage of the provider does not stop valid logins.
+//! fetch the last keys stay, so that an outage of the provider does not stop valid logins. During an
+//! outage at its start, the node serves everything but these logins.
 
 mod fetch;
+mod https;
 
 use std::{sync::Arc, time::Duration};
 
-use arc_swap::ArcSwap;
+use arc_swap::ArcSwapOption;
 use sasl::jwt::KeySet;
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep, timeout},
 };
-use tracing::warn;
+use tracing::{info, warn};
 
+use self::fetch::FetchError;
 use crate::{
     config::{JwksSource, OAuthSettings},
     metrics::Counter,
@@ -30,7 +33,8 @@ const UNKNOWN_KEY_WAIT_MAX: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct JwksCache {
     settings: OAuthSettings,
-    keys: ArcSwap<KeySet>,
+    /// `None` until a fetch has succeeded.
+    keys: ArcSwapOption<KeySet>,
     /// When an unknown key last caused a fetch. Every fetch holds the lock, so that an older
     /// response cannot replace a newer one.
     fetching: Arc<Mutex<Option<Instant>>>,
@@ -38,40 +42,38 @@ pub(crate) struct JwksCache {
 }
 
 impl JwksCache {
-    /// Fetches the first keys. As in Kafka, a URL is retried for up to the maximum backoff.
+    /// Tries once to fetch the first keys.
+    ///
+    /// # Errors
+    /// The settings or the JWKS file are unusable, so that no later fetch could succeed.
     pub(super) async fn load(settings: &OAuthSettings) -> Result<Arc<Self>, String> {
-        let (key, started) = (&settings.jwks_key, Instant::now());
-        let mut backoff = settings.retry_backoff;
-        let keys = loop {
-            let own = settings.clone();
-            let fetched = blocking::spawn(move || fetch::key_set(&own)).await;
-            let reason = match fetched.expect("fetching doesn't panic") {
-                Ok(keys) => break keys,
-                Err(reason) => reason,
-            };
-            if matches!(settings.jwks, JwksSource::File(_))
-                || started.elapsed() + backoff > settings.retry_backoff_max
-            {
-                return Err(format!("{key}: can't load the JWKS: {reason}"));
-            }
-            sleep(backoff).await;
-            backoff *= 2;
-        };
-        if keys.is_empty() {
-            return Err(format!(
-                "{key}: the JWKS has no key that can verify a token; it needs a signing key of the \
-                 type RSA (2048 bits or more), P-256, P-384 or Ed25519"
-            ));
-        }
-        Ok(Arc::new(Self {
+        let cache = Arc::new(Self {
             settings: settings.clone(),
-            keys: ArcSwap::from_pointee(keys),
+            keys: ArcSwapOption::empty(),
             fetching: Arc::default(),
             failed_fetches: Counter::default(),
-        }))
+        });
+        let (key, own) = (&settings.jwks_key, settings.clone());
+        let fetched = blocking::spawn(move || fetch::key_set(&own)).await;
+        match fetched.expect("fetching doesn't panic") {
+            Err(FetchError::Unusable(reason)) => {
+                Err(format!("{key}: can't load the JWKS: {reason}"))
+            }
+            Ok(keys) if keys.is_empty() && matches!(settings.jwks, JwksSource::File(_)) => {
+                Err(format!(
+                    "{key}: the JWKS has no key that can verify a token; it needs a signing key of \
+                     the type RSA (2048 bits or more), P-256, P-384 or Ed25519"
+                ))
+            }
+            fetched => {
+                cache.store(fetched);
+                Ok(cache)
+            }
+        }
     }
 
-    pub(crate) fn keys(&self) -> Arc<KeySet> {
+    /// `None` while the identity provider has never responded.
+    pub(crate) fn keys(&self) -> Option<Arc<KeySet>> {
         self.keys.load_full()
     }
 
@@ -79,7 +81,7 @@ impl JwksCache {
     pub(super) async fn run(self: Arc<Self>) {
         let OAuthSettings { refresh_interval, retry_backoff, retry_backoff_max, .. } =
             self.settings;
-        let mut backoff: Option<Duration> = None;
+        let mut backoff = self.keys().is_none().then_some(retry_backoff);
         loop {
             sleep(backoff.map_or(refresh_interval, |it| it.min(refresh_interval))).await;
             let lock = Arc::clone(&self.fetching).lock_owned().await;
@@ -107,23 +109,39 @@ impl JwksCache {
         let cache = Arc::clone(self);
         let job = blocking::spawn(move || {
             let _lock = lock;
-            let key = cache.settings.jwks_key.as_str();
-            match fetch::key_set(&cache.settings) {
-                Ok(keys) => {
-                    // The provider has withdrawn its keys, so none of the old ones may stay.
-                    if keys.is_empty() {
-                        warn!(key, "the JWKS has no usable key; refusing all OAUTHBEARER logins");
-                    }
-                    cache.keys.store(Arc::new(keys));
-                    true
-                }
-                Err(reason) => {
-                    cache.failed_fetches.increment();
-                    warn!(key, reason, "JWKS refresh failed; keeping the current keys");
-                    false
-                }
-            }
+            cache.store(fetch::key_set(&cache.settings))
         });
         job.await.unwrap_or(false)
+    }
+
+    /// Returns whether the fetch has succeeded.
+    fn store(&self, fetched: Result<KeySet, FetchError>) -> bool {
+        let (key, before) = (self.settings.jwks_key.as_str(), self.keys());
+        let keys = match fetched {
+            Ok(keys) => keys,
+            Err(FetchError::Unusable(reason) | FetchError::Unavailable(reason)) => {
+                self.failed_fetches.increment();
+                match before {
+                    Some(_) => warn!(key, reason, "JWKS refresh failed; keeping the current keys"),
+                    None => {
+                        warn!(key, reason, "OAUTHBEARER logins are waiting for the JWKS; retrying")
+                    }
+                }
+                return false;
+            }
+        };
+        if before.as_ref().is_none_or(|before| before.skipped() != keys.skipped()) {
+            for skipped in keys.skipped() {
+                warn!(key, "tokens are refused for the JWKS key {skipped}");
+            }
+        }
+        // The provider has withdrawn its keys, so none of the old ones may stay.
+        if keys.is_empty() {
+            warn!(key, "the JWKS has no usable key; refusing all OAUTHBEARER logins");
+        } else if before.is_none() {
+            info!(key, keys = keys.len(), "JWKS loaded");
+        }
+        self.keys.store(Some(Arc::new(keys)));
+        true
     }
 }

@@ -57,7 +57,7 @@ pub(crate) async fn log_in(client: &mut Client, login: &Login) -> SaslAuthentica
     }
 }
 
-fn handshake(mechanism: &str) -> SaslHandshakeRequest {
+pub(crate) fn handshake(mechanism: &str) -> SaslHandshakeRequest {
     SaslHandshakeRequest { mechanism: mechanism.to_owned() }
 }
 

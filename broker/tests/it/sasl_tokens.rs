@@ -6,7 +6,10 @@ use std::sync::{
 };
 
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
-use protocol::{ErrorCode, api::sasl_authenticate::SaslAuthenticateResponse};
+use protocol::{
+    ErrorCode,
+    api::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
+};
 use sasl::{Login, oauthbearer::Extensions};
 use serde_json::json;
 use tokio::{
@@ -18,7 +21,7 @@ use crate::{
     cluster::wait_for,
     node::{Host, TestNode},
     records::now,
-    sasl_logins::{log_in, stranger},
+    sasl_logins::{handshake, log_in, stranger},
     security_fixture::secured_host,
 };
 
@@ -62,6 +65,16 @@ fn host(url: &str) -> Host {
 async fn present(node: &TestNode, token: &str) -> SaslAuthenticateResponse {
     let login = Login::oauth_bearer(token, &Extensions::new()).unwrap();
     log_in(&mut stranger(node).await, &login).await
+}
+
+/// Clients retry a closed connection, but not a refused login.
+async fn assert_login_is_dropped(node: &TestNode, token: &str) {
+    let login = Login::oauth_bearer(token, &Extensions::new()).unwrap();
+    let (mut client, (_, auth_bytes)) =
+        (stranger(node).await, sasl::Client::start(&login, &[7; 24]));
+    client.call(1, &handshake("OAUTHBEARER")).await;
+    client.send(2, &SaslAuthenticateRequest { auth_bytes }).await;
+    assert!(client.is_closed().await);
 }
 
 /// An identity provider. Its task ends with the test's runtime.
@@ -134,19 +147,27 @@ async fn only_a_signed_token_for_this_cluster_logs_in() {
     assert_eq!(node.log().find_line(&["eyJ"]), None);
 }
 
-/// CVE-2026-110985: no keys, no start.
+/// CVE-2026-110985: no keys, no login.
 #[tokio::test]
-async fn a_node_without_signing_keys_does_not_start() {
-    let (provider, url) = Provider::start(String::new(), None).await;
-    for (document, expected) in [
-        (jwks(&[]), "has no key that can verify"),
-        ("<html>".to_owned(), "not a JSON object"),
-        (" ".repeat(2 << 20) + &jwks(&[1]), "limit"),
-    ] {
-        provider.publish(document);
-        let error = host(&url).start_error().await;
-        assert!(error.contains("jwks.endpoint.url: ") && error.contains(expected), "{error}");
-    }
+async fn node_starts_during_an_outage_and_refuses_tokens_until_it_has_keys() {
+    let (provider, url) = Provider::start(" ".repeat(2 << 20) + &jwks(&[1]), None).await;
+    let (node, token) = (host(&url).start().await, token(1, "kafka"));
+    node.log().wait_for_line(&["waiting for the JWKS", "limit"]).await;
+    assert_login_is_dropped(&node, &token).await;
+    provider.publish("<html>".to_owned());
+    node.log().wait_for_line(&["waiting for the JWKS", "not a JSON object"]).await;
+    provider.publish(jwks(&[1]));
+    node.log().wait_for_line(&["JWKS loaded"]).await;
+    assert_eq!(present(&node, &token).await.error_code, ErrorCode::None);
+    node.kill().await;
+}
+
+#[tokio::test]
+async fn jwks_file_without_signing_keys_stops_the_start() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, jwks(&[])).unwrap();
+    let error = host(&format!("file:{}", file.path().display())).start_error().await;
+    assert!(error.contains("jwks.endpoint.url: the JWKS has no key that can verify"), "{error}");
     assert!(host("file:/no/such/file").start_error().await.contains("/no/such/file"));
 }
 
@@ -197,8 +218,9 @@ async fn an_https_provider_is_verified_with_the_listeners_trust_store() {
         host.set(&format!("listener.name.broker.ssl.truststore.certificates={pem}"));
         host
     };
-    let error = trusting(&tls::generate::Authority::new("other").unwrap()).start_error().await;
-    assert!(error.contains("can't load the JWKS") && error.contains("certificate"), "{error}");
+    let node = trusting(&tls::generate::Authority::new("other").unwrap()).start().await;
+    node.log().wait_for_line(&["waiting for the JWKS", "certificate"]).await;
+    node.kill().await;
     let node = trusting(&authority).start().await;
     assert_eq!(present(&node, &token(1, "kafka")).await.error_code, ErrorCode::None);
 }

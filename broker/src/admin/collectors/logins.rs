@@ -17,7 +17,9 @@ const LISTENERS: [ListenerMetric; 6] = [
     (catalog::SASL_REAUTHENTICATIONS, |it| Some(it.metrics.reauthentications.get())),
     (catalog::SASL_FAILED_REAUTHENTICATIONS, |it| Some(it.metrics.failed_reauthentications.get())),
     (catalog::SASL_EXPIRED_SESSIONS, |it| Some(it.metrics.expired_sessions.get())),
-    (catalog::JWKS_KEYS, |it| it.jwks.as_ref().map(|jwks| count(jwks.keys().len()))),
+    (catalog::JWKS_KEYS, |it| {
+        it.jwks.as_ref().map(|jwks| count(jwks.keys().map_or(0, |keys| keys.len())))
+    }),
     (catalog::JWKS_FAILED_FETCHES, |it| it.jwks.as_ref().map(|jwks| jwks.failed_fetches.get())),
 ];
 

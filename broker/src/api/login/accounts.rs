@@ -34,12 +34,16 @@ impl Login {
             return self.expensive_step(broker, server, token).await;
         }
         let jwks = self.listener.jwks.as_ref()?;
-        let keys = jwks.keys();
+        if jwks.keys().is_none() {
+            jwks.refresh_for_unknown_key().await;
+        }
+        // Clients retry a closed connection, but not a refused login.
+        let keys = jwks.keys()?;
         let checked = self.expensive_step(broker, server.clone(), token.clone()).await?;
         if matches!(&checked.1, ServerStep::Failure(it, _) if it.reason == Reason::UnknownSigningKey)
         {
             jwks.refresh_for_unknown_key().await;
-            if !Arc::ptr_eq(&keys, &jwks.keys()) {
+            if jwks.keys().is_some_and(|newer| !Arc::ptr_eq(&keys, &newer)) {
                 return self.expensive_step(broker, server, token).await;
             }
         }
@@ -104,9 +108,11 @@ impl Accounts for NodeAccounts<'_> {
 
     fn bearer_token(&self, token: &str) -> Result<Identity, Failure> {
         match (&self.listener.settings.oauth, &self.listener.jwks) {
-            (Some(oauth), Some(jwks)) => {
-                oauth.rules.validate(token, &jwks.keys(), self.broker.env.clock.now())
-            }
+            (Some(oauth), Some(jwks)) => oauth.rules.validate(
+                token,
+                &jwks.keys().unwrap_or_default(),
+                self.broker.env.clock.now(),
+            ),
             _ => Err(Failure::new(None, Reason::UnsupportedMechanism)),
         }
     }

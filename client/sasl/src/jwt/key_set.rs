@@ -8,9 +8,16 @@ use serde_json::Value;
 /// The sizes of an RSA modulus that are accepted: 2048 to 8192 bits.
 const RSA_MODULUS_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
 
+/// The most skipped keys that are described, and the most characters of each one's id.
+const SKIPPED_MAX: usize = 16;
+const ID_CHARS_MAX: usize = 100;
+
 /// The keys of a JWKS that can verify a signature.
 #[derive(Clone, Debug, Default)]
-pub struct KeySet(Vec<Key>);
+pub struct KeySet {
+    keys: Vec<Key>,
+    skipped: Vec<String>,
+}
 
 /// A document is not a JWKS.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,20 +60,40 @@ impl KeySet {
     /// If the document is not a JWKS at all.
     pub fn parse(json: &[u8]) -> Result<Self, KeySetError> {
         let Document { keys } = serde_json::from_slice(json).map_err(|_| KeySetError)?;
-        let keys = keys.into_iter().filter_map(|key| Key::new(serde_json::from_value(key).ok()?));
-        Ok(Self(keys.collect()))
+        let mut set = Self::default();
+        for key in keys {
+            let id: String =
+                key["kid"].as_str().unwrap_or_default().chars().take(ID_CHARS_MAX).collect();
+            let key = match serde_json::from_value::<Jwk>(key) {
+                Ok(jwk) if !jwk.is_for_signatures() => continue,
+                Ok(jwk) => Key::new(jwk),
+                Err(_) => Err("a member is missing or of the wrong type"),
+            };
+            match key {
+                Ok(key) => set.keys.push(key),
+                Err(_) if set.skipped.len() == SKIPPED_MAX => {}
+                Err(reason) => set.skipped.push(format!("{id:?}: {reason}")),
+            }
+        }
+        Ok(set)
+    }
+
+    /// The signing keys that cannot be used, each with its id and the reason.
+    #[must_use]
+    pub fn skipped(&self) -> &[String] {
+        &self.skipped
     }
 
     /// The number of usable keys.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.keys.len()
     }
 
     /// Whether no token can be valid.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
     }
 
     /// The keys that may have signed a token with this key id and algorithm.
@@ -75,41 +102,56 @@ impl KeySet {
         id: Option<&'a str>,
         algorithm: Algorithm,
     ) -> impl Iterator<Item = &'a DecodingKey> {
-        let keys = self.0.iter().filter(move |key| id.is_none() || key.id.as_deref() == id);
+        let keys = self.keys.iter().filter(move |key| id.is_none() || key.id.as_deref() == id);
         keys.filter(move |key| key.algorithms.contains(&algorithm)).map(|key| &key.key)
     }
 }
 
+impl Jwk {
+    fn is_for_signatures(&self) -> bool {
+        let verifies = |operations: &Vec<String>| operations.iter().any(|it| it == "verify");
+        self.usage.as_ref().is_none_or(|usage| usage == "sig")
+            && self.key_ops.as_ref().is_none_or(verifies)
+    }
+}
+
 impl Key {
-    fn new(jwk: Jwk) -> Option<Self> {
-        if jwk.usage.is_some_and(|usage| usage != "sig")
-            || jwk.key_ops.is_some_and(|operations| !operations.iter().any(|it| it == "verify"))
-        {
-            return None;
-        }
+    /// The error is the reason why the key cannot be used.
+    fn new(jwk: Jwk) -> Result<Self, &'static str> {
+        const MALFORMED: &str = "a number is missing, too long or not base64";
+        let part = |text: &Option<String>, bytes| {
+            text.as_deref().and_then(|text| number(text, bytes)).ok_or(MALFORMED)
+        };
         let point = |bytes| {
-            let (x, y) = (number(jwk.x.as_deref()?, bytes)?, number(jwk.y.as_deref()?, bytes)?);
-            Some(DecodingKey::from_ec_der(&[&[4][..], &x, &y].concat()))
+            let (x, y) = (part(&jwk.x, bytes)?, part(&jwk.y, bytes)?);
+            Ok::<_, &str>(DecodingKey::from_ec_der(&[&[4][..], &x, &y].concat()))
         };
         let (key, mut algorithms) = match (jwk.kty.as_str(), jwk.crv.as_deref()) {
             ("RSA", _) => {
-                let (n, e) = (unsigned(jwk.n.as_deref()?)?, unsigned(jwk.e.as_deref()?)?);
-                RSA_MODULUS_BYTES.contains(&n.len()).then_some(())?;
+                let [n, e] = [&jwk.n, &jwk.e].map(|it| it.as_deref().and_then(unsigned));
+                let (n, e) = n.zip(e).ok_or(MALFORMED)?;
+                if !RSA_MODULUS_BYTES.contains(&n.len()) {
+                    return Err("an RSA key needs 2048 to 8192 bits");
+                }
                 let key = DecodingKey::from_rsa_raw_components(&n, &e);
                 (key, AlgorithmFamily::Rsa.algorithms().to_vec())
             }
             ("EC", Some("P-256")) => (point(32)?, vec![Algorithm::ES256]),
             ("EC", Some("P-384")) => (point(48)?, vec![Algorithm::ES384]),
             ("OKP", Some("Ed25519")) => {
-                let key = DecodingKey::from_ed_der(&number(jwk.x.as_deref()?, 32)?);
-                (key, vec![Algorithm::EdDSA])
+                (DecodingKey::from_ed_der(&part(&jwk.x, 32)?), vec![Algorithm::EdDSA])
             }
-            _ => return None,
+            _ => return Err("its type is none of RSA, P-256, P-384 and Ed25519"),
         };
-        if let Some(only) = &jwk.alg {
+        // Some providers name the key's type or curve there, which restricts nothing.
+        let names_key = |alg: &String| *alg == jwk.kty || Some(alg) == jwk.crv.as_ref();
+        if let Some(only) = jwk.alg.as_ref().filter(|alg| !alg.is_empty() && !names_key(alg)) {
             algorithms.retain(|algorithm| public_key_algorithm(only) == Some(*algorithm));
         }
-        (!algorithms.is_empty()).then_some(Self { id: jwk.kid, algorithms, key })
+        if algorithms.is_empty() {
+            return Err("its alg is no signature algorithm of its type");
+        }
+        Ok(Self { id: jwk.kid, algorithms, key })
     }
 }
 
@@ -118,9 +160,10 @@ pub(super) fn public_key_algorithm(name: &str) -> Option<Algorithm> {
     name.parse::<Algorithm>().ok().filter(|it| it.family() != AlgorithmFamily::Hmac)
 }
 
-/// Decodes a number without its leading zeros. Some providers add one, or Base64 padding.
+/// Decodes a number without its leading zeros. Some providers add one, or use standard Base64.
 fn unsigned(text: &str) -> Option<Vec<u8>> {
-    let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+    let text = text.replace('+', "-").replace('/', "_").replace(['=', '\r', '\n', ' '], "");
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
     Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 

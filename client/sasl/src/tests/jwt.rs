@@ -171,7 +171,11 @@ fn only_public_keys_for_signatures_are_loaded() {
         json!(7),
         jwk(2),
     ]);
-    assert_eq!(keys.len(), 1);
+    assert_eq!((keys.len(), keys.skipped().len()), (1, 4), "{:?}", keys.skipped());
+    assert!(keys.skipped()[2].contains("2048 to 8192 bits"));
+    for alg in ["OKP", "Ed25519"] {
+        assert_eq!(key_set(&[with(jwk(1), "alg", json!(alg))]).len(), 1, "{alg}");
+    }
     assert!(KeySet::parse(b"<html>").is_err() && KeySet::parse(b"{}").is_err());
 }
 
