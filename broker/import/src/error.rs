@@ -182,7 +182,7 @@ pub enum Problem {
     )]
     Overlap(PathBuf, PathBuf),
     #[error(
-        "{} is not empty: the import creates a new cluster, so empty the directory, or change \
+        "{} is not empty: the import creates a new cluster, so move its files away, or change \
          log.dirs",
         .0.display()
     )]

@@ -136,12 +136,12 @@ pub(crate) fn check_space(layout: &Layout, pending: &[BrokerId]) -> Result<(), E
             let resolved = resolve(path).map_err(at(path))?;
             let existing = resolved.ancestors().find(|it| it.exists()).unwrap_or(&resolved);
             let device = fs::metadata(existing).map_err(at(existing))?.dev();
-            let available = OsDisk.space(existing).map_err(at(existing))?.free;
+            let available = OsDisk.space(existing).map_err(at(existing))?.usable();
             let new = || (path.clone(), available, BYTES_PER_FILE_SYSTEM);
             let (_, free, needed) = file_systems.entry(device).or_insert_with(new);
             if existing == resolved {
                 // The files of an unfinished import are removed first.
-                *free += size_of_contents(path).map_err(at(path))?;
+                *free = free.saturating_add(size_of_contents(path).map_err(at(path))?);
             }
             for (_, _, partition) in layout.hosted(node.id, index) {
                 *needed += partition.bytes + partition.bytes / INDEX_DIVISOR + BYTES_PER_REPLICA;

@@ -19,6 +19,10 @@ use storage::properties::decode;
 /// The longest part of a line that an error repeats.
 const EXCERPT_CHARS_MAX: usize = 80;
 
+/// The starts of comments, of log lines, and of the two lines with which Kafka 2 deprecates a flag.
+const NOISE: [&str; 7] =
+    ["#", "[", "SLF4J", "log4j:", "Picked up ", "Warning: --zookeeper", "Use --bootstrap-server"];
+
 /// The configs of each described topic.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TopicConfigs(pub(crate) BTreeMap<TopicName, Entries>);
@@ -52,8 +56,7 @@ pub(crate) fn parse_lines(
     let text = decode(bytes).replace("\r\n", "\n");
     for (text, line) in text.split(['\n', '\r']).zip(1..) {
         let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-        let is_noise = ["#", "[", "SLF4J", "log4j:", "Picked up "];
-        if !text.is_empty() && !is_noise.iter().any(|start| text.starts_with(start)) {
+        if !text.is_empty() && !NOISE.iter().any(|start| text.starts_with(start)) {
             let excerpt = || text.chars().take(EXCERPT_CHARS_MAX).collect();
             parse(text).map_err(|reason| ParseError { line, reason, excerpt: excerpt() })?;
         }

@@ -12,8 +12,11 @@ use metadata::config::{
 use protocol::{Timestamp, TopicName, TopicPartition};
 
 use crate::{
-    Problem, error::Findings, log_summary::Segment, replica_choice::ChosenLog,
-    topic_configs::Entries,
+    Problem,
+    error::Findings,
+    log_summary::Segment,
+    replica_choice::ChosenLog,
+    topic_configs::{Entries, Entry},
 };
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
@@ -32,6 +35,11 @@ const DELETION_KEYS: [&str; 6] = [
 
 /// The keys that enable tiered storage, in Apache Kafka and in Confluent's distribution.
 const TIERING_KEYS: [&str; 2] = ["remote.storage.enable", "confluent.tier.enable"];
+
+/// The limit on a record's timestamp before Kafka 3.6, and the two keys that replace it (KIP-937).
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const TIMESTAMP_LIMITS: [&str; 2] =
+    ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
 
 /// The topic defaults of the new brokers.
 #[derive(Debug)]
@@ -69,7 +77,7 @@ impl<'a> BrokerDefaults<'a> {
     ) -> Overrides {
         let invalid = |reason| Problem::InvalidConfig { topic: topic.clone(), reason };
         let mut overrides = Overrides::new();
-        for (key, entry) in described {
+        for (key, entry) in &with_current_keys(described) {
             let mut drop_key = |reason: &str| {
                 if entry.is_override {
                     findings.notes.push(format!("topic {topic}: {key} is not imported: {reason}"));
@@ -181,6 +189,21 @@ impl<'a> BrokerDefaults<'a> {
             }
         }
     }
+}
+
+/// Replaces the key that Kafka 4 has removed. As in Kafka 3.6 to 3.9, it applies where one of the newer
+/// keys has no limit.
+fn with_current_keys(described: &Entries) -> Entries {
+    let mut current = described.clone();
+    if let Some(older) = current.remove(TIMESTAMP_DIFFERENCE) {
+        let is_unlimited = |entry: &Entry| entry.value == Some(i64::MAX.to_string());
+        for key in TIMESTAMP_LIMITS {
+            if current.get(key).is_none_or(|newer| is_unlimited(newer) && !is_unlimited(&older)) {
+                current.insert(key.to_owned(), older.clone());
+            }
+        }
+    }
+    current
 }
 
 /// Whether the description lacks a value that the topic inherits, and that deletes records.

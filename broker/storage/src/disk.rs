@@ -162,6 +162,21 @@ pub struct Space {
     pub free: u64,
 }
 
+impl Space {
+    /// Whether the file system reports a size. ramfs and some network file systems do not, and are
+    /// full only when a write fails.
+    #[must_use]
+    pub fn is_known(self) -> bool {
+        self.total > 0 || self.free > 0
+    }
+
+    /// The free space, which is unlimited if the size is unknown.
+    #[must_use]
+    pub fn usable(self) -> u64 {
+        if self.is_known() { self.free } else { u64::MAX }
+    }
+}
+
 /// An open file. All I/O is positional, so a handle can be shared between threads.
 pub trait File: Send + Sync + std::fmt::Debug {
     /// The length in bytes.

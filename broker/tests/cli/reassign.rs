@@ -1,10 +1,10 @@
 //! `ottla topic reassign` and `ottla cluster reassignments`, against four brokers.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use serde_json::json;
 
-use crate::explain::Cluster;
+use crate::{explain::Cluster, node::Node, session::Session};
 
 /// The error output of a command that must fail.
 fn refusal(cluster: &Cluster, line: &str) -> String {
@@ -64,4 +64,25 @@ fn partitions_are_moved_resized_listed_and_cancelled() {
     assert!(events.contains("reassignment cancelled: orders-1 from 3,4 to 4"), "{events}");
     let consumed = cluster.run("consume orders --from-beginning --max-messages 100", "");
     assert_eq!(consumed.lines().count(), 100);
+}
+
+#[test]
+fn rollback_file_of_kafkas_tool_is_read_in_the_encodings_of_windows() {
+    let node = Node::start();
+    let mut session = Session::with(&node);
+    session.run("topic create orders --partitions 1");
+    let (file, own) = (node.directory().join("plan.json"), node.directory().join("data"));
+    let plan = |dir: &Path| {
+        let entry = json!({"topic": "orders", "partition": 0, "replicas": [1], "log_dirs": [dir]});
+        format!("\u{feff}{}", json!({"version": 1, "partitions": [entry]}))
+    };
+    let mut reassign = |bytes: Vec<u8>| {
+        fs::write(&file, bytes).unwrap();
+        session.run(&format!("topic reassign --dry-run --file {}", file.display())).transcript()
+    };
+    reassign(plan(&own).into_bytes());
+    let transcript = reassign(plan(&own).encode_utf16().flat_map(u16::to_le_bytes).collect());
+    assert!(!transcript.contains("exit code"), "{transcript}");
+    let transcript = reassign(plan(Path::new("/other")).into_bytes());
+    assert!(transcript.contains("broker 1 has no log directory /other"), "{transcript}");
 }

@@ -106,3 +106,21 @@ fn gap_between_segments_is_refused_unless_the_topic_is_compacted() {
     assert_problem(&plan("retention.ms=-1", "", "", old_log(9)).1, "offsets 5 to 8");
     assert_eq!(plan("cleanup.policy=compact", "", "", old_log(9)).1.problems, []);
 }
+
+#[test]
+fn timestamp_limit_of_older_kafka_becomes_the_two_newer_keys() {
+    let (before, after) = ("message.timestamp.before.max.ms", "message.timestamp.after.max.ms");
+    let unlimited = format!("message.timestamp.difference.max.ms={}", i64::MAX);
+    assert_eq!(overrides("", &unlimited, ""), format!("{after}={}", i64::MAX));
+    let set = format!("message.timestamp.difference.max.ms=5 {after}=7");
+    let inherited = format!("{before}={}", i64::MAX);
+    assert_eq!(overrides(&set, &inherited, ""), format!("{after}=7 {before}=5"));
+}
+
+#[test]
+fn deprecation_warning_of_kafka_2_is_skipped() {
+    let listing = "Warning: --zookeeper is deprecated and will be removed in a future version of Kafka.\n\
+                   Use --bootstrap-server instead to specify a broker to connect to.\n\
+                   Configs for topic 't' are retention.ms=-1\n";
+    assert_eq!(crate::TopicConfigs::parse(listing.as_bytes()).unwrap().0.len(), 1);
+}

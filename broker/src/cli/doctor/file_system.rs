@@ -54,7 +54,12 @@ impl FileSystem {
         let Self { total, free, inodes, free_inodes, .. } = *self;
         let has = format!("{} of {} free", Size(free), Size(total));
         let (reserved, enlarge) = (Size(reserve), "enlarge the volume, or lower the retention");
-        if free < reserve {
+        if (total, free) == (0, 0) {
+            about.warning(
+                "the file system reports no size, so no space is reserved",
+                "watch its usage",
+            )
+        } else if free < reserve {
             about.failure(
                 format_args!("{has}, below the reserve of {reserved}, so produce requests fail"),
                 format_args!("{enlarge}; ottla.log.dir.free.bytes.min sets the reserve"),

@@ -93,7 +93,8 @@ impl DiskSpace {
     }
 
     /// Records a measurement of the free space. Returns the new state if it changed.
-    pub(super) fn update(&self, Space { total, free }: Space) -> Option<DiskSpaceState> {
+    pub(super) fn update(&self, space: Space) -> Option<DiskSpaceState> {
+        let (total, free) = (space.total, space.usable());
         self.total.store(total, Ordering::Relaxed);
         let state = self.state_for(free);
         self.free.store(free, Ordering::Relaxed);
@@ -124,6 +125,11 @@ mod tests {
         assert_eq!(disk_space.update(Space { total: 200 << 20, free: 100 << 20 }), None);
         let grown = Space { total: 4 << 30, free: 100 << 20 };
         assert_eq!(disk_space.update(grown), Some(DiskSpaceState::Low));
+    }
+
+    #[test]
+    fn volume_without_a_size_is_not_full() {
+        assert_eq!(DiskSpace::new(Reserve::Fixed(100)).update(Space { total: 0, free: 0 }), None);
     }
 
     #[test]

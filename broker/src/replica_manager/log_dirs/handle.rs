@@ -246,13 +246,14 @@ impl LogDirHandle {
     pub(crate) fn has_space_to_compact(&self) -> bool {
         self.dir
             .space()
-            .is_ok_and(|space| self.disk_space.state_for(space.free) >= DiskSpaceState::Low)
+            .is_ok_and(|space| self.disk_space.state_for(space.usable()) >= DiskSpaceState::Low)
     }
 
     /// Measures the free space, and logs a change of its state. Blocks.
     pub(crate) fn check_disk_space(&self) {
         let Ok(space) = self.dir.space() else { return };
-        *self.space.lock().unwrap_or_else(PoisonError::into_inner) = Some(space);
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(space).filter(|it| it.is_known());
         let free = space.free;
         let path = self.path().display();
         match self.disk_space.update(space) {

@@ -143,15 +143,15 @@ impl Reassign {
     /// Finds the targets and, unless this is a dry run, sends them.
     async fn start(
         &self,
-        from_file: Option<Targets>,
+        from_file: Option<file::Plan>,
         context: &mut Context,
     ) -> Result<(Admin, Vec<Move>), Error> {
         let source = MetadataSource::find(&self.connect, self.connect.timeout.limit() / 2).await?;
         let admin = Admin::new(source.cluster.clone());
         let snapshot = Snapshot::read(&admin).await?;
         let brokers = candidates(&source).await;
-        let targets = match from_file {
-            Some(targets) => targets,
+        let targets = match &from_file {
+            Some(plan) => plan.targets.clone(),
             None => self.targets(&admin, &snapshot, &brokers).await?,
         };
         let (mut moves, mut changes, mut on_fewer_racks) =
@@ -181,6 +181,14 @@ impl Reassign {
                 state,
             });
             changes.extend((state == MOVING).then_some((at, Some(to))));
+        }
+        if let Some(plan) = &from_file
+            && let count @ 1.. = plan.check_log_dirs(&admin).await?
+        {
+            context.warn(format!(
+                "the brokers choose the log directories of {count} new replicas, although the file \
+                 names them; `ottla cluster log-dirs move` moves a replica afterwards"
+            ));
         }
         if on_fewer_racks > 0 {
             context.warn(format!(
