@@ -11,6 +11,7 @@ mod forwarding;
 mod known_voters;
 mod metadata_cache;
 mod metadata_follower;
+mod own_quorum;
 mod peer_nets;
 mod producer_ids;
 mod quorum_generation;

@@ -218,12 +218,23 @@ impl Node {
         broker.cluster.position.load(Arc::clone(&broker.env.disk), paths.clone()).await;
         broker.cluster.generation.load(Arc::clone(&broker.env.disk), paths).await?;
         let log_dirs = broker.replicas.log_dirs.all().iter().map(|dir| dir.path());
+        let (mut known_voters, quorum) = (
+            KnownVoters::new(&broker.config, &broker.env.disk, log_dirs),
+            &broker.cluster.generation.quorum,
+        );
+        known_voters.load(quorum).await?;
+        // A node that has not stored its quorum yet belongs to that of its own controller.
+        if let Some(own) =
+            self.controller.as_ref().filter(|it| !it.image().generation().is_recovered())
+        {
+            quorum.adopt(&own.quorum_identity());
+        }
         let follower = MetadataFollower::new(
             Arc::clone(&broker.cluster),
             broker.controller.clone(),
             Arc::clone(&broker.env.clock),
             incarnation_id,
-            KnownVoters::new(&broker.config, &broker.env.disk, log_dirs),
+            known_voters,
         );
         let publisher = Arc::new(BrokerMetadataPublisher::new(Arc::clone(broker)));
         let following = {

@@ -171,8 +171,35 @@ impl Connection {
         Self::open_with(net, host, port, options, &api_versions_request(), false).await
     }
 
-    /// Like [`Self::open`], with a first request that may name the expected broker (KIP-1242).
-    pub(crate) async fn open_with(
+    /// Like [`Self::open`], with a first request that names the expected broker (KIP-1242).
+    ///
+    /// # Errors
+    /// As [`Self::open`], and [`Error::Connect`] if another node has the address.
+    pub async fn open_expecting(
+        net: &dyn Net,
+        host: &str,
+        port: u16,
+        options: &ConnectionOptions,
+        first: &ApiVersionsRequest,
+    ) -> Result<Self, Error> {
+        Self::open_with(net, host, port, options, first, true).await
+    }
+
+    /// Like [`Self::open_expecting`], but skips the login.
+    ///
+    /// # Errors
+    /// As [`Self::open_expecting`].
+    pub async fn open_expecting_without_login(
+        net: &dyn Net,
+        host: &str,
+        port: u16,
+        options: &ConnectionOptions,
+        first: &ApiVersionsRequest,
+    ) -> Result<Self, Error> {
+        Self::open_with(net, host, port, options, first, false).await
+    }
+
+    async fn open_with(
         net: &dyn Net,
         host: &str,
         port: u16,

@@ -18,8 +18,7 @@ pub enum Error {
     #[error(
         "{0}. The controller has lost acknowledged metadata and found no quorum of other voters \
          to recover it from; its files are unchanged. Start the other voters if there are any, \
-         or restore the directory from a backup, or move it away and run `ottla recover`. Emptying \
-         this node's directories and formatting them starts a new, empty cluster"
+         or restore the directory from a backup, or move it away and run `ottla recover`"
     )]
     StoreDamaged(#[source] store::Error),
 
@@ -159,8 +158,8 @@ pub enum Error {
     #[error(
         "this node's directory id does not match the quorum's: controller {reported_by} has node \
          {id} with directory id {known}, but the local one is {own}. If the disk was wiped or \
-         replaced, the node cannot vote: restore the old disk, or empty the node's directories \
-         and format them with --no-initial-controllers --directory-id {known} to recover from \
+         replaced, the node cannot vote: restore the old disk, or move the new directories away \
+         and format again with --no-initial-controllers --directory-id {known} to recover from \
          the other voters"
     )]
     ForgottenVoter {

@@ -11,6 +11,8 @@ mod exchange {
     use metadata::record::QuorumGeneration;
     use protocol::ErrorCode;
 
+    use crate::VoterKey;
+
     protocol::api! {
         key QuorumGeneration, versions 0..=0, flexible 0..;
 
@@ -25,6 +27,10 @@ mod exchange {
             error_code: ErrorCode { 0.. },
             /// Generation 0 also for a controller without a log.
             generation: QuorumGeneration { 0.. },
+            /// The responder's cluster id, also with an error; empty if not provided.
+            cluster_id: String { 0.., tag 0 },
+            /// The initial voters, which identify the controller's quorum; empty if it has no log.
+            initial_voters: Vec<VoterKey> { 0.., tag 1 },
         }
     }
 }

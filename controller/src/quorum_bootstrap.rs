@@ -225,7 +225,8 @@ pub(crate) async fn identify(
 enum Step {
     /// Wait; the text describes for what.
     Wait(String),
-    /// Wait, because the cluster has existed before; the text gives the evidence and the remedy.
+    /// Wait, because the cluster has existed before, or a voter's address leads to another node. The
+    /// text gives the evidence and the remedy.
     Refuse(String),
     /// Durably pin these initial voters.
     PinVoters(BTreeSet<VoterKey>),
@@ -242,9 +243,13 @@ fn next_step(
     responses: &BTreeMap<BrokerId, VoterIdentityResponse>,
     unreachable: BTreeSet<BrokerId>,
 ) -> Result<Step, Error> {
+    // The address may be stale, and the next round resolves it again.
     for (listed, response) in responses {
-        check_identity(cluster_id, own, *listed, response)?;
+        if let Err(wrong_peer) = check_identity(cluster_id, own, *listed, response) {
+            return Ok(Step::Refuse(wrong_peer.to_string()));
+        }
     }
+    responses.values().try_for_each(|response| check_voters(own, response))?;
     let others = || responses.iter().filter(|(id, _)| **id != own.node_id).map(|(_, other)| other);
     if others().any(|other| other.founded) {
         return Ok(Step::Wait("the leader of the existing quorum".to_owned()));
@@ -269,8 +274,7 @@ fn next_step(
     if !newcomers.is_empty() && (earlier.is_none() || 2 * newcomers.len() >= all.len()) {
         return Ok(Step::Refuse(format!(
             "controller {} has replaced a voter of an earlier quorum, and no majority of those \
-             voters is intact. Restore their disks, or empty the directories of all nodes to \
-             start a new cluster",
+             voters is intact. Restore their disks, or run `ottla recover` on one controller",
             join_ids(newcomers.iter().map(|key| key.node_id))
         )));
     }
@@ -292,7 +296,7 @@ fn next_step(
     Ok(Step::Wait(format!("controller {} to write the initial membership", first.node_id)))
 }
 
-/// Checks that a response is consistent with this node's configuration and voter key.
+/// Checks that a response comes from the listed voter.
 fn check_identity(
     cluster_id: &str,
     own: VoterKey,
@@ -313,6 +317,12 @@ fn check_identity(
     if other == own.node_id && response.key != own {
         return Err(Error::TakenNodeId { id: other });
     }
+    Ok(())
+}
+
+/// Checks that the voters that another one knows include this node.
+fn check_voters(own: VoterKey, response: &VoterIdentityResponse) -> Result<(), Error> {
+    let other = response.key.node_id;
     if response.voters.is_empty() || response.voters.contains(&own) {
         return Ok(());
     }

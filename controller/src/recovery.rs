@@ -107,8 +107,9 @@ async fn own_key_from_quorum(config: &ControllerConfig, env: &ControllerEnv) -> 
             }
             match response.map(|response| survey.count(&response)) {
                 Ok(SurveyResult::Recoverable(key)) => return Some(key),
-                Ok(SurveyResult::Unrecoverable) => return None,
-                Ok(SurveyResult::Undecided) | Err(_) => {}
+                // Among several controllers, the one that says so may be a stranger.
+                Ok(SurveyResult::Unrecoverable) if asked.len() == 1 => return None,
+                Ok(SurveyResult::Unrecoverable | SurveyResult::Undecided) | Err(_) => {}
             }
         }
         sleep(RETRY_PAUSE).await;

@@ -100,8 +100,11 @@ fn check(
     {
         return Err(ErrorCode::InvalidRequest);
     }
+    let gate = &broker.cluster.generation;
     let is_other = |cluster_id: &String| {
-        *cluster_id != broker.cluster.cluster_id || request.node_id != broker.id()
+        *cluster_id != broker.cluster.cluster_id
+            || request.node_id != broker.id()
+            || gate.check_quorum(gate.accepted(), &request.initial_voters).is_err()
     };
     if context.connection.kind == ListenerKind::Broker
         && request.cluster_id.as_ref().is_some_and(is_other)

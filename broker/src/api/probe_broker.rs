@@ -47,5 +47,7 @@ async fn probe(
     let target = image.brokers().get(request.target_id).ok_or(ErrorCode::BrokerIdNotRegistered)?;
     let endpoint = target.endpoint(&broker.config.inter_broker_listener_name);
     let endpoint = endpoint.ok_or(ErrorCode::BrokerNotAvailable)?;
-    responds_within(&*broker.peers.brokers, endpoint, limit).await.ok_or(ErrorCode::RequestTimedOut)
+    let first = broker.cluster.expecting(target.id);
+    let has_responded = responds_within(&*broker.peers.brokers, endpoint, &first, limit).await;
+    has_responded.ok_or(ErrorCode::RequestTimedOut)
 }

@@ -40,10 +40,17 @@ pub(super) async fn generation(
         }
         ListenerKind::Broker => Ok(broker.cluster.generation.accepted()),
     };
-    QuorumGenerationResponse {
+    let mut response = QuorumGenerationResponse {
         error_code: result.err().unwrap_or(ErrorCode::None),
         generation: result.unwrap_or_default(),
+        ..QuorumGenerationResponse::default()
+    };
+    if matches!(response.error_code, ErrorCode::None | ErrorCode::InconsistentClusterId) {
+        response.cluster_id.clone_from(&broker.cluster.cluster_id);
+        response.initial_voters =
+            broker.controller.iter().flat_map(|it| it.quorum_identity()).collect();
     }
+    response
 }
 
 /// A backup has every secret of the cluster, so it needs the permission of a broker.

@@ -80,7 +80,7 @@ impl BrokerChannel {
         let timeout = self.options.request_timeout;
         let result = tokio::select! {
             biased;
-            response = self.exchange(&pool, request) => response.map_err(Into::into),
+            response = self.exchange(broker, &pool, request) => response.map_err(Into::into),
             () = self.fenced(broker, pool.broker_epoch) => Err(BrokerChannelError::Unavailable(broker)),
             () = sleep(timeout) => Err(BrokerChannelError::Timeout(broker, timeout)),
         };
@@ -93,6 +93,7 @@ impl BrokerChannel {
 
     async fn exchange<R: Request>(
         &self,
+        broker: BrokerId,
         pool: &Pool,
         request: &R,
     ) -> Result<R::Response, client::Error> {
@@ -100,7 +101,10 @@ impl BrokerChannel {
         let idle = std::iter::from_fn(|| lock(&pool.idle).pop()).find(|it| it.ended().is_none());
         let connection = match idle {
             Some(connection) => connection,
-            None => Connection::open(&*self.net, &pool.host, pool.port, &self.options).await?,
+            None => {
+                let at = (pool.host.as_str(), pool.port);
+                self.cluster.connect_to_broker(&*self.net, broker, at, &self.options).await?
+            }
         };
         let response = connection.call(request).await?;
         lock(&pool.idle).push(connection);

@@ -13,13 +13,13 @@ use std::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
-use metadata::record::QuorumGeneration;
 use protocol::{ErrorCode, Request};
 use tokio::time::{sleep, timeout};
 
 use super::{
     GenerationGate,
     active_controller::{ActiveController, Address},
+    quorum_generation::Admission,
 };
 use crate::config::BrokerConfig;
 
@@ -118,8 +118,8 @@ struct ChannelState {
     /// not preferred again until the channel has tried another, or the generation changes.
     last_failure: Option<(Address, u64)>,
     connection: Option<(Address, Connection)>,
-    /// The quorum generation of `connection`.
-    quorum: QuorumGeneration,
+    /// The quorum of `connection`.
+    quorum: Admission,
 }
 
 /// A connection to a controller, which may or may not be active.
@@ -130,8 +130,7 @@ pub(crate) struct ControllerConnection {
     attempt: usize,
     /// The generation of [`ActiveController`] when this address was chosen.
     generation: u64,
-    /// The quorum generation of the controller.
-    quorum: QuorumGeneration,
+    quorum: Admission,
 }
 
 impl fmt::Debug for ChannelState {
@@ -206,7 +205,7 @@ impl ControllerChannel {
         timeout: Duration,
         error_of: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, ChannelError> {
-        self.check_quorum_generation(controller)?;
+        self.check_quorum(controller)?;
         let call = async {
             let version = controller.connection.version_of::<R>()?;
             controller.connection.send_at(request, version, timeout).await?.response().await
@@ -219,7 +218,7 @@ impl ControllerChannel {
                 return Err(ChannelError::Moved);
             }
         };
-        self.check_quorum_generation(controller)?;
+        self.check_quorum(controller)?;
         match &result {
             Ok(response) if error_of(response) != ErrorCode::NotController => {
                 let has_voters = !self.active.voters().is_empty();
@@ -230,21 +229,23 @@ impl ControllerChannel {
                     state.next = 0;
                 }
             }
-            _ => self.rotate(controller.attempt, &controller.address, controller.generation),
+            _ => self.give_up_on(controller),
         }
         Ok(result?)
     }
 
-    /// Gives up on a controller whose quorum a disaster recovery has replaced.
-    fn check_quorum_generation(
-        &self,
-        controller: &ControllerConnection,
-    ) -> Result<(), ChannelError> {
-        if controller.quorum == self.gate.accepted() {
+    /// Gives up on a controller whose quorum is no longer this broker's.
+    fn check_quorum(&self, controller: &ControllerConnection) -> Result<(), ChannelError> {
+        if self.gate.still_admits(&controller.quorum) {
             return Ok(());
         }
-        self.rotate(controller.attempt, &controller.address, controller.generation);
+        self.give_up_on(controller);
         Err(ChannelError::Moved)
+    }
+
+    /// Drops the connection, so that the next request goes to another controller.
+    pub(super) fn give_up_on(&self, controller: &ControllerConnection) {
+        self.rotate(controller.attempt, &controller.address, controller.generation);
     }
 
     /// Returns a connection to the preferred controller, and opens one if needed.
@@ -262,7 +263,7 @@ impl ControllerChannel {
                     address,
                     attempt: state.attempt,
                     generation,
-                    quorum: state.quorum,
+                    quorum: state.quorum.clone(),
                 });
             }
             (state.attempt, active.unwrap_or_else(|| self.candidate(&state)))
@@ -287,7 +288,7 @@ impl ControllerChannel {
                 let mut state = self.state();
                 if state.attempt == attempt {
                     state.connection = Some((address.clone(), connection.clone()));
-                    state.quorum = quorum;
+                    state.quorum = quorum.clone();
                 }
                 Ok(ControllerConnection { connection, address, attempt, generation, quorum })
             }
@@ -308,7 +309,7 @@ impl ControllerChannel {
         &self,
         host: &str,
         port: u16,
-    ) -> Result<(Connection, QuorumGeneration), client::Error> {
+    ) -> Result<(Connection, Admission), client::Error> {
         let next_timeout = || self.connect_timeout.lock().expect("no panic under this lock");
         let connect_timeout = self.options.connect_timeout.min(*next_timeout());
         let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
@@ -342,7 +343,7 @@ impl ControllerChannel {
                 next: state.next.wrapping_add(usize::from(was_candidate)),
                 last_failure: Some((from.clone(), generation)),
                 connection: None,
-                quorum: state.quorum,
+                quorum: Admission::default(),
             };
         }
     }

@@ -12,7 +12,7 @@ use controller::metadata_poll::MetadataPollRequest;
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::{ClusterView, active_controller::Address};
+use super::{ClusterView, active_controller::Address, own_quorum::directories};
 
 /// The age of the metadata at which a poll is overdue. It counts from the start of the last completed
 /// poll, and each of the two takes up to a second.
@@ -71,6 +71,10 @@ impl ControllerSearch {
         while !self.is_current()
             && let Ok(response) = connection.call(&request).await
         {
+            let voters = directories(&response.voters);
+            if self.cluster.generation.check_quorum(response.generation, &voters).is_err() {
+                return;
+            }
             if response.error_code.is_none() && response.is_active {
                 if active.leader() != Some(response.active_controller) {
                     active.confirm(address);

@@ -1,13 +1,9 @@
-//! The voters of the quorum whose metadata describes this broker's logs.
+//! Stores the initial voters of the quorum whose metadata describes this broker's logs.
 //!
-//! Controllers that have all lost their disks can bootstrap a second quorum under the same cluster
-//! id. Its metadata has none of the topics, so a broker that applied it would delete its logs or
-//! rename them as stray. The voters of that quorum have new directory ids, whereas the original
-//! quorum reports its initial voters, however its voters have changed since. A broker therefore
-//! remembers those keys, reports them in each poll, and stops if a controller shares none of them.
-//!
-//! A node that formats itself also stores the keys in each log directory, because in its cluster
-//! the controllers restart empty without any action of an operator.
+//! Controllers that have lost their disks can bootstrap a second quorum under the same cluster id. Its
+//! metadata has none of the topics, so a broker that applied it would delete its logs or rename them
+//! as stray. A broker therefore keeps its quorum's identity in each log directory, reports it in each
+//! poll, and refuses any other: see [`OwnQuorum`].
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +19,10 @@ use storage::{
 };
 use tracing::warn;
 
-use super::voter_addresses::VoterAddresses;
+use super::{
+    own_quorum::{OwnQuorum, directories},
+    voter_addresses::VoterAddresses,
+};
 use crate::{config::BrokerConfig, error::Error, runtime::blocking};
 
 const FILE_NAME: &str = "quorum.properties";
@@ -31,8 +30,7 @@ const FILE_NAME: &str = "quorum.properties";
 /// The voter keys that each log directory belongs to.
 #[derive(Debug)]
 pub(crate) struct KnownVoters {
-    /// `None` if the keys are kept in memory only.
-    disk: Option<Arc<dyn Disk>>,
+    disk: Arc<dyn Disk>,
     /// A directory's list is empty until the broker has reached a quorum with it.
     by_dir: BTreeMap<PathBuf, Vec<VoterKey>>,
     pub(super) addresses: VoterAddresses,
@@ -48,21 +46,29 @@ impl KnownVoters {
         let dirs: Vec<_> = dirs.map(Path::to_owned).collect();
         Self {
             addresses: VoterAddresses::new(config, disk, dirs.clone()),
-            disk: config.cluster_id.is_some().then(|| Arc::clone(disk)),
+            disk: Arc::clone(disk),
             by_dir: dirs.into_iter().map(|dir| (dir, Vec::new())).collect(),
         }
     }
 
-    /// Reads the stored keys.
+    /// Reads the stored keys, and makes them those of `quorum`.
     ///
     /// # Errors
-    /// A file is unreadable or malformed.
-    pub(super) async fn load(&mut self) -> Result<(), Error> {
-        let Some(disk) = &self.disk else { return Ok(()) };
+    /// A file is unreadable or malformed, or the directories belong to different quorums.
+    pub(crate) async fn load(&mut self, quorum: &OwnQuorum) -> Result<(), Error> {
         for (dir, known) in &mut self.by_dir {
-            let (disk, path) = (Arc::clone(disk), dir.join(FILE_NAME));
+            let (disk, path) = (Arc::clone(&self.disk), dir.join(FILE_NAME));
             let read = blocking::spawn(move || read(&*disk, path)).await;
             *known = read.expect("reading a file doesn't panic")?;
+            if quorum.is_other(&directories(known)) {
+                let reason = "belongs to another quorum of this cluster id than the other log \
+                              directories: remove it from log.dirs, or remove those";
+                return Err(Error::ForeignDirectory {
+                    path: dir.clone(),
+                    reason: reason.to_owned(),
+                });
+            }
+            quorum.adopt(known);
         }
         Ok(())
     }
@@ -72,47 +78,28 @@ impl KnownVoters {
         self.by_dir.values().find(|known| !known.is_empty()).cloned().unwrap_or_default()
     }
 
-    /// Checks a controller's voters before its metadata is applied, and remembers the first ones. An
-    /// older controller reports none.
-    ///
-    /// # Errors
-    /// [`Error::ForeignDirectory`] if a log directory belongs to another quorum.
-    pub(super) async fn check(&mut self, voters: &[VoterKey]) -> Result<(), Error> {
-        if voters.is_empty() {
-            return Ok(());
-        }
-        if let Some((dir, _)) = self.by_dir.iter().find(|(_, known)| is_other_quorum(known, voters))
-        {
-            let reason = "belongs to an earlier quorum of this cluster id: the controllers have \
-                          lost their disks and bootstrapped an empty cluster. The logs are \
-                          unchanged. Restore the controllers' disks, or empty this directory to \
-                          discard its records and join the new cluster";
-            return Err(Error::ForeignDirectory { path: dir.clone(), reason: reason.to_owned() });
-        }
-        for (dir, known) in self.by_dir.iter_mut().filter(|(_, known)| known.is_empty()) {
+    /// Stores the voters of the broker's quorum in the directories that lack them, before its metadata
+    /// is applied. An older controller reports none.
+    pub(super) async fn remember(&mut self, voters: &[VoterKey]) {
+        let lacks_them = |(_, known): &(_, &mut Vec<_>)| known.is_empty() && !voters.is_empty();
+        for (dir, known) in self.by_dir.iter_mut().filter(lacks_them) {
             *known = voters.to_vec();
-            let Some(disk) = &self.disk else { continue };
-            let (disk, path, text) = (Arc::clone(disk), dir.join(FILE_NAME), format(voters));
+            let (disk, path, text) = (Arc::clone(&self.disk), dir.join(FILE_NAME), format(voters));
             let written = blocking::spawn(move || replace_file(&*disk, &path, text.as_bytes()));
             // A full disk must not keep the broker from starting. The next start tries again.
             if let Err(error) = written.await.expect("writing a file doesn't panic") {
                 warn!(path = %dir.display(), %error, "failed to write {FILE_NAME}");
             }
         }
-        Ok(())
     }
-}
-
-fn is_other_quorum(known: &[VoterKey], voters: &[VoterKey]) -> bool {
-    !known.is_empty() && !known.iter().any(|key| voters.contains(key))
 }
 
 fn read(disk: &dyn Disk, path: PathBuf) -> Result<Vec<VoterKey>, storage::Error> {
     match read_file(disk, &path) {
         Ok(None) => Ok(Vec::new()),
         Ok(Some(bytes)) => parse(&properties::decode(&bytes)).ok_or_else(|| {
-            let reason = "expected version=1 and voters=ID:DIRECTORY-ID,..; delete the file to \
-                          accept the current controllers";
+            let reason = "expected version=1 and voters=ID:DIRECTORY-ID,..; copy the file from \
+                          another broker";
             storage::Error::Malformed { path, reason: reason.to_owned() }
         }),
         Err(source) => Err(storage::Error::Io { path, source }),
@@ -151,33 +138,24 @@ mod tests {
         (1..=3).map(key).collect()
     }
 
-    async fn start(dir: &Path, cluster_id: &str) -> KnownVoters {
-        let environment = vec![("CLUSTER_ID".to_owned(), cluster_id.to_owned())];
-        let config = BrokerConfig::load(&Sources { environment, ..Sources::default() });
-        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        let mut known = KnownVoters::new(&config.unwrap().config, &disk, [dir].into_iter());
-        known.load().await.unwrap();
-        known
+    async fn start(dirs: &[&Path]) -> Result<(KnownVoters, OwnQuorum), Error> {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let (disk, own): (Arc<dyn Disk>, _) = (Arc::new(OsDisk), OwnQuorum::default());
+        let mut known = KnownVoters::new(&config, &disk, dirs.iter().copied());
+        known.load(&own).await.map(|()| (known, own))
     }
 
     #[tokio::test]
     async fn second_quorum_is_refused_after_a_restart() {
-        let dir = tempfile::tempdir().unwrap();
-        start(dir.path(), "c").await.check(&quorum(1)).await.unwrap();
-        let mut known = start(dir.path(), "c").await;
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        start(&[first.path()]).await.unwrap().0.remember(&quorum(1)).await;
+        let (known, own) = start(&[first.path(), second.path()]).await.unwrap();
         assert_eq!(known.voters(), quorum(1));
-        assert!(matches!(known.check(&quorum(2)).await, Err(Error::ForeignDirectory { .. })));
-        known.check(&[]).await.unwrap();
-        known.check(&quorum(1)).await.unwrap();
-    }
+        assert!(own.is_other(&directories(&quorum(2))) && !own.is_other(&directories(&quorum(1))));
 
-    #[tokio::test]
-    async fn node_that_was_formatted_by_hand_remembers_the_voters_until_it_stops() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut known = start(dir.path(), "").await;
-        known.check(&quorum(1)).await.unwrap();
-        assert!(known.check(&quorum(2)).await.is_err());
-        assert!(start(dir.path(), "c").await.voters().is_empty());
+        start(&[second.path()]).await.unwrap().0.remember(&quorum(2)).await;
+        let mixed = start(&[first.path(), second.path()]).await;
+        assert!(matches!(mixed, Err(Error::ForeignDirectory { .. })));
     }
 
     #[test]

@@ -20,11 +20,13 @@ use controller::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
 };
 use metadata::{ClusterImage, MetadataRecord, RecordBatch};
-use protocol::{DecodeError, Stored, Uuid, bug, sometimes};
+use protocol::{DecodeError, ErrorCode, Stored, Uuid, bug, sometimes};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::{ChannelError, ClusterView, ControllerChannel, KnownVoters, clock_check::ClockCheck};
+use super::{
+    ClusterView, ControllerChannel, KnownVoters, clock_check::ClockCheck, own_quorum::directories,
+};
 use crate::{error::Error, runtime::Shutdown};
 
 /// How long the controller holds a poll without new records. The empty response shows that it is
@@ -91,14 +93,12 @@ impl MetadataFollower {
     ///
     /// # Errors
     /// [`Error::UnreadableMetadata`]. A broker that continued without metadata would look healthy,
-    /// but miss every leader change. [`Error::ForeignDirectory`] if the controllers are not the
-    /// quorum that this broker's logs belong to.
+    /// but miss every leader change.
     pub(crate) async fn run(
         mut self,
         publisher: &impl MetadataPublisher,
         shutdown: &Shutdown,
     ) -> Result<(), Error> {
-        self.known_voters.load().await?;
         self.known_voters.addresses.load(&self.cluster.active_controller).await;
         loop {
             let generation = self.cluster.generation.accepted();
@@ -137,9 +137,8 @@ impl MetadataFollower {
                     continue;
                 }
             }
-            // The id of a recovered generation identifies its quorum, whose voters are new.
             if !generation.is_recovered() {
-                self.known_voters.check(&response.voters).await?;
+                self.known_voters.remember(&response.voters).await;
             }
             self.known_voters.addresses.update(&response, &self.cluster.active_controller).await;
             self.cluster.active_controller.refused_voters().set_count(
@@ -191,14 +190,26 @@ impl MetadataFollower {
             position: self.cluster.position.get(generation),
             ..MetadataPollRequest::default()
         };
-        let result = async {
-            let controller = self.channel.connection().await?;
-            let error_of = |response: &MetadataPollResponse| response.error_code;
-            self.channel.call_any(&controller, &request, self.poll_timeout(), error_of).await
+        let controller = self.channel.connection().await.map_err(|error| error.to_string())?;
+        let error_of = |response: &MetadataPollResponse| response.error_code;
+        let polling = self.channel.call_any(&controller, &request, self.poll_timeout(), error_of);
+        let response = polling.await.map_err(|error| error.to_string())?;
+        // The controller may have had no log when the connection was opened, or be an older build.
+        let gate = &self.cluster.generation;
+        let checked = match response.error_code {
+            ErrorCode::None => {
+                gate.check_quorum(response.generation, &directories(&response.voters))
+            }
+            ErrorCode::InconsistentClusterId => Err("it belongs to another cluster".to_owned()),
+            error => return Err(error.to_string()),
         };
-        let response = result.await.map_err(|error: ChannelError| error.to_string())?;
-        if !response.error_code.is_none() {
-            return Err(response.error_code.to_string());
+        if let Err(reason) = checked {
+            gate.report_refusal(controller.connection.address(), &reason);
+            self.channel.give_up_on(&controller);
+            return Err(reason);
+        }
+        if !response.generation.is_recovered() {
+            gate.quorum.adopt(&response.voters);
         }
         self.cluster.metadata.set_controller_index(response.controller_index);
         if let Some(VoterEndpoint { host, port }) = &response.active_endpoint {

@@ -3,7 +3,8 @@
 //! Every connection to a controller starts with an exchange of generations. A newer one is stored in
 //! the log directories before anything else is sent, and from then on no request goes to, and no
 //! response is taken from, a controller of another one. Controllers from before a disaster recovery
-//! therefore have no effect on this broker, even if they form a majority.
+//! therefore have no effect on this broker, even if they form a majority. The same exchange refuses a
+//! controller of another cluster or quorum: see [`OwnQuorum`].
 
 use std::{
     io,
@@ -14,13 +15,14 @@ use std::{
 use client::{Connection, warnings::Warnings};
 use controller::generation::QuorumGenerationRequest;
 use metadata::record::QuorumGeneration;
-use protocol::{ErrorCode, bug};
+use protocol::{DirectoryId, ErrorCode, bug};
 use storage::{
     disk::{Disk, read_file, replace_file},
     properties,
 };
 use tracing::warn;
 
+use super::own_quorum::{OwnQuorum, directories};
 use crate::{error::Error, runtime::blocking};
 
 /// A file that holds one generation, in each log directory.
@@ -71,10 +73,18 @@ fn parse(text: &str) -> Option<QuorumGeneration> {
     })
 }
 
-/// Admits the controllers of one generation.
+/// The quorum that a controller belonged to when a connection to it was opened.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Admission {
+    generation: QuorumGeneration,
+    initial_voters: Arc<[DirectoryId]>,
+}
+
+/// Admits the controllers of one quorum and generation.
 #[derive(Debug, Default)]
 pub(crate) struct GenerationGate {
     cluster_id: String,
+    pub(crate) quorum: OwnQuorum,
     accepted: Mutex<QuorumGeneration>,
     /// Held while the files are written. `None` on a node without the broker role.
     dirs: Mutex<Option<Dirs>>,
@@ -122,38 +132,80 @@ impl GenerationGate {
         Ok(loaded.await.expect("reading a file doesn't panic")?)
     }
 
-    /// Exchanges generations on a new connection, and returns the one that it belongs to.
+    /// Exchanges generations on a new connection, and returns the quorum that it belongs to.
     ///
     /// # Errors
     /// The request failed, or the controller must not be used.
     pub(super) async fn exchange(
         self: &Arc<Self>,
         connection: &Connection,
-    ) -> Result<QuorumGeneration, client::Error> {
+    ) -> Result<Admission, client::Error> {
         let (cluster_id, own) = (self.cluster_id.clone(), self.accepted());
         let theirs = match connection.version_of::<QuorumGenerationRequest>() {
             // A build without this API cannot run a recovered quorum.
-            Err(_) => Ok(QuorumGeneration::default()),
-            Ok(_) if bug!(BrokerAcceptsOlderGeneration) => Ok(own),
+            Err(_) => Ok(Admission::default()),
+            Ok(_) if bug!(BrokerAcceptsOlderGeneration) => {
+                Ok(Admission { generation: own, ..Admission::default() })
+            }
             Ok(_) => {
                 let request = QuorumGenerationRequest { cluster_id, generation: own };
                 let response = connection.call(&request).await?;
+                let is_other_cluster = response.error_code == ErrorCode::InconsistentClusterId;
+                let refusal = is_other_cluster.then(|| self.other_cluster(&response.cluster_id));
+                self.quorum.record_cluster(connection.address(), refusal.as_deref());
                 match response.error_code {
-                    ErrorCode::None => Ok(response.generation),
-                    // The registration reports this, and ends the start.
-                    ErrorCode::InconsistentClusterId => Ok(own),
-                    error => Err(error.to_string()),
+                    ErrorCode::None => Ok(Admission {
+                        generation: response.generation,
+                        initial_voters: directories(&response.initial_voters).into(),
+                    }),
+                    error => Err(refusal.unwrap_or_else(|| error.to_string())),
                 }
             }
         };
-        let accepted = async { self.accept(theirs?).await };
-        accepted.await.map_err(|reason| {
-            if locked(&self.refusals).are_due() {
-                warn!(controller = connection.address(), reason, "controller refused");
-            }
+        let admitted = async {
+            let theirs = theirs?;
+            self.accept(theirs.generation).await?;
+            self.check_quorum(theirs.generation, &theirs.initial_voters).map(|()| theirs)
+        };
+        admitted.await.map_err(|reason| {
+            self.report_refusal(connection.address(), &reason);
             let source = Arc::new(io::Error::other(reason));
             client::Error::Connect { address: connection.address().into(), source }
         })
+    }
+
+    /// An older build does not send its cluster id.
+    fn other_cluster(&self, theirs: &str) -> String {
+        let theirs = match theirs {
+            "" => "another cluster".to_owned(),
+            id => format!("cluster {id}"),
+        };
+        format!("it belongs to {theirs}, but this node was formatted for {}", self.cluster_id)
+    }
+
+    pub(super) fn report_refusal(&self, controller: &str, reason: &str) {
+        if locked(&self.refusals).are_due() {
+            warn!(controller, reason, "controller refused");
+        }
+    }
+
+    /// The id of a recovered generation identifies its quorum, whose voters are new.
+    ///
+    /// # Errors
+    /// The reason why the controller must not be used.
+    pub(crate) fn check_quorum(
+        &self,
+        generation: QuorumGeneration,
+        initial_voters: &[DirectoryId],
+    ) -> Result<(), String> {
+        if generation.is_recovered() { Ok(()) } else { self.quorum.check(initial_voters) }
+    }
+
+    /// Whether a controller may still be used. The broker may have accepted a newer generation since,
+    /// or have reached its first quorum.
+    pub(super) fn still_admits(&self, admission: &Admission) -> bool {
+        admission.generation == self.accepted()
+            && self.check_quorum(admission.generation, &admission.initial_voters).is_ok()
     }
 
     /// Checks a controller's generation, and stores it if it is newer.

@@ -6,8 +6,9 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 
-use client::net::Net;
-use protocol::{BrokerEpoch, BrokerId};
+use client::{Connection, ConnectionOptions, net::Net};
+use controller::failover::probe_broker::expecting;
+use protocol::{BrokerEpoch, BrokerId, api::api_versions::ApiVersionsRequest};
 
 use super::{
     ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
@@ -48,6 +49,23 @@ impl ClusterView {
             channel: channels.open(config.request_timeout),
             channels,
         }
+    }
+
+    /// Connects to another broker. Any other node at its address refuses the connection, so that the
+    /// next attempt resolves the address again.
+    pub(crate) async fn connect_to_broker(
+        &self,
+        net: &dyn Net,
+        broker: BrokerId,
+        (host, port): (&str, u16),
+        options: &ConnectionOptions,
+    ) -> Result<Connection, client::Error> {
+        Connection::open_expecting(net, host, port, options, &self.expecting(broker)).await
+    }
+
+    /// The first request to a broker of this cluster.
+    pub(crate) fn expecting(&self, broker: BrokerId) -> ApiVersionsRequest {
+        expecting(&self.cluster_id, self.generation.quorum.initial_voters(), broker)
     }
 
     /// The epoch of the current registration; -1 before the first.

@@ -157,9 +157,7 @@ impl Lifecycle {
         tokio::select! {
             biased;
             () = controlled_shutdown.requested() => Ok(()),
-            registered = self.register_with_retries() => {
-                registered.map_err(|code| Error::Registration(self.describe_error(code)))
-            }
+            registered = self.register_with_retries() => registered.map_err(Error::Registration),
             () = sleep_excluding_pauses(time_max) => {
                 let reason = self.last_failure.take().unwrap_or_default();
                 Err(Error::NotRegistered { within: time_max, reason })
@@ -167,7 +165,8 @@ impl Lifecycle {
         }
     }
 
-    async fn register_with_retries(&mut self) -> Result<(), ErrorCode> {
+    /// The error is the reason why no retry can succeed.
+    async fn register_with_retries(&mut self) -> Result<(), String> {
         loop {
             let request = self.registration_request();
             let result = self.channel.call(&request, |response| response.error_code).await;
@@ -179,14 +178,20 @@ impl Lifecycle {
                     info!(broker_epoch = %response.broker_epoch, "registered with the controller");
                     return Ok(());
                 }
-                Ok(response) if is_fatal(response.error_code) => return Err(response.error_code),
+                Ok(response) if is_fatal(response.error_code) => {
+                    return Err(self.describe_error(response.error_code));
+                }
                 Ok(response) if self.is_replaced(response.error_code) => {
                     self.replaced.request();
-                    return Err(response.error_code);
+                    return Err(self.describe_error(response.error_code));
                 }
                 Ok(response) => self.describe_error(response.error_code),
                 Err(error) => error.to_string(),
             };
+            let controllers = self.config.controllers();
+            if let Some(reason) = self.cluster.generation.quorum.wrong_cluster_id(&controllers) {
+                return Err(format!("{reason}; {}", self.cluster_id_advice()));
+            }
             if self.registration_warnings.are_due() {
                 warn!("broker registration failed; retrying: {reason}");
             }
@@ -385,7 +390,8 @@ impl Lifecycle {
             ),
             ErrorCode::InconsistentClusterId => format!(
                 "the controllers belong to another cluster than this node, which was formatted \
-                 for {cluster_id}: check controller.quorum.bootstrap.servers and log.dirs"
+                 for {cluster_id}; {}",
+                self.cluster_id_advice()
             ),
             ErrorCode::UnsupportedVersion => format!(
                 "the cluster has finalized features that this version of ottla lacks: it \
@@ -399,6 +405,14 @@ impl Lifecycle {
             ErrorCode::NotController => "no controller is active yet".to_owned(),
             other => other.to_string(),
         }
+    }
+
+    fn cluster_id_advice(&self) -> String {
+        let key = match self.config.quorum.voters.is_empty() {
+            true => "controller.quorum.bootstrap.servers",
+            false => "controller.quorum.voters",
+        };
+        format!("correct {key} or log.dirs, or format a new directory with that cluster's id")
     }
 
     fn registration_request(&self) -> BrokerRegistrationRequest {

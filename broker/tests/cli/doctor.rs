@@ -117,5 +117,5 @@ fn new_broker_is_compared_with_its_controllers() {
     let report = Report::of(directory.path(), &settings);
     report.assert("format", "ok", "formatted for node 2");
     report.assert("controller", "failure", "but this node to 4L6g3nShT-eMCtK--X86sw");
-    report.assert("quorum", "failure", "no controller");
+    assert_eq!(report.json["failures"], 1, "{:#}", report.json);
 }

@@ -1,13 +1,11 @@
 //! A controller that formats itself loses its disk, or meets the configuration of another quorum.
 //! `cargo xtask test "wiped volumes"` has the cases with three controllers.
 
-use std::{fs, net::SocketAddr, path::Path, time::Duration};
+use std::{fs, net::SocketAddr, path::Path};
 
 use testkit::{Node, Port};
 
-use crate::node::binary;
-
-const WAIT_MAX: Duration = Duration::from_secs(60);
+use crate::{node::binary, session::Session};
 
 /// Starts a node in `root/name`, with an empty log file. Node 1 is the sole voter.
 fn start(root: &Path, name: &str, voter: SocketAddr, sets: &[&str]) -> Node {
@@ -17,6 +15,12 @@ fn start(root: &Path, name: &str, voter: SocketAddr, sets: &[&str]) -> Node {
     fs::write(node.log_file(), "").unwrap();
     node.spawn().unwrap();
     node
+}
+
+/// A client of a broker whose listener has port 0.
+fn client(broker: &Node) -> Session {
+    let line = broker.wait_for_log(&["accepting connections", "PLAINTEXT"]).unwrap();
+    Session::at(line.split_once("address=").unwrap().1)
 }
 
 #[test]
@@ -35,18 +39,22 @@ fn broker_keeps_its_logs_from_a_second_quorum_and_prevents_its_bootstrap() {
     };
     let (first, running) = (controller("first", "2"), broker());
     running.wait_for_log(&["broker is running"]).unwrap();
+    client(&running).run_with_input("produce orders", "kept\n");
     drop(first);
 
     let second = controller("second", "2");
     second.wait_for_log(&["refusing to bootstrap a new quorum: broker 2 has the data"]).unwrap();
     drop((second, running));
 
-    let log = root.path().join("broker/orders-0");
-    fs::create_dir(&log).unwrap();
-    let (_unaware, mut restarted) = (controller("third", ""), broker());
-    restarted.wait_for_log(&["belongs to an earlier quorum"]).unwrap();
-    assert_eq!(restarted.wait_for_exit(WAIT_MAX).unwrap().code(), Some(1));
-    assert!(log.exists(), "the log was renamed as stray");
+    let (unaware, restarted) = (controller("third", ""), broker());
+    restarted.wait_for_log(&["belongs to another quorum"]).unwrap();
+    drop(unaware);
+
+    let _returned = controller("first", "2");
+    restarted.wait_for_log(&["broker is running"]).unwrap();
+    let mut session = client(&restarted);
+    let read = session.run("consume orders --from-beginning -n 1").transcript();
+    assert!(read.contains("kept"), "{read}");
 }
 
 #[test]

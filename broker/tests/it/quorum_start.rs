@@ -38,6 +38,16 @@ async fn start_error(host: Host) -> String {
     line
 }
 
+/// Expects the start to wait, with a log line that has these words. The address may be stale.
+async fn start_waits(host: Host, words: &str) {
+    let (log, words) = (host.log().clone(), [words]);
+    tokio::select! {
+        biased;
+        _ = host.try_start() => panic!("the start has ended:\n{log}"),
+        _ = log.wait_for_line(&words) => {}
+    }
+}
+
 #[tokio::test]
 async fn static_voters_bootstrap_one_cluster() {
     let nodes = start_three(&[]).await;
@@ -282,58 +292,39 @@ async fn voter_unknown_to_the_quorum_is_rejected() {
 }
 
 #[tokio::test]
-async fn swapped_voter_addresses_fail_the_start_until_corrected() {
+async fn swapped_voter_addresses_are_reported() {
     let mut hosts = formatted_hosts(&[]);
-    let voters: Vec<_> = (1..).zip(&hosts).map(|(id, host)| voter(id, host)).collect();
     let swapped = [voter(1, &hosts[0]), voter(2, &hosts[2]), voter(3, &hosts[1])];
     hosts[0].set(&format!("controller.quorum.voters={}", swapped.join(",")));
-    let mut misconfigured = hosts.remove(0);
-    let others = tokio::spawn(start(hosts));
-    let error;
-    (misconfigured, error) =
-        misconfigured.try_start().await.err().expect("started with swapped voter addresses");
-    let line = error.to_string();
-    let expected = [
-        "found controller 3 at the address of controller 2",
-        "found controller 2 at the address of controller 3",
-    ];
-    assert!(expected.iter().any(|expected| line.starts_with(expected)), "{line}");
-
-    misconfigured.set(&format!("controller.quorum.voters={}", voters.join(",")));
-    let node = misconfigured.start().await;
-    let _others = others.await.unwrap();
-    wait_for_brokers(&node, &[1, 2, 3]).await;
+    let misconfigured = hosts.remove(0);
+    let mut others: tokio::task::JoinSet<_> = hosts.into_iter().map(Host::try_start).collect();
+    start_waits(misconfigured, "found controller 3 at the address of controller 2").await;
+    others.shutdown().await;
 }
 
 #[tokio::test]
 async fn controllers_of_different_clusters_form_no_quorum() {
-    let hosts = three_hosts(&[]);
+    let mut hosts = three_hosts(&[]);
     let other = "u_ucTMKWRwGUGuWNYVmUTA";
     for (host, cluster) in hosts.iter().zip([CLUSTER_ID, CLUSTER_ID, other]) {
         host.format(cluster, &InitialControllers::Configured).unwrap();
     }
-    let mut starting = tokio::task::JoinSet::new();
-    for host in hosts {
-        starting.spawn(host.try_start());
-    }
-    // The first node to see a different cluster id fails. The rest may keep waiting for it.
-    let Err((_, error)) = starting.join_next().await.unwrap().unwrap() else {
-        panic!("a quorum formed across two clusters")
-    };
-    assert!(error.to_string().contains("belongs to cluster"), "{error}");
-    starting.shutdown().await;
+    let first = hosts.remove(0);
+    let mut others: tokio::task::JoinSet<_> = hosts.into_iter().map(Host::try_start).collect();
+    start_waits(first, &format!("controller 3 belongs to cluster {other}")).await;
+    assert!(others.try_join_next().is_none());
+    others.shutdown().await;
 }
 
 #[tokio::test]
-async fn controller_of_another_cluster_fails_without_affecting_the_quorum() {
+async fn controller_of_another_cluster_waits_without_affecting_the_quorum() {
     let mut nodes = start_three(&[]).await;
     let host = nodes.pop().unwrap().kill().await;
     host.wipe();
     host.format("u_ucTMKWRwGUGuWNYVmUTA", &InitialControllers::Configured).unwrap();
-    let line = start_error(host).await;
     let expected =
         format!("belongs to cluster {CLUSTER_ID}, and this node to u_ucTMKWRwGUGuWNYVmUTA");
-    assert!(line.contains(&expected), "{line}");
+    start_waits(host, &expected).await;
     assert_eq!(create(&nodes[0], "orders").await, ErrorCode::None);
 }
 
@@ -341,19 +332,17 @@ async fn controller_of_another_cluster_fails_without_affecting_the_quorum() {
 async fn duplicate_controller_id_is_reported() {
     let mut hosts = formatted_hosts(&[]);
     let duplicate = Host::new(&["node.id=2"]);
-    let mut duplicate = {
+    let duplicate = {
         let voters: Vec<_> = (1..).zip(&hosts).map(|(id, host)| voter(id, host)).collect();
         let mut duplicate = duplicate;
         duplicate.set(&format!("controller.quorum.voters={}", voters.join(",")));
         duplicate
     };
-    duplicate.set("initial.broker.registration.timeout.ms=5000");
     duplicate.format(CLUSTER_ID, &InitialControllers::Configured).unwrap();
     // Node 3 never starts, so the quorum is not bootstrapped.
     let _third = hosts.pop().unwrap();
     let second = tokio::spawn(hosts.pop().unwrap().try_start());
-    let line = start_error(duplicate).await;
-    assert!(line.contains("two nodes have node.id=2"), "{line}");
+    start_waits(duplicate, "two nodes have node.id=2").await;
     assert!(!second.is_finished());
     second.abort();
 }
@@ -380,7 +369,7 @@ async fn duplicate_broker_id_and_wrong_cluster_id_are_reported() {
     assert_eq!(create(&first, "orders").await, ErrorCode::None);
 
     let line = start_error(broker_host(&nodes, 12, "u_ucTMKWRwGUGuWNYVmUTA")).await;
-    assert!(line.contains("the controllers belong to another cluster than this node"), "{line}");
+    assert!(line.contains("but this node was formatted for u_ucTMKWRwGUGuWNYVmUTA"), "{line}");
     assert_eq!(create(&first, "payments").await, ErrorCode::None);
 }
 

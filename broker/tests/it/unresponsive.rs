@@ -7,7 +7,7 @@ use protocol::{BrokerId, ErrorCode, api::metadata::MetadataRequest};
 use crate::{
     cluster::{self, active_controller, create_on, produce_until_acknowledged, wait_for},
     links::Links,
-    node::TestNode,
+    node::{Host, TestNode},
 };
 
 /// The session outlasts the test, so only the probes can fence a broker.
@@ -50,7 +50,7 @@ async fn black_holed_leader_is_replaced_before_its_session_expires() {
 
 #[tokio::test]
 async fn probe_reports_the_receivers_own_view_and_refuses_bad_requests() {
-    let (nodes, links) = start_with_links().await;
+    let (mut nodes, links) = start_with_links().await;
     let port = nodes[0].host().broker_port();
     let options = ConnectionOptions::default();
     let connection = Connection::open(&Tcp, "127.0.0.1", port, &options).await.unwrap();
@@ -88,11 +88,25 @@ async fn probe_reports_the_receivers_own_view_and_refuses_bad_requests() {
 
     links.block(1, nodes[1].host().broker_port());
     // A starved receiver makes no statement, so the probe may have to be repeated.
-    let has_responded = wait_for("the probe has a result", async || {
-        let (error, has_responded) =
-            probe(ProbeBrokerRequest { timeout_ms: 50, ..valid.clone() }).await;
-        error.is_none().then_some(has_responded)
-    });
-    assert!(!has_responded.await);
+    let has_responded = async |target, timeout_ms| {
+        let request =
+            ProbeBrokerRequest { target_id: BrokerId(target), timeout_ms, ..valid.clone() };
+        let attempt = async || {
+            let (error, has_responded) = probe(request.clone()).await;
+            error.is_none().then_some(has_responded)
+        };
+        wait_for("the probe has a result", attempt).await
+    };
+    assert!(!has_responded(2, 50).await);
     links.restore_all();
+
+    // A node that has taken over the address of a dead broker does not respond in its name.
+    let (dead, mut stranger) = (nodes.pop().unwrap().kill().await, Host::new(&[]));
+    stranger.set(&format!(
+        "listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}",
+        dead.broker_port(),
+        stranger.controller_port()
+    ));
+    let _stranger = stranger.start().await;
+    assert!(!has_responded(3, 1000).await);
 }

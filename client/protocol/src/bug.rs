@@ -222,6 +222,10 @@ bugs! {
     TransactionIndexNotVerified,
     /// A replica whose file system hangs keeps its place in the ISR.
     HungReplicaStaysInIsr,
+    /// A broker uses any controller that has its cluster id, even one of another quorum.
+    BrokerFollowsOtherQuorum,
+    /// A controller keeps its connection to an address that another node has taken.
+    RaftKeepsWrongPeer,
 }
 
 #[cfg(not(museum))]

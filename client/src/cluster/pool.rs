@@ -163,7 +163,7 @@ async fn open_broker(
         (first.cluster_id, first.node_id) = (Some(cluster_id), id);
     }
     let (net, options) = (&*cluster.shared.env.net, &cluster.options().connection);
-    Connection::open_with(net, host, *port, options, &first, true).await
+    Connection::open_expecting(net, host, *port, options, &first).await
 }
 
 impl fmt::Debug for Pool {

@@ -21,9 +21,10 @@ struct UsesTls;
 /// The reason to close after an unreadable frame, of whose size `size` has arrived. Kafka sends a
 /// plaintext client a whole alert, and Ottla only the start of one.
 pub(super) fn of_frame(error: FrameError, size: &[u8]) -> Disconnect {
-    match size.starts_with(&TLS_ALERT) {
-        true => io::Error::other(UsesTls).into(),
-        false => error.into(),
+    match size {
+        _ if size.starts_with(&TLS_ALERT) => io::Error::other(UsesTls).into(),
+        b"HTTP" => io::Error::new(io::ErrorKind::InvalidData, "the port serves HTTP").into(),
+        _ => error.into(),
     }
 }
 

@@ -373,8 +373,8 @@ async fn dropping_the_last_handle_flushes_and_closes() {
 #[tokio::test(start_paused = true)]
 async fn non_kafka_peer_fails_the_handshake() {
     let (stream, mut broker) = pair();
-    broker.stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
-    let error = Connection::handshake(stream, "fake:80", &options()).await.unwrap_err();
+    broker.stream.write_all(b"SSH-2.0-OpenSSH_9.2\r\n").await.unwrap();
+    let error = Connection::handshake(stream, "fake:22", &options()).await.unwrap_err();
     assert!(matches!(reason(error), Disconnect::Frame(_)));
 }
 

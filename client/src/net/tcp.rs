@@ -12,10 +12,11 @@ use system_tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::{Listener, Net, Stream};
+use crate::env::{Entropy as _, SystemEntropy};
 
 /// The production network.
 ///
-/// Both ends of every connection send without delay: Nagle's algorithm and delayed
+/// Both ends of every connection have TCP keepalive, and send without delay: Nagle's algorithm and delayed
 /// acknowledgements together cost 40 to 90 ms per small write. A listener binds with
 /// `SO_REUSEADDR`: a restarted node need not wait for old connections to time out. As in Kafka, a
 /// wildcard host (empty, `0.0.0.0` or `::`) accepts IPv4 and, where the system has it, IPv6.
@@ -39,17 +40,35 @@ impl Net for Tcp {
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
         let host = host.to_owned();
-        async move {
-            let stream = connect_to_any(lookup_host((host.as_str(), port)).await?).await?;
-            stream.set_nodelay(true)?;
-            Ok(Box::new(stream) as Stream)
-        }
-        .boxed()
+        async move { Ok(Box::new(connect(&host, port).await?) as Stream) }.boxed()
     }
+}
+
+async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let addresses = lookup_host((host, port)).await?.collect();
+    let stream = connect_to_any(rotated(addresses, SystemEntropy.number())).await?;
+    configure(&stream)?;
+    Ok(stream)
+}
+
+/// Keepalive has the system's intervals, which operators lower for a NAT or a load balancer.
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    SockRef::from(stream).set_keepalive(true)
 }
 
 /// How long a connection attempt runs before the next address is tried in parallel (RFC 8305).
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// Starts at a random address of the preferred family. A name may list several nodes, and the first to
+/// accept may be the wrong one, so that repeated connections must reach them all.
+fn rotated(mut addresses: Vec<SocketAddr>, random: u64) -> impl Iterator<Item = SocketAddr> {
+    let is_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
+    let preferred = addresses.iter().take_while(|address| address.is_ipv4() == is_ipv4).count();
+    let start = usize::try_from(random >> 32).unwrap_or_default().checked_rem(preferred);
+    addresses[..preferred].rotate_left(start.unwrap_or_default());
+    addresses.into_iter()
+}
 
 /// Connects to the first address that accepts. Attempts overlap, because an unresponsive address
 /// takes minutes to time out.
@@ -124,7 +143,7 @@ struct TcpAcceptor {
 impl TcpAcceptor {
     async fn accept_socket(&self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, from) = self.listener.accept().await?;
-        stream.set_nodelay(true)?;
+        configure(&stream)?;
         // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
         Ok((stream, SocketAddr::new(from.ip().to_canonical(), from.port())))
     }
@@ -172,6 +191,24 @@ mod tests {
                 assert_eq!(peer.ip().to_string(), host, "listening on {wildcard:?}");
             }
         }
+    }
+
+    #[test]
+    fn every_address_of_the_preferred_family_is_sometimes_the_first() {
+        let addresses = ["10.0.0.1:1", "10.0.0.2:1", "[::1]:1"].map(|it| it.parse().unwrap());
+        let order = |random: u64| Vec::from_iter(rotated(addresses.to_vec(), random << 32));
+        assert_eq!([order(0), order(2)], [addresses; 2]);
+        assert_eq!(order(1), [addresses[1], addresses[0], addresses[2]]);
+        assert_eq!(rotated(Vec::new(), 7).count(), 0);
+    }
+
+    #[tokio::test]
+    async fn both_ends_have_keepalive() {
+        let listener = listen_at("127.0.0.1:0".parse().unwrap()).unwrap();
+        let acceptor = TcpAcceptor { local_addr: listener.local_addr().unwrap(), listener };
+        let opened = connect("127.0.0.1", acceptor.local_addr.port()).await.unwrap();
+        let (accepted, _) = acceptor.accept_socket().await.unwrap();
+        assert!([opened, accepted].iter().all(|it| SockRef::from(it).keepalive().unwrap()));
     }
 
     #[tokio::test]

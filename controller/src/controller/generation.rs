@@ -5,6 +5,7 @@ use protocol::{ErrorCode, Timestamp};
 
 use super::{Controller, locked};
 use crate::{
+    VoterKey,
     backup::Backup,
     generation::{
         ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
@@ -26,6 +27,12 @@ impl Controller {
         }
         self.generation_guard.admits(request.generation);
         Ok(self.quorum.generation().unwrap_or_default())
+    }
+
+    /// The initial voters, which identify this controller's quorum. Empty while it has no log.
+    #[must_use]
+    pub fn quorum_identity(&self) -> Vec<VoterKey> {
+        self.quorum.initial_voters().to_vec()
     }
 
     /// Checks the generation of a Raft request. A request of another cluster is refused later, with

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use client::{Connection, ConnectionOptions, net::Net};
+use client::{Connection, ConnectionOptions, connection::api_versions_request, net::Net};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use metadata::record::BrokerEndpoint;
-use protocol::{BrokerId, ErrorCode};
+use protocol::{BrokerId, DirectoryId, ErrorCode, api::api_versions::ApiVersionsRequest};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::BrokerAccess;
@@ -48,16 +48,29 @@ protocol::api! {
     }
 }
 
-/// Whether the broker at `endpoint` answers an ApiVersions request within `limit`. `None` if it does
-/// not, but this process was paused or starved meanwhile.
+/// The first request of a connection, which only this broker of this cluster and quorum accepts.
+/// Another node that has taken over the address of a dead broker must not count as its response.
+#[must_use]
+pub fn expecting(
+    cluster_id: &str,
+    initial_voters: Vec<DirectoryId>,
+    node_id: BrokerId,
+) -> ApiVersionsRequest {
+    let cluster_id = Some(cluster_id.to_owned());
+    ApiVersionsRequest { cluster_id, node_id, initial_voters, ..api_versions_request() }
+}
+
+/// Whether the broker at `endpoint` accepts the request `first` within `limit`. `None` if it does not,
+/// but this process was paused or starved meanwhile.
 pub async fn responds_within(
     net: &dyn Net,
     endpoint: &BrokerEndpoint,
+    first: &ApiVersionsRequest,
     limit: Duration,
 ) -> Option<bool> {
     let options = options(limit);
     let responding = async {
-        while !responds(net, endpoint, &options).await {
+        while !responds(net, endpoint, first, &options).await {
             sleep(RETRY_BACKOFF).await;
         }
     };
@@ -70,8 +83,14 @@ pub async fn responds_within(
 
 /// Sends ApiVersions without a login, whose failure would say nothing about the broker. A broker that
 /// refuses this node's certificate, or whose own is refused, has responded too.
-async fn responds(net: &dyn Net, endpoint: &BrokerEndpoint, options: &ConnectionOptions) -> bool {
-    let connected = Connection::open_without_login(net, &endpoint.host, endpoint.port, options);
+async fn responds(
+    net: &dyn Net,
+    at: &BrokerEndpoint,
+    first: &ApiVersionsRequest,
+    options: &ConnectionOptions,
+) -> bool {
+    let connected =
+        Connection::open_expecting_without_login(net, &at.host, at.port, options, first);
     connected.await.err().is_none_or(|error| error.is_security_failure())
 }
 
@@ -88,19 +107,19 @@ pub(super) async fn sleep_and_check_running(time: Duration) -> bool {
     true
 }
 
-/// Sends the request to all of the receiver's usable endpoints.
+/// Sends the two requests to all of the receiver's usable endpoints.
 /// Returns the first `has_responded`, or `None` if there is none within `limit`.
 pub(super) async fn call(
     brokers: &BrokerAccess,
     endpoints: &[BrokerEndpoint],
-    request: &ProbeBrokerRequest,
+    requests: (&ApiVersionsRequest, &ProbeBrokerRequest),
     limit: Duration,
 ) -> Option<bool> {
     let options = options(limit);
     let mut calls = FuturesUnordered::new();
     for endpoint in endpoints {
         if let Some(net) = brokers.net_for(endpoint) {
-            calls.push(call_endpoint(net, endpoint, request, &options));
+            calls.push(call_endpoint(net, endpoint, requests, &options));
         }
     }
     let first = async {
@@ -116,11 +135,12 @@ pub(super) async fn call(
 
 async fn call_endpoint(
     net: &dyn Net,
-    endpoint: &BrokerEndpoint,
-    request: &ProbeBrokerRequest,
+    at: &BrokerEndpoint,
+    (first, request): (&ApiVersionsRequest, &ProbeBrokerRequest),
     options: &ConnectionOptions,
 ) -> Option<bool> {
-    let connection = Connection::open(net, &endpoint.host, endpoint.port, options).await.ok()?;
+    let connection =
+        Connection::open_expecting(net, &at.host, at.port, options, first).await.ok()?;
     let response = connection.call(request).await.ok()?;
     response.error_code.is_none().then_some(response.has_responded)
 }

@@ -148,7 +148,9 @@ impl UnresponsiveBrokerDetector {
             timeout_ms: i32::try_from(round.probe_timeout.as_millis()).unwrap_or(i32::MAX),
         };
         let endpoints = &image.brokers().get(receiver)?.endpoints;
-        probe_broker::call(&self.brokers, endpoints, &request, limit).await
+        let voters = self.quorum.initial_voters().iter().map(|it| it.directory_id).collect();
+        let first = probe_broker::expecting(&self.cluster_id, voters, receiver);
+        probe_broker::call(&self.brokers, endpoints, (&first, &request), limit).await
     }
 
     async fn fence(&self, round: Round, witnesses: &[BrokerId]) {

@@ -49,8 +49,8 @@ impl BrokerReports {
             Step::Wait(_) | Step::Refuse(_) => step,
             _ if !self.of_earlier_quorum.is_empty() => Step::Refuse(format!(
                 "broker {} has the data of an earlier quorum of this cluster id, whose \
-                 controllers have lost their disks. Restore those disks, or empty the directories \
-                 of all nodes to start a new cluster",
+                 controllers have lost their disks. Restore those disks, or run `ottla recover` on \
+                 one controller, which keeps the brokers' data",
                 join_ids(self.of_earlier_quorum.iter().copied())
             )),
             _ if !self.awaited.is_empty() => Step::Wait(format!(

@@ -133,24 +133,17 @@ fn unknown_voter_is_rejected() {
 }
 
 #[test]
-fn voter_of_another_cluster_is_rejected() {
-    let [one, two, _] = all();
-    let other = VoterIdentityResponse { cluster_id: "other".into(), ..identity(two, &[]) };
-    let error = step(one, None, &[other]).unwrap_err();
-    assert!(error.contains("controller 2 belongs to cluster other"), "{error}");
-}
-
-#[test]
-fn duplicate_node_id_is_rejected() {
-    let error = step(voter(1, 1), None, &[identity(voter(1, 7), &[])]).unwrap_err();
-    assert!(error.contains("two nodes have node.id=1"), "{error}");
-}
-
-#[test]
-fn voter_at_the_wrong_address_is_rejected() {
-    let responses = BTreeMap::from([(BrokerId(2), identity(voter(3, 3), &[]))]);
-    let refused = next_step(CLUSTER, voter(1, 1), None, &responses, BTreeSet::new()).unwrap_err();
-    assert!(refused.to_string().contains("found controller 3 at the address of controller 2"));
+fn wrong_peer_is_refused_without_ending_the_bootstrap() {
+    let other = VoterIdentityResponse { cluster_id: "other".into(), ..identity(voter(2, 2), &[]) };
+    for (listed, response, words) in [
+        (2, other, "controller 2 belongs to cluster other"),
+        (1, identity(voter(1, 7), &[]), "two nodes have node.id=1"),
+        (2, identity(voter(3, 3), &[]), "found controller 3 at the address of controller 2"),
+    ] {
+        let responses = BTreeMap::from([(BrokerId(listed), response)]);
+        let step = next_step(CLUSTER, voter(1, 1), None, &responses, BTreeSet::new()).unwrap();
+        assert!(matches!(&step, Step::Refuse(reason) if reason.contains(words)), "{step:?}");
+    }
 }
 
 #[test]

@@ -132,6 +132,7 @@ impl Peer {
         vote: &Vote,
         hedge_after: Duration,
         request: &(dyn Fn(&Link) -> R + Sync),
+        error_of: fn(&R::Response) -> ErrorCode,
     ) -> Result<(Arc<Link>, R::Response), CallError>
     where
         R: Request + Send + Sync,
@@ -147,7 +148,7 @@ impl Peer {
         let is_obsolete = &|| self.network.is_term_over(vote);
         self.network
             .links
-            .call(Call { target, endpoint, is_voter, request, hedge_after, is_obsolete })
+            .call(Call { target, endpoint, is_voter, request, error_of, hedge_after, is_obsolete })
             .await
     }
 
@@ -166,7 +167,8 @@ impl Peer {
             leadership_transfer: request.leadership_transfer,
         };
         let hedge_after = self.network.election_timeout;
-        let (_, response) = self.call(&request.vote, hedge_after, &message).await?;
+        let (_, response) =
+            self.call(&request.vote, hedge_after, &message, |it| it.error_code).await?;
         check(response.error_code)?;
         let last = response.last.map(LogId::from);
         Ok(VoteResponse::new(Vote::from(response.ballot), last, response.granted))
@@ -182,7 +184,8 @@ impl Peer {
             successor: Some(successor),
             ..RaftAppendRequest::default()
         };
-        let (_, response) = self.call(vote, self.network.election_timeout, &message).await?;
+        let (_, response) =
+            self.call(vote, self.network.election_timeout, &message, |it| it.error_code).await?;
         check(response.error_code)
     }
 
@@ -202,7 +205,8 @@ impl Peer {
                 bytes: Bytes::slice(bytes, position..end),
                 last: end == bytes.len(),
             };
-            let (_, response) = self.call(vote, SNAPSHOT_HEDGE_AFTER, &message).await?;
+            let (_, response) =
+                self.call(vote, SNAPSHOT_HEDGE_AFTER, &message, |it| it.error_code).await?;
             check(response.error_code)?;
             let theirs = Vote::from(response.ballot);
             // A higher vote means that this node is no longer the leader.
@@ -239,7 +243,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let intervals = u32::try_from(1 + bytes / BYTES_PER_HEDGE_INTERVAL).unwrap_or(u32::MAX);
         let hedge_after = self.network.election_timeout.saturating_mul(intervals);
         let hedge_after = hedge_after.min(SNAPSHOT_HEDGE_AFTER);
-        let (link, response) = self.call(&request.vote, hedge_after, &message).await?;
+        let (link, response) =
+            self.call(&request.vote, hedge_after, &message, |it| it.error_code).await?;
         let RaftAppendResponse { error_code, verdict, accepted, higher, .. } = response;
         if error_code == ErrorCode::BrokerNotAvailable {
             link.refused_at.get_or_init(RuntimeInstant::now);

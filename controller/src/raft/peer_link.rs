@@ -14,7 +14,7 @@ use std::{
 
 use client::{Connection, ConnectionOptions, net::Net};
 use futures_util::{FutureExt, future::BoxFuture};
-use protocol::{ErrorCode, Request};
+use protocol::{ErrorCode, Request, bug};
 use tokio::time::{Instant, sleep};
 
 use super::{RuntimeInstant, VoterEndpoint, VoterKey, latency::Latencies};
@@ -36,6 +36,8 @@ pub(super) enum CallError {
     TimedOut(Duration),
     #[error("the voter responded with {0}")]
     Refused(ErrorCode),
+    #[error("the node at its address is another voter, or of another cluster or quorum ({0})")]
+    WrongPeer(ErrorCode),
     #[error("the voter responded with an unknown RaftAppend result")]
     UnknownVerdict,
 }
@@ -58,13 +60,14 @@ pub(super) struct Links {
 }
 
 /// A request to one voter.
-pub(super) struct Call<'a, R> {
+pub(super) struct Call<'a, R: Request> {
     pub target: VoterKey,
     pub endpoint: &'a VoterEndpoint,
     /// Whether the target votes. An observer's latency says nothing about a quorum's.
     pub is_voter: bool,
     /// Builds the request for the link that carries it.
     pub request: &'a (dyn Fn(&Link) -> R + Sync),
+    pub error_of: fn(&R::Response) -> ErrorCode,
     pub hedge_after: Duration,
     /// Whether the response is no longer needed.
     pub is_obsolete: &'a (dyn Fn() -> bool + Sync),
@@ -138,6 +141,14 @@ impl Links {
             }
         };
         let response = link.connection.call(&(call.request)(&link)).await?;
+        // The failure drops the link, so that the next request resolves the address again.
+        if let error @ (ErrorCode::InconsistentClusterId
+        | ErrorCode::InvalidVoterKey
+        | ErrorCode::InconsistentVoterSet) = (call.error_of)(&response)
+            && !bug!(RaftKeepsWrongPeer)
+        {
+            return Err(CallError::WrongPeer(error));
+        }
         if call.is_voter {
             locked(&self.latencies).responded(call.target, started_at, Instant::now());
         }
@@ -145,7 +156,7 @@ impl Links {
     }
 
     /// Logs once when a voter becomes unreachable, and once when it is reachable again.
-    fn log_reachability<R>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
+    fn log_reachability<R: Request>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
         let (voter, endpoint) = (call.target.node_id, call.endpoint);
         let role = if call.is_voter { "voter" } else { "observer" };
         let mut unreachable = locked(&self.unreachable);

@@ -30,6 +30,8 @@ const JOIN_TIMEOUT_MS: u16 = 30_000;
 /// For how many election timeouts an observer must look superseded before it is dropped. A new one
 /// is silent at first, too.
 const SUPERSEDED_TIMEOUTS: u32 = 15;
+/// For how long a new controller looks for the leader in silence. The others may start later.
+const JOIN_WARNING_DELAY: Duration = Duration::from_secs(10);
 /// The most addresses that are remembered from the other controllers' responses.
 const HINTS_MAX: usize = 32;
 
@@ -97,7 +99,7 @@ impl Registration {
                 self.forget_superseded_observers(&mut superseded).await;
                 Ok(())
             } else if self.needs_registration(started_at) || self.changes_listener() {
-                self.register(&mut hints).await
+                self.register(&mut hints, started_at).await
             } else {
                 self.join().await
             };
@@ -148,7 +150,11 @@ impl Registration {
     }
 
     /// Sends RaftRegister to every known controller. The error is the leader's reason to refuse.
-    async fn register(&self, hints: &mut Vec<VoterEndpoint>) -> Result<(), String> {
+    async fn register(
+        &self,
+        hints: &mut Vec<VoterEndpoint>,
+        started_at: Instant,
+    ) -> Result<(), String> {
         let VoterChanges { quorum, cluster_id, key, .. } = &*self.changes;
         let in_log = quorum.voter_members().into_iter().map(|voter| voter.endpoint);
         let mut targets = Vec::new();
@@ -166,6 +172,14 @@ impl Registration {
         let mut responses: FuturesUnordered<_> =
             targets.iter().map(|at| self.call(at, &request, REQUEST_TIMEOUT)).collect();
         let mut result = Ok(());
+        if quorum.last_leader_contact().is_none()
+            && quorum.is_catching_up()
+            && started_at.elapsed() > JOIN_WARNING_DELAY
+        {
+            let configured: Vec<_> = self.configured.iter().map(ToString::to_string).collect();
+            result =
+                Err(format!("no active controller is found through {}", configured.join(", ")));
+        }
         while let Some(response) = responses.next().await {
             let Ok(response) = response else { continue };
             for Member { endpoint, .. } in response.voters {

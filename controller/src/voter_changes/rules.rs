@@ -116,8 +116,9 @@ pub(super) fn check_identity(
         (
             ErrorCode::InconsistentVoterSet,
             format!(
-                "Controller {id} at {at} belongs to another quorum with this cluster id. Empty its \
-                 directories, and format them with --no-initial-controllers."
+                "Controller {id} at {at} belongs to another quorum with this cluster id. Check the \
+                 address. If that quorum was started by mistake, move the node's directories away, and \
+                 format it with --no-initial-controllers."
             ),
         )
     } else {

@@ -226,11 +226,7 @@ impl WithoutControllers {
     }
 
     fn expect_brokers_to_refuse(self, site: &mut Site) -> Result<()> {
-        site.await_log(&self.brokers, "belongs to an earlier quorum")?;
-        for id in &self.brokers {
-            let status = site.node(*id).wait_for_exit(WAIT_MAX)?;
-            ensure!(status.code() == Some(1), "broker {id} has ended with {status}");
-        }
+        site.await_log(&self.brokers, "belongs to another quorum")?;
         self.restore(site)
     }
 }

@@ -79,7 +79,12 @@ pub(super) async fn check(
     let cluster_id = node.cluster_id.as_deref().or(given);
     let judged = addresses.iter().zip(&contacts);
     let mut findings: Vec<_> = judged.map(|(at, contact)| judge(at, contact, cluster_id)).collect();
-    if !contacts.is_empty() {
+    // The controllers of another cluster say nothing about this node's quorum.
+    let is_stranger = |contact: &Contact| {
+        matches!(contact, Contact::Controller { cluster_id: theirs, .. }
+            if cluster_id.is_some_and(|own| own != theirs))
+    };
+    if !contacts.iter().all(is_stranger) {
         let may_be_founder = config.roles.controller && !node.is_running;
         findings.push(judge_quorum(&contacts, cluster_id, may_be_founder));
     }
@@ -147,7 +152,8 @@ fn judge(address: &Address, contact: &Contact, own_cluster: Option<&str>) -> Fin
         Contact::Controller { cluster_id, .. } => match own_cluster {
             Some(own) if own != cluster_id => about.failure(
                 format_args!("belongs to cluster {cluster_id}, but this node to {own}"),
-                "correct the controllers' addresses, or format an empty directory for their cluster",
+                "correct the controllers' addresses or log.dirs, or format a new directory with \
+                 their cluster's id",
             ),
             _ => about.ok(format_args!("responds, for cluster {cluster_id}")),
         },

@@ -342,8 +342,8 @@ impl ReplicaFetcher {
             "the leader is not registered, or has no inter-broker listener, in this broker's \
              metadata",
         )?;
-        let net = &*self.context.net;
-        let opened = Connection::open(net, &endpoint.host, endpoint.port, &options).await;
+        let (net, at) = (&*self.context.net, (endpoint.host.as_str(), endpoint.port));
+        let opened = self.context.cluster.connect_to_broker(net, self.leader, at, &options).await;
         opened.map_err(|error| error.to_string())
     }
 

@@ -24,6 +24,9 @@ crate::api! {
         cluster_id: Option<String> { 5.. },
         /// The expected node, or -1. Any other responds with REBOOTSTRAP_REQUIRED.
         node_id: BrokerId { 5.. },
+        /// Ottla's extension, between brokers: the directory ids of the expected quorum's initial voters.
+        /// They tell two clusters with the same id apart.
+        initial_voters: Vec<crate::Uuid> { 5.., tag 10420 },
     }
 
     /// The supported APIs and features.

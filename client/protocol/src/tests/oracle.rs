@@ -145,6 +145,7 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "leader_epochs",
     "software_version",
     "software_commit",
+    "initial_voters",
 ];
 
 /// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),
