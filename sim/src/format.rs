@@ -2,8 +2,11 @@
 
 use broker::{Env, FormatMode, InitialControllers, config::BrokerConfig, format_node};
 
-/// The id of every simulated cluster.
+/// The id of the tested cluster.
 pub(crate) const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
+
+/// The id of a second cluster on the same network.
+pub(crate) const OTHER_CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAg";
 
 /// Formats the directories that are not formatted yet: on a new node, after an interrupted format,
 /// or on a replaced disk.

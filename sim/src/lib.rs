@@ -34,6 +34,7 @@ pub mod scenario;
 pub mod schedule;
 pub mod shrink;
 pub mod store;
+mod stranger;
 pub mod trace;
 pub mod workload;
 pub mod world;

@@ -41,7 +41,7 @@ use crate::{
     cluster_view::ClusterView,
     entity::{Rng, Stream},
     env::{SeededEntropy, SkewedClock},
-    format::format,
+    format::{OTHER_CLUSTER_ID, format},
     journal::{self, Change, ProcessState},
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
@@ -228,8 +228,12 @@ impl Machine {
             self.state().is_formatted = true;
         }
         let node = Node::start(config, env).await.map_err(|error| {
-            self.state().found_no_controller =
-                matches!(error, Error::NotRegistered { .. } | Error::NotInService(_));
+            self.state().found_no_controller = match &error {
+                Error::NotRegistered { .. } | Error::NotInService(_) => true,
+                // A broker with an empty disk, whose controllers' addresses all lead to a stranger.
+                Error::Registration(reason) => reason.contains(OTHER_CLUSTER_ID),
+                _ => false,
+            };
             error.to_string()
         })?;
         self.note("serving");

@@ -6,7 +6,8 @@
 //! resets its old connections when it returns.
 //!
 //! More faults model client retries: a request may be delivered again, much later and on another
-//! connection, and a connection may stall or break between a request and its response.
+//! connection, and a connection may stall or break between a request and its response. An address may
+//! lead to other machines for a while, like a stale DNS record.
 
 mod api_faults;
 mod connection;
@@ -33,7 +34,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::entity::{self, Rng};
+use crate::entity::{self, Rng, seq::SliceRandom};
 use api_faults::ApiFaults;
 use connection::Connection;
 pub(crate) use end_txn::EndTxnDelivery;
@@ -73,6 +74,8 @@ struct State {
     blocked_ports: BTreeMap<(IpAddr, u16), usize>,
     /// Machines that can open connections, but are unreachable on their own ports.
     unreachable: BTreeSet<IpAddr>,
+    /// The machines that new connections reach instead, by the source and the address that it asks for.
+    misdirected: BTreeMap<Link, Vec<IpAddr>>,
     /// The extra delay of each slow link.
     slowness: BTreeMap<Link, Duration>,
     without_power: BTreeSet<IpAddr>,
@@ -141,6 +144,19 @@ impl Network {
         self.state().unreachable.insert(address);
     }
 
+    /// Leads each new connection from `from` to `address` to one of the machines `to`, like a stale
+    /// DNS record or a reused address. Open connections stay. An empty list ends the fault.
+    pub(crate) fn misdirect(&self, from: IpAddr, address: IpAddr, to: &[IpAddr]) {
+        self.state().misdirected.insert((from, address), to.to_vec());
+    }
+
+    /// The machine that a new connection reaches.
+    fn route(&self, link @ (_, address): Link) -> IpAddr {
+        let mut state = self.state();
+        let Some(others) = state.misdirected.get(&link).cloned() else { return address };
+        others.choose(state.stream_of(link)).copied().unwrap_or(address)
+    }
+
     /// Adds a delay to each delivery in one direction. Later deliveries queue behind it.
     ///
     /// # Panics
@@ -161,6 +177,7 @@ impl Network {
         state.blocked_links.clear();
         state.blocked_ports.clear();
         state.unreachable.clear();
+        state.misdirected.clear();
         state.slowness.clear();
         state.api_faults = ApiFaults::default();
         state.heal_count += 1;
@@ -390,7 +407,7 @@ impl Net for MachineNet {
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
         let (network, from) = (self.network.clone(), self.address);
-        let to = resolve(host).map(|address| SocketAddr::new(address, port));
+        let to = resolve(host).map(|address| SocketAddr::new(network.route((from, address)), port));
         Box::pin(async move {
             let to = to?;
             sleep(network.delay((from, to.ip()))).await;

@@ -195,6 +195,8 @@ planted_bugs! {
     short_log_stays_eligible,
     transaction_index_not_verified,
     hung_replica_stays_in_isr,
+    broker_follows_other_quorum,
+    raft_keeps_wrong_peer,
 }
 
 /// The bug with this name or code, ignoring case.

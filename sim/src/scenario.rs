@@ -47,6 +47,7 @@ mod silence;
 mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
+mod strangers;
 mod swarm;
 mod throttles;
 mod transaction_failover;
@@ -130,6 +131,13 @@ scenarios! {
     }
     DAMAGE_SWARMS on (ClusterSpec::random) {
         damage::damage_swarm,
+    }
+    STRANGERS on (strangers::three_controllers) {
+        strangers::stranger_at_a_controllers_address_stops_no_node,
+        strangers::nodes_recover_from_swapped_addresses,
+    }
+    ADDRESS_SWARMS on (|| strangers::with_any_bootstrap(ClusterSpec::random())) {
+        strangers::address_swarm,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
@@ -419,6 +427,7 @@ const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
     TWO_SPARE_CONTROLLERS,
     RECOVERY,
     DAMAGE,
+    STRANGERS,
 ];
 
 /// Three combined nodes that shrink the ISR quickly.
@@ -475,7 +484,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
     RECOVERY_CONFORMANCE,
 ];
 
-/// Returns the named scenario. Without a name the seed picks one, and four in ten seeds pick
+/// Returns the named scenario. Without a name the seed picks one, and a third of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
 /// with `operations` a swarm with operations, with `security` one on a secured cluster, and with
 /// `conformance` a conformance scenario.
@@ -485,6 +494,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let (round, slot) = (seed / 10, seed % 10);
     let name = match (name, slot) {
+        (None, 3) if round % 2 == 1 => return Ok(&ADDRESS_SWARMS[0]),
         (None, 4) => return Ok(&DAMAGE_SWARMS[0]),
         (None, 5) => return in_rotation(OPERATION_SWARMS, round),
         (None, 6) => return Ok(&GROUP_SWARMS[0]),

@@ -54,6 +54,8 @@ pub struct World {
     /// Whether only the client history is checked, and the observer's violations are ignored.
     pub is_blind: bool,
     pub(crate) scheduler: Scheduler,
+    /// The real directory for RocksDB files.
+    pub(crate) directory: PathBuf,
     spec: Arc<ClusterSpec>,
     machines: Arc<[Machine]>,
     /// The broker that lost data and has not caught up yet. No other broker may lose data
@@ -86,6 +88,7 @@ impl World {
             history: History::default(),
             is_blind: false,
             scheduler: Scheduler::default(),
+            directory: directory.to_owned(),
             spec: Arc::new(spec),
             machines: machines.into(),
             pending_loss: Arc::default(),

@@ -1,9 +1,10 @@
 //! An operator who changes the cluster while faults are injected: reassignments, throttles, moves
-//! between log directories, decommissions and voter changes.
+//! between log directories, decommissions, voter changes, and changes of addresses.
 //!
 //! Any request may be refused or lost, so no check depends on its result. The observer and the
 //! convergence checks judge the state that the requests leave.
 
+mod addresses;
 mod decommission;
 mod replicas;
 mod voters;
@@ -49,11 +50,18 @@ enum Operation {
     Decommission,
     /// Adds or removes a voter.
     ChangeVoters,
+    /// Leads the addresses of some nodes to other machines for a while.
+    Misdirect,
 }
 
 impl Operation {
-    const ALL: [Self; 5] =
+    /// The changes that are made through the admin API.
+    const REQUESTS: [Self; 5] =
         [Self::Reassign, Self::Throttle, Self::MoveLogDir, Self::Decommission, Self::ChangeVoters];
+
+    fn all() -> impl Iterator<Item = Self> {
+        Self::REQUESTS.into_iter().chain([Self::Misdirect])
+    }
 
     fn name(self) -> String {
         format!("{self:?}")
@@ -63,7 +71,7 @@ impl Operation {
     fn draw(self, duration: Duration) -> impl Iterator<Item = Event> {
         let pause_max = match self {
             Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
-            Self::Throttle | Self::ChangeVoters => Duration::from_secs(15),
+            Self::Throttle | Self::ChangeVoters | Self::Misdirect => Duration::from_secs(15),
             Self::Decommission => Duration::from_secs(40),
         };
         let times = event_times(duration, || log_uniform(pause_max / 30, pause_max));
@@ -87,6 +95,7 @@ impl Operation {
             Self::MoveLogDir => replicas::move_log_dir(operator).await,
             Self::Decommission => decommission::run(operator).await?,
             Self::ChangeVoters => voters::change(operator.world).await?,
+            Self::Misdirect => addresses::misdirect(operator.world).await,
         }
         Ok(())
     }
@@ -94,7 +103,7 @@ impl Operation {
 
 /// Whether an operation has this name in a schedule.
 pub(crate) fn is_operation(name: &str) -> bool {
-    Operation::ALL.iter().any(|operation| operation.name() == name)
+    Operation::all().any(|operation| operation.name() == name)
 }
 
 /// The kinds of changes that a swarm makes.
@@ -105,9 +114,14 @@ impl Operations {
     /// No changes.
     pub(crate) const NONE: Self = Self(Vec::new());
 
-    /// A subset chosen by the seed.
+    /// Only changes of addresses.
+    pub(crate) fn addresses() -> Self {
+        Self(vec![Operation::Misdirect])
+    }
+
+    /// A subset of the admin requests, chosen by the seed.
     pub(crate) fn random() -> Self {
-        Self(Operation::ALL.into_iter().filter(|_| task_rng().gen_bool(0.7)).collect())
+        Self(Operation::REQUESTS.into_iter().filter(|_| task_rng().gen_bool(0.7)).collect())
     }
 
     /// Injects faults and makes changes for `duration`, and heals the faults. Then it removes the
@@ -129,7 +143,7 @@ impl Operations {
             let operations = self.0.iter().flat_map(|operation| operation.draw(duration));
             faults.draw(duration).into_iter().chain(operations).collect()
         });
-        let changes = try_join_all(Operation::ALL.map(|kind| kind.run_all(&operator, &period)));
+        let changes = try_join_all(Operation::all().map(|kind| kind.run_all(&operator, &period)));
         select! {
             biased;
             result = faults.inject(world, &period) => result?,

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 8] = [
+const TURNS: [Option<&str>; 9] = [
     None,
     Some(TRANSACTIONS),
     Some("conformance"),
@@ -17,6 +17,7 @@ const TURNS: [Option<&str>; 8] = [
     Some("security"),
     Some(CLIENT_LIBRARY),
     Some("divergence_swarm"),
+    Some("address_swarm"),
 ];
 
 /// The length of a turn. A multiple of ten, since a seed's last digit selects its scenario.
