@@ -69,6 +69,7 @@ mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
+mod listing;
 mod login;
 mod metadata;
 mod metadata_poll;

@@ -21,14 +21,14 @@ use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::{
-    Broker, RequestContext, api_versions, login::Login, request_context::ConnectionState,
+    Broker, RequestContext, api_versions, listing, login::Login, request_context::ConnectionState,
     sasl_authenticate, table::Api, throttling::Meter,
 };
 use crate::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
         Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling,
-        LoginLimits, Outcome,
+        LoginLimits, MemoryPermit, Outcome,
     },
 };
 
@@ -192,6 +192,13 @@ impl Call {
             client_id: self.header.client_id.take(),
             waiting: api.waiting,
         };
+        if is_supported && api.is_listing {
+            let serving = async move {
+                let memory = &self.broker.socket_server.response_memory;
+                listing::within_budget(memory, || (api.serve)(self.copy(), api)).await
+            };
+            return Ok((summary, Box::pin(serving)));
+        }
         if is_supported {
             return Ok((summary, (api.serve)(self, api)));
         }
@@ -199,6 +206,17 @@ impl Call {
         let response =
             EncodedResponse::new(correlation_id, 0, &api_versions::unsupported_version(api));
         Ok((summary, Box::pin(ready((Outcome::Response(response), Waits::default())))))
+    }
+
+    /// The same request. This one keeps the permit for their shared memory.
+    fn copy(&self) -> Self {
+        Self {
+            broker: Arc::clone(&self.broker),
+            context: self.context.clone(),
+            header: self.header.clone(),
+            frame: Frame { bytes: self.frame.bytes.clone(), permit: MemoryPermit::default() },
+            body: self.body.clone(),
+        }
     }
 
     /// The handler also receives the frame, so that Produce can reuse its memory.

@@ -14,6 +14,7 @@ pub(super) async fn handle(
     context: RequestContext,
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
+    let _turn = broker.socket_server.listing_turn().await;
     let mut response = broker.transactions.list(request).await;
     response.transaction_states.retain(|state| {
         let id = Resource::TransactionalId(state.transactional_id.as_str());

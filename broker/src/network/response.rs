@@ -93,6 +93,17 @@ impl EncodedResponse {
         Self { parts, permit: MemoryPermit::default(), errors: ErrorCounts::new() }
     }
 
+    /// The size in bytes.
+    pub(crate) fn len(&self) -> usize {
+        self.parts.iter().map(Part::len).sum()
+    }
+
+    /// Keeps a permit of the response budget until the response is sent.
+    pub(crate) fn holding(mut self, permit: MemoryPermit) -> Self {
+        self.permit.merge(permit);
+        self
+    }
+
     /// The response as one buffer, for embedding in an Envelope response.
     pub(crate) fn into_bytes(self) -> Bytes {
         let chunks = self.parts.into_iter().map(|part| match part {

@@ -5,6 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
+use tokio::sync::{Semaphore, SemaphorePermit};
+
 use super::{ListenerKind, MemoryBudget, address_rates::AddressRates, creation_rate::CreationRate};
 use crate::{
     config::{
@@ -21,6 +23,10 @@ const QUORUM_REQUEST_BYTES_MAX: usize = 100 << 20;
 
 /// The memory budget for the responses of all connections. Fetch responses shrink as it fills.
 const RESPONSE_MEMORY_BYTES: usize = 512 << 20;
+
+/// The most lists of all transactions that are built at once. They count towards the budget
+/// only once they are complete.
+const COORDINATOR_LISTINGS_MAX: usize = 2;
 
 /// The memory budget for the requests of connections that have yet to log in, for each kind of
 /// listener. It is separate, so that such connections cannot delay the requests of the others.
@@ -45,6 +51,7 @@ pub(crate) struct SocketServer {
     login_memory: MemoryBudget,
     controller_login_memory: MemoryBudget,
     pub(crate) response_memory: MemoryBudget,
+    coordinator_listings: Arc<Semaphore>,
 }
 
 impl SocketServer {
@@ -70,7 +77,13 @@ impl SocketServer {
             login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
             controller_login_memory: MemoryBudget::new(LOGIN_MEMORY_BYTES),
             response_memory: MemoryBudget::new(RESPONSE_MEMORY_BYTES),
+            coordinator_listings: Arc::new(Semaphore::new(COORDINATOR_LISTINGS_MAX)),
         }
+    }
+
+    /// Waits for the turn to list all transactions.
+    pub(crate) async fn listing_turn(&self) -> SemaphorePermit<'_> {
+        self.coordinator_listings.acquire().await.expect("never closed")
     }
 
     pub(super) fn next_connection_sequence(&self) -> u64 {
