@@ -21,7 +21,7 @@ use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{Signal, SignalKind, signal},
     sync::oneshot,
-    time::sleep,
+    time::{Instant, sleep},
 };
 use tracing::info;
 
@@ -34,6 +34,10 @@ const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The quorum and the broker heartbeats have their own runtime, so that request load cannot delay
 /// them. The quorum blocks on its disk, so the heartbeats need a second thread.
 const QUORUM_THREADS: usize = 2;
+
+/// A signal that follows the first within this time is the same request to stop: GNU `timeout` signals
+/// the command and then its process group, and `sudo` forwards a terminal's Ctrl-C.
+const REPEATED_SIGNAL_WINDOW: Duration = Duration::from_millis(200);
 
 /// How often `ottla dev` checks, after a SIGHUP, whether its terminal has closed.
 const TERMINAL_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -94,6 +98,7 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
         .thread_name("ottla-quorum")
         .build()
         .map_err(Error::Process)?;
+    let log = logging.clone();
     let process = Process {
         quorum_runtime: quorum.handle().clone(),
         environment: env::vars_os()
@@ -101,8 +106,9 @@ fn run(cli: Cli, logging: &Logging) -> Result<ExitCode, Error> {
             .collect(),
         hostname: rustix::system::uname().nodename().to_string_lossy().into_owned(),
         program: env::args().next().unwrap_or_else(|| "ottla".to_owned()),
-        stop: Box::pin(async {
+        stop: Box::pin(async move {
             select(pin!(stop), pin!(hangup)).await;
+            log.begin_stop();
         }),
         stop_at_once: Box::pin(stop_at_once),
         output: Box::new(io::stdout()),
@@ -130,7 +136,10 @@ fn stop_signals(
     runtime.spawn(async move {
         next_signal(&mut interrupt, &mut terminate).await;
         let _ = first.send(());
-        next_signal(&mut interrupt, &mut terminate).await;
+        let counts_from = Instant::now() + REPEATED_SIGNAL_WINDOW;
+        while Instant::now() < counts_from {
+            next_signal(&mut interrupt, &mut terminate).await;
+        }
         if second.send(()).is_err() {
             std::process::exit(Exit::Interrupted.code().into());
         }

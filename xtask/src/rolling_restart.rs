@@ -2,7 +2,7 @@
 //! console and by a real Prometheus with the shipped rules.
 //!
 //! Under `ottla verify`, each node is restarted with no other guidance than `ottla probe`. No write
-//! may fail or be lost, and no critical alert may fire. Then a node is killed, and one must fire.
+//! may fail or be lost, no warning may be logged, and no critical alert may fire. Then a node is killed, and one must fire.
 
 mod prometheus;
 
@@ -92,6 +92,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     wait::retry("Prometheus scrapes every node again", WAIT_MAX, all_are_up)?;
     let fired = prometheus.query(&format!("max_over_time({CRITICAL_ALERTS}[1h])"))?;
     ensure!(fired.is_empty(), "critical alerts fired during the rolling restart: {fired:?}");
+    nodes.ensure_quiet_logs(&[])?;
 
     nodes.kill(&[NODES])?;
     ensure!(probe(1, "can-stop").is_err(), "node 1 may stop while another is dead");
@@ -103,6 +104,13 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     for id in 1..NODES {
         probe(id, "ready")?;
     }
+    nodes.kill(&[2])?;
+    wait::retry("the console counts the dead brokers without a controller", WAIT_MAX, || {
+        let cluster: Value = http_get(targets[0], "/api/cluster")?.parse()?;
+        let counts = &cluster["partitions"];
+        ensure!(counts["under_min_isr"].as_u64() > Some(0), "{counts}");
+        Ok(())
+    })?;
     Ok(Outcome::Passed(format!("{records} records; the kill fired {}", alert["alertname"])))
 }
 

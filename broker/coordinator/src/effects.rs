@@ -12,7 +12,7 @@ use protocol::{
     group_record::GroupRecord,
 };
 
-use crate::{GroupConfig, Now, classic_group::PendingChange};
+use crate::{GroupConfig, GroupEvent, Now, classic_group::PendingChange};
 
 /// Identifies a request. The caller allocates one per request and uses it to route the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -85,6 +85,8 @@ pub struct Effects {
     pub responses: Vec<AddressedResponse>,
     /// Records to append before the next call to the state machine.
     pub write: Option<Write>,
+    /// Events to log.
+    pub events: Vec<GroupEvent>,
 }
 
 /// Records to append, and the responses and state changes that wait for them.
@@ -114,6 +116,7 @@ pub struct Write {
 pub(crate) struct EffectsBuilder {
     pub(crate) now: Now,
     pub(crate) config: GroupConfig,
+    pub(crate) events: Vec<GroupEvent>,
     responses: Vec<AddressedResponse>,
     write: Write,
 }
@@ -132,7 +135,7 @@ impl EffectsBuilder {
 
     pub(crate) fn new(now: Now, config: GroupConfig) -> Self {
         let write = Write { created_at: now, ..Write::default() };
-        Self { now, config, responses: Vec::new(), write }
+        Self { now, config, events: Vec::new(), responses: Vec::new(), write }
     }
 
     /// Responds immediately.
@@ -171,6 +174,10 @@ impl EffectsBuilder {
 
     pub(crate) fn build(self) -> Effects {
         let has_write = !self.write.records.is_empty() || !self.write.responses.is_empty();
-        Effects { responses: self.responses, write: has_write.then_some(self.write) }
+        Effects {
+            responses: self.responses,
+            write: has_write.then_some(self.write),
+            events: self.events,
+        }
     }
 }

@@ -251,7 +251,7 @@ impl Scenario {
         let responses = resigned.resign(self.uncommitted.drain(..));
         self.high_watermark = self.log.len();
         let failed = responses.len();
-        self.apply(Effects { responses, write: None });
+        self.apply(Effects { responses, ..Effects::default() });
         failed
     }
 

@@ -2,6 +2,7 @@
 
 mod bursts;
 mod line;
+mod repeats;
 mod stderr;
 
 use std::{
@@ -14,7 +15,7 @@ use std::{
 use clap::{CommandFactory as _, ValueEnum};
 use tracing::Level;
 
-use self::{bursts::Bursts, line::LogLine, stderr::Stderr};
+use self::{bursts::Bursts, line::LogLine, repeats::Repeats, stderr::Stderr};
 use super::{Cli, Command, Error};
 
 pub(super) use line::escape;
@@ -87,13 +88,18 @@ impl Logging {
     pub async fn run(self) {
         loop {
             tokio::time::sleep(bursts::TICK).await;
-            self.stderr.summarise(Bursts::tick);
+            self.stderr.summarise(Bursts::tick, Repeats::tick);
         }
+    }
+
+    /// Records that the process was asked to stop. The errors that a clean stop causes are then omitted.
+    pub fn begin_stop(&self) {
+        self.stderr.is_stopping.store(true, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Writes the summaries of all bursts, before the process exits.
     pub fn flush(&self) {
-        self.stderr.summarise(Bursts::flush);
+        self.stderr.summarise(Bursts::flush, Repeats::flush);
     }
 
     /// Reports the error with which the process exits.

@@ -2,6 +2,7 @@
 //! `__consumer_offsets` as their log.
 
 mod committed_offsets;
+mod event_log;
 mod group_configs;
 mod known_topics;
 mod offsets_view;

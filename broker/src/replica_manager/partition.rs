@@ -215,6 +215,11 @@ impl Partition {
         self.state().is_offline() && !self.log_dir.is_offline()
     }
 
+    /// Whether the log is neither closed nor deleted.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.state().is_in_use()
+    }
+
     /// Appends a producer's batch. If the log has to roll first, it waits without holding the lock.
     pub(crate) async fn append(
         self: &Arc<Self>,

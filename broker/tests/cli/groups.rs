@@ -52,6 +52,8 @@ fn group_resumes_from_committed_offsets() {
         .run("group delete billing")
         .run("group list");
     assert_golden!(session, "group_resumes_from_committed_offsets");
+    node.wait_for_log(&["INFO", "group rebalance started", "billing", "a member joined"]);
+    node.wait_for_log(&["INFO", "group member removed", "billing", "a member left"]);
 }
 
 #[test]

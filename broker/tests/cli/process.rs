@@ -80,6 +80,16 @@ fn node_survives_sighup_and_a_closed_output() {
     service.stop();
 }
 
+/// GNU `timeout` signals the command, and then its process group.
+#[test]
+fn signal_that_arrives_twice_stops_the_node_cleanly() {
+    let mut service = Service::serving(|address| {
+        format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://{address}")
+    });
+    service.process.signal(Signal::INT).unwrap();
+    service.stop();
+}
+
 #[test]
 fn node_without_a_quorum_is_not_ready_and_stops_cleanly() {
     let silent_controller = TcpListener::bind("127.0.0.1:0").unwrap();

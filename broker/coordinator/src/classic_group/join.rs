@@ -13,7 +13,7 @@ use super::{
     member::{PendingRequest, join_error, timeout},
     rebalance::State,
 };
-use crate::{RequestId, Response, TopicAccess, effects::EffectsBuilder};
+use crate::{Cause, RequestId, Response, TopicAccess, effects::EffectsBuilder};
 
 /// How long a new member may wait for its first generation. It can't heartbeat until then, so
 /// without this limit a dead client would hold up one rebalance after another.
@@ -63,7 +63,11 @@ impl ClassicGroup {
         if bytes > METADATA_BYTES_MAX {
             effects.respond(request_id, join_error(member_id, ErrorCode::UnknownServerError));
         } else if !self.accepts_joining_member(&member_id, effects.config.max_size) {
-            self.remove(&member_id, effects);
+            self.remove(
+                &member_id,
+                &Cause::of(&member_id, "the group has group.max.size members"),
+                effects,
+            );
             let error = join_error(MemberId::default(), ErrorCode::GroupMaxSizeReached);
             effects.respond(request_id, error);
             self.maybe_complete_join(effects);
@@ -146,6 +150,8 @@ impl ClassicGroup {
         request: JoinGroupRequest,
         effects: &mut EffectsBuilder,
     ) {
+        let cause =
+            Cause::of(&member_id, Cause::JOINED).with_client_reason(request.reason.as_deref());
         self.extend_initial_delay(effects);
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type);
@@ -166,7 +172,7 @@ impl ClassicGroup {
         };
         self.pending_members.remove(&member_id);
         self.members.insert(member_id, member);
-        self.rebalance(effects);
+        self.rebalance(cause, effects);
     }
 
     /// Handles a JoinGroup from an existing member.
@@ -190,9 +196,14 @@ impl ClassicGroup {
         if changes_nothing {
             effects.respond(request_id, self.join_response(&member_id));
         } else {
+            let reason = match member.protocols == request.protocols {
+                true => "the leader rejoined",
+                false => "a member rejoined with a new subscription, or without revoked partitions",
+            };
+            let cause = Cause::of(&member_id, reason).with_client_reason(request.reason.as_deref());
             member.update(request);
             member.park_request(PendingRequest::Join(request_id), effects);
-            self.rebalance(effects);
+            self.rebalance(cause, effects);
         }
     }
 

@@ -6,7 +6,7 @@ use protocol::{
 };
 
 use super::{ClassicGroup, Member};
-use crate::effects::EffectsBuilder;
+use crate::{Cause, GroupEvent, effects::EffectsBuilder};
 
 impl ClassicGroup {
     /// Removes members, and starts a rebalance if any was in the group.
@@ -15,20 +15,23 @@ impl ClassicGroup {
         members: Vec<MemberIdentity>,
         effects: &mut EffectsBuilder,
     ) -> Vec<MemberResponse> {
-        let mut has_left = false;
+        let mut first_cause = None;
         let mut responses = Vec::with_capacity(members.len());
         for member in members {
-            let result =
-                self.check_leave(&member).map(|member_id| self.remove(&member_id, effects));
-            has_left |= result.is_ok();
+            let result = self.check_leave(&member).map(|member_id| {
+                let cause =
+                    Cause::of(&member_id, Cause::LEFT).with_client_reason(member.reason.as_deref());
+                self.remove(&member_id, &cause, effects);
+                first_cause.get_or_insert(cause);
+            });
             responses.push(MemberResponse {
                 member_id: member.member_id,
                 group_instance_id: member.group_instance_id,
                 error_code: result.err().unwrap_or_default(),
             });
         }
-        if has_left && !self.is_empty() {
-            self.rebalance(effects);
+        if let Some(cause) = first_cause.filter(|_| !self.is_empty()) {
+            self.rebalance(cause, effects);
         }
         responses
     }
@@ -48,27 +51,36 @@ impl ClassicGroup {
     }
 
     /// Removes a member or a pending member. Its pending request, if any, gets UNKNOWN_MEMBER_ID.
-    pub(super) fn remove(&mut self, member_id: &MemberId, effects: &mut EffectsBuilder) {
+    pub(super) fn remove(
+        &mut self,
+        member_id: &MemberId,
+        cause: &Cause,
+        effects: &mut EffectsBuilder,
+    ) {
         self.pending_members.remove(member_id);
         if let Some(mut member) = self.members.remove(member_id) {
             member.fail_pending_request(MemberId::default(), ErrorCode::UnknownMemberId, effects);
+            effects
+                .events
+                .push(GroupEvent::MemberRemoved { group: self.id.clone(), cause: cause.clone() });
         }
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }
     }
 
-    /// Removes the members that match `predicate`, and returns whether there were any.
+    /// Removes the members that match `predicate`, and returns the cause for the first.
     pub(super) fn remove_members_if(
         &mut self,
         predicate: impl Fn(&Member) -> bool,
+        reason: &'static str,
         effects: &mut EffectsBuilder,
-    ) -> bool {
+    ) -> Option<Cause> {
         let members = self.members.iter().filter(|(_, member)| predicate(member));
         let member_ids: Vec<MemberId> = members.map(|(member_id, _)| member_id.clone()).collect();
         for member_id in &member_ids {
-            self.remove(member_id, effects);
+            self.remove(member_id, &Cause::of(member_id, reason), effects);
         }
-        !member_ids.is_empty()
+        member_ids.first().map(|member_id| Cause::of(member_id, reason))
     }
 }

@@ -18,7 +18,7 @@ use super::{
     member::{PendingRequest, timeout},
     static_member::StaticMemberReplacement,
 };
-use crate::{RequestId, effects::EffectsBuilder, group::Group};
+use crate::{Cause, GroupEvent, RequestId, effects::EffectsBuilder, group::Group};
 
 /// The group's state, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,15 +60,17 @@ const LEADER_WAIT_MIN: Duration = Duration::from_millis(500);
 
 impl ClassicGroup {
     /// Starts or continues a rebalance after a membership change.
-    pub(super) fn rebalance(&mut self, effects: &mut EffectsBuilder) {
+    pub(super) fn rebalance(&mut self, cause: Cause, effects: &mut EffectsBuilder) {
         match self.state {
             State::PreparingRebalance { .. } => self.maybe_complete_join(effects),
-            _ => self.prepare_rebalance(effects),
+            _ => self.prepare_rebalance(cause, effects),
         }
     }
 
     /// Enters PreparingRebalance, in which all members must rejoin.
-    pub(super) fn prepare_rebalance(&mut self, effects: &mut EffectsBuilder) {
+    pub(super) fn prepare_rebalance(&mut self, cause: Cause, effects: &mut EffectsBuilder) {
+        let (group, generation) = (self.id.clone(), self.generation_id.0);
+        effects.events.push(GroupEvent::RebalanceStarted { group, generation, cause });
         if let State::CompletingRebalance { .. } = self.state {
             self.reset_assignment(ErrorCode::RebalanceInProgress, effects);
         }
@@ -119,7 +121,8 @@ impl ClassicGroup {
     pub(super) fn complete_join(&mut self, effects: &mut EffectsBuilder) {
         // KIP-345: a static member stays in the group until its session expires.
         let is_absent = |member: &Member| !member.is_joining() && !member.is_static();
-        self.remove_members_if(is_absent, effects);
+        let reason = "a member did not rejoin within the rebalance timeout";
+        self.remove_members_if(is_absent, reason, effects);
         if !self.members.is_empty() && !self.elect_leader() {
             let deadline = effects.now.elapsed + self.rebalance_timeout().max(LEADER_WAIT_MIN);
             self.state = State::PreparingRebalance { deadline, initial_deadline_max: None };
@@ -127,6 +130,11 @@ impl ClassicGroup {
         }
         self.generation_id = GenerationId(self.generation_id.0 + 1);
         self.protocol_name = self.select_protocol();
+        effects.events.push(GroupEvent::GenerationStarted {
+            group: self.id.clone(),
+            generation: self.generation_id.0,
+            members: self.members.len(),
+        });
         if self.members.is_empty() {
             self.transition_to(State::Empty, effects);
             effects.append(self.to_record());
@@ -220,7 +228,7 @@ impl ClassicGroup {
         match change {
             PendingChange::Assignment { request_id } if self.is_assigned_by(request_id) => {
                 self.reset_assignment(error, effects);
-                self.prepare_rebalance(effects);
+                self.prepare_rebalance(Cause::new("the assignment could not be stored"), effects);
             }
             PendingChange::StaticRejoin(replacement) => {
                 self.static_rejoin_timed_out(&replacement, error, effects)

@@ -2,8 +2,8 @@
 
 use protocol::{ErrorCode, MemberId, api::heartbeat::HeartbeatRequest};
 
-use super::{ClassicGroup, rebalance::State};
-use crate::effects::EffectsBuilder;
+use super::{ClassicGroup, Member, rebalance::State};
+use crate::{Cause, effects::EffectsBuilder};
 
 impl ClassicGroup {
     /// Renews a member's session. Returns REBALANCE_IN_PROGRESS if the member must rejoin.
@@ -35,7 +35,10 @@ impl ClassicGroup {
         let had_no_leader = !self.members.is_empty() && self.leader.is_none();
         // `group.max.size` may have been lowered; the rebalance rejects the last members to rejoin.
         if had_no_leader || self.members.len() > effects.config.max_size {
-            self.prepare_rebalance(effects);
+            self.prepare_rebalance(
+                Cause::new("the loaded group has no leader, or is too large"),
+                effects,
+            );
         }
     }
 
@@ -58,8 +61,9 @@ impl ClassicGroup {
                 member.renew_session(now);
             }
         }
-        if self.remove_members_if(|member| member.session_deadline <= now, effects) {
-            self.rebalance(effects);
+        let has_expired = |member: &Member| member.session_deadline <= now;
+        if let Some(cause) = self.remove_members_if(has_expired, Cause::SESSION_EXPIRED, effects) {
+            self.rebalance(cause, effects);
         }
         self.pending_members.retain(|_, pending| pending.expires_at > now);
         for pending in self.pending_members.values_mut() {
@@ -76,8 +80,11 @@ impl ClassicGroup {
             _ if self.sync_deadline.is_some_and(|deadline| deadline <= now) => {
                 self.sync_deadline = None;
                 // Remove the members that joined this generation but never sent SyncGroup.
-                if self.remove_members_if(|member| !member.has_synced, effects) {
-                    self.prepare_rebalance(effects);
+                let reason = "a member sent no SyncGroup within the rebalance timeout";
+                if let Some(cause) =
+                    self.remove_members_if(|member| !member.has_synced, reason, effects)
+                {
+                    self.prepare_rebalance(cause, effects);
                 }
             }
             _ => {}

@@ -13,7 +13,7 @@ use protocol::{
 };
 
 use super::{ClassicGroup, Member, PendingChange, member::PendingRequest, rebalance::State};
-use crate::{ClientContext, RequestId, Response, effects::EffectsBuilder};
+use crate::{Cause, ClientContext, RequestId, Response, effects::EffectsBuilder};
 
 /// The replacement of a static member without a rebalance, pending the commit of its record.
 #[derive(Clone, Debug)]
@@ -77,7 +77,7 @@ impl ClassicGroup {
             }
             // Also in CompletingRebalance: the leader may be assigning partitions to the old member
             // id.
-            _ => self.rebalance(effects),
+            _ => self.rebalance(Cause::of(&member_id, "a static member restarted"), effects),
         }
     }
 

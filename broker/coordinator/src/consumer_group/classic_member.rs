@@ -29,7 +29,7 @@ use super::{
     update::Update,
 };
 use crate::{
-    ClientContext, GroupConfig, Now, Topics, classic_group::PROTOCOLS_MAX,
+    Cause, ClientContext, GroupConfig, GroupEvent, Now, Topics, classic_group::PROTOCOLS_MAX,
     consumer_group::Rejection, topics::metadata_hash,
 };
 
@@ -46,6 +46,7 @@ impl ConsumerGroup {
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
+        events: &mut Vec<GroupEvent>,
     ) -> Result<(Vec<GroupRecord>, JoinGroupResponse), JoinGroupResponse> {
         let error = |error_code, member_id: &MemberId| JoinGroupResponse {
             error_code,
@@ -81,7 +82,7 @@ impl ConsumerGroup {
         update
             .update_member_metadata(metadata, context.topic_access.as_deref(), now)
             .map_err(rejected)?;
-        update.maybe_bump_group_epoch(config.consumer_assignors);
+        update.maybe_bump_group_epoch(config.consumer_assignors, events);
         update.maybe_update_target_assignment(config.consumer_assignors);
         update.reconcile(Some(&owned));
         let Update { mut records, member, member_id, .. } = update;
@@ -232,6 +233,7 @@ impl ConsumerGroup {
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
+        events: &mut Vec<GroupEvent>,
     ) -> (Vec<GroupRecord>, Vec<MemberResponse>) {
         let mut leaving = BTreeSet::new();
         let mut responses = Vec::with_capacity(members.len());
@@ -252,7 +254,9 @@ impl ConsumerGroup {
         }
         let records = match leaving.is_empty() {
             true => Vec::new(),
-            false => self.remove(leaving.iter().collect(), topics, config, now),
+            false => {
+                self.remove(leaving.iter().collect(), |_| Cause::LEFT, topics, config, now, events)
+            }
         };
         (records, responses)
     }

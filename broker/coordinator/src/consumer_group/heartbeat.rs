@@ -18,7 +18,7 @@ use super::{
     },
     update::Update,
 };
-use crate::{ClientContext, GroupConfig, Now, topics::Topics};
+use crate::{Cause, ClientContext, GroupConfig, GroupEvent, Now, topics::Topics};
 
 /// The longest string that a record key can hold.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
@@ -110,9 +110,10 @@ impl ConsumerGroup {
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
+        events: &mut Vec<GroupEvent>,
     ) -> Outcome {
         if request.member_epoch < JOIN_GROUP_MEMBER_EPOCH {
-            return self.leave(request, topics, config, now);
+            return self.leave(request, topics, config, now, events);
         }
         let sender = self.resolve_member(context, request, config)?;
         let previous_assignment = sender.member.current.assigned.clone();
@@ -125,7 +126,7 @@ impl ConsumerGroup {
         let mut update = Update::new(self, topics, sender);
         let metadata = metadata(&update.member.metadata, context, request);
         update.update_member_metadata(metadata, context.topic_access.as_deref(), now)?;
-        update.maybe_bump_group_epoch(config.consumer_assignors);
+        update.maybe_bump_group_epoch(config.consumer_assignors, events);
         if !update.delays_assignment(config.consumer_assignment_interval, now) {
             update.maybe_update_target_assignment(config.consumer_assignors);
         }
@@ -229,11 +230,14 @@ impl ConsumerGroup {
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
+        events: &mut Vec<GroupEvent>,
     ) -> Outcome {
         let member_id = &request.member_id;
         let member = self.member(member_id, request.instance_id.as_ref())?;
         let records = match request.member_epoch {
-            LEAVE_GROUP_MEMBER_EPOCH => self.remove([member_id].into(), topics, config, now),
+            LEAVE_GROUP_MEMBER_EPOCH => {
+                self.remove([member_id].into(), |_| Cause::LEFT, topics, config, now, events)
+            }
             _ => vec![self.static_leave_record(member_id, member)],
         };
         let response = ConsumerGroupHeartbeatResponse {

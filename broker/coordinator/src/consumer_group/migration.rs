@@ -19,7 +19,7 @@ use super::{
     current_assignment::{CurrentAssignment, State},
     member::Member,
 };
-use crate::{GroupConfig, Now, Topics, classic_group::ClassicGroup};
+use crate::{Cause, GroupConfig, GroupEvent, Now, Topics, classic_group::ClassicGroup};
 
 /// A downgrade is written as one batch, which must fit `max.message.bytes`. A larger group stays a
 /// consumer group with only classic members.
@@ -218,10 +218,21 @@ impl ConsumerGroup {
     pub(super) fn remove(
         &self,
         leaving: BTreeSet<&MemberId>,
+        reason: impl Fn(&MemberId) -> &'static str,
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
+        events: &mut Vec<GroupEvent>,
     ) -> Vec<GroupRecord> {
+        let mut causes = leaving.iter().map(|member_id| Cause::of(member_id, reason(member_id)));
+        let removed = |cause| GroupEvent::MemberRemoved { group: self.id.clone(), cause };
+        events.extend(causes.clone().map(removed));
+        let (group, generation) = (self.id.clone(), self.epoch.0);
+        events.extend(causes.next().map(|cause| GroupEvent::RebalanceStarted {
+            group,
+            generation,
+            cause,
+        }));
         let downgraded = self.downgrade(&leaving, topics, config, now);
         downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
     }

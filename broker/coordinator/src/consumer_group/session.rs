@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use protocol::MemberId;
 
 use super::{ConsumerGroup, current_assignment::State, member::Member};
-use crate::{GroupConfig, effects::EffectsBuilder, topics::Topics};
+use crate::{Cause, GroupConfig, effects::EffectsBuilder, topics::Topics};
 
 /// The delay before retrying a member's removal, in case the append fails.
 const REMOVAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -71,7 +71,13 @@ impl ConsumerGroup {
         if expired.is_empty() {
             return;
         }
-        self.remove(expired, topics, &effects.config, effects.now)
+        let reason = |member_id: &MemberId| match self.members.get(member_id) {
+            Some(member) if member.session_deadline > now => {
+                "a member did not revoke its partitions or rejoin within the rebalance timeout"
+            }
+            _ => Cause::SESSION_EXPIRED,
+        };
+        self.remove(expired, reason, topics, &effects.config, effects.now, &mut effects.events)
             .into_iter()
             .for_each(|record| effects.append(record));
         for member in self.members.values_mut().filter(|member| member.deadline() <= now) {

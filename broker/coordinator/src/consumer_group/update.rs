@@ -19,7 +19,7 @@ use super::{
     target_assignment::{self, preferred_assignor},
 };
 use crate::{
-    Now,
+    Cause, GroupEvent, Now,
     topics::{TopicAccess, Topics, metadata_hash},
 };
 
@@ -125,7 +125,11 @@ impl<'a> Update<'a> {
     }
 
     /// Bumps the group epoch if a subscription, a subscribed topic or the group's assignor changed.
-    pub(super) fn maybe_bump_group_epoch(&mut self, assignors: &[Assignor]) {
+    pub(super) fn maybe_bump_group_epoch(
+        &mut self,
+        assignors: &[Assignor],
+        events: &mut Vec<GroupEvent>,
+    ) {
         // The first member always bumps the epoch, also when it continues from a classic group's
         // generation.
         let is_new = self.group.epoch == GroupEpoch(0) || self.group.members.is_empty();
@@ -139,6 +143,15 @@ impl<'a> Update<'a> {
         let names = members.flat_map(|member| self.regular_expressions.topics_of(member)).collect();
         let hash = metadata_hash(&names, self.topics);
         if must_bump || hash != self.group.metadata_hash {
+            let is_member =
+                self.replaces.is_some() || self.group.members.contains_key(&self.member_id);
+            let cause = match () {
+                () if !must_bump => Cause::new("the subscribed topics changed"),
+                () if !is_member => Cause::of(&self.member_id, Cause::JOINED),
+                () => Cause::of(&self.member_id, "a member changed its subscription or assignor"),
+            };
+            let (group, generation) = (self.group.id.clone(), self.epoch.0);
+            events.push(GroupEvent::RebalanceStarted { group, generation, cause });
             self.epoch = GroupEpoch(self.epoch.0 + 1);
             self.records.push(self.group.epoch_record(self.epoch, hash));
         }

@@ -39,7 +39,14 @@ impl Groups {
         if let Some(Group::Consumer(group)) = self.groups.get_mut(&group_id)
             && !group.is_empty()
         {
-            match group.join(context, &request, &*self.topics, &effects.config, now) {
+            match group.join(
+                context,
+                &request,
+                &*self.topics,
+                &effects.config,
+                now,
+                &mut effects.events,
+            ) {
                 Ok((records, response)) => {
                     records.into_iter().for_each(|record| effects.append(record));
                     effects.respond_when_committed(request_id, Response::JoinGroup(response));
@@ -160,8 +167,13 @@ impl Groups {
                 members
             }
             Some(Group::Consumer(group)) => {
-                let (records, members) =
-                    group.leave_classic(members, &*self.topics, &effects.config, now);
+                let (records, members) = group.leave_classic(
+                    members,
+                    &*self.topics,
+                    &effects.config,
+                    now,
+                    &mut effects.events,
+                );
                 records.into_iter().for_each(|record| effects.append(record));
                 members
             }

@@ -88,8 +88,14 @@ impl Groups {
                 return Err(Rejection::new(ErrorCode::UnknownMemberId, message));
             }
         };
-        let (changes, response) =
-            group.heartbeat(context, request, &*self.topics, &effects.config, effects.now)?;
+        let (changes, response) = group.heartbeat(
+            context,
+            request,
+            &*self.topics,
+            &effects.config,
+            effects.now,
+            &mut effects.events,
+        )?;
         records.extend(changes);
         // Pending requests of the classic group fail, so that their members rejoin the upgraded
         // group.

@@ -5,7 +5,10 @@
 
 use std::{
     io::{self, Write as _},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use tracing::{
@@ -29,6 +32,7 @@ use super::{
     LogFormat,
     bursts::Bursts,
     line::{Fields, LogLine},
+    repeats::Repeats,
 };
 use crate::runtime::log_levels::{DATA_LOSS, Levels, LogLevels};
 
@@ -37,7 +41,9 @@ use crate::runtime::log_levels::{DATA_LOSS, Levels, LogLevels};
 pub(super) struct Stderr {
     pub(super) format: LogFormat,
     has_colours: bool,
-    bursts: Mutex<Bursts>,
+    limits: Mutex<(Bursts, Repeats)>,
+    /// Whether the process was asked to stop.
+    pub(super) is_stopping: AtomicBool,
 }
 
 static STDERR: OnceLock<Stderr> = OnceLock::new();
@@ -50,7 +56,8 @@ impl Stderr {
             // Colours only on terminals, and not if NO_COLOR is set.
             has_colours: anstream::AutoStream::choice(&io::stderr())
                 != anstream::ColorChoice::Never,
-            bursts: Mutex::default(),
+            limits: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
         })
     }
 
@@ -85,16 +92,23 @@ impl Stderr {
         let _ = io::stderr().write_all((text + "\n").as_bytes());
     }
 
-    /// Writes the summaries that `end_bursts` returns, unless their level was turned off meanwhile.
-    pub(super) fn summarise(&self, end_bursts: impl FnOnce(&mut Bursts) -> Vec<LogLine>) {
-        let summaries = end_bursts(&mut self.bursts());
+    /// Writes the summaries that the two functions return, unless their level was turned off meanwhile.
+    pub(super) fn summarise(
+        &self,
+        end_bursts: fn(&mut Bursts) -> Vec<LogLine>,
+        end_repeats: fn(&mut Repeats) -> Vec<LogLine>,
+    ) {
+        let summaries = {
+            let (bursts, repeats) = &mut *self.limits();
+            [end_bursts(bursts), end_repeats(repeats)].concat()
+        };
         for line in summaries.iter().filter(|line| line.level <= level_of(line.target)) {
             self.write(line);
         }
     }
 
-    fn bursts(&self) -> MutexGuard<'_, Bursts> {
-        self.bursts.lock().unwrap_or_else(PoisonError::into_inner)
+    fn limits(&self) -> MutexGuard<'_, (Bursts, Repeats)> {
+        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -113,6 +127,12 @@ fn level_of(target: &str) -> LevelFilter {
 fn may_summarise(statement: &str, line: Level, logger: LevelFilter) -> bool {
     // A line above its logger's level was selected by a span or a field of `--log`.
     statement != DATA_LOSS && logger < LevelFilter::DEBUG && line <= logger
+}
+
+/// Whether a line at a node's stop is only noise. Openraft's tasks log an error for each channel that its
+/// shutdown has closed, and the controller itself reports a failure of Raft.
+fn is_shutdown_noise(target: &str, logger: LevelFilter) -> bool {
+    target.starts_with("openraft") && logger <= LevelFilter::ERROR
 }
 
 /// The layer behind the filter.
@@ -142,6 +162,11 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Output {
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let mut line = LogLine::of(event);
+        if self.0.is_stopping.load(Ordering::Relaxed)
+            && is_shutdown_noise(line.target, level_of(line.target))
+        {
+            return;
+        }
         if let Some(scope) = context.event_scope(event) {
             let mut spans = Vec::new();
             for span in scope.from_root() {
@@ -151,7 +176,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Output {
         }
         let statement = event.metadata().name();
         let admitted = match may_summarise(statement, line.level, level_of(line.target)) {
-            true => self.0.bursts().admit(statement, line),
+            true => {
+                let (bursts, repeats) = &mut *self.0.limits();
+                bursts.admit(statement, line).and_then(|line| repeats.admit(statement, line))
+            }
             false => Some(line),
         };
         if let Some(line) = admitted {
@@ -163,6 +191,13 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_openraft_at_its_default_level_is_silent_during_a_stop() {
+        assert!(is_shutdown_noise("openraft::core::heartbeat::worker", LevelFilter::ERROR));
+        assert!(!is_shutdown_noise("openraft::core", LevelFilter::INFO));
+        assert!(!is_shutdown_noise("controller::raft", LevelFilter::ERROR));
+    }
 
     #[test]
     fn data_loss_and_loggers_at_debug_are_never_summarised() {

@@ -14,7 +14,7 @@ use protocol::{
 
 use super::{
     AppendedOffsets, KnownGroupConfigs, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY,
-    pending_view, uncommitted::UncommittedOffsets,
+    event_log, pending_view, uncommitted::UncommittedOffsets,
 };
 use crate::coordinators::runtime::{
     BatchKind, Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -186,8 +186,9 @@ impl StateMachine for GroupShard {
 }
 
 impl Effects<GroupShard> {
-    /// The groups' effects, with their write appended as a batch of this kind.
+    /// The groups' effects, with their write appended as a batch of this kind. It logs their events.
     pub(super) fn with_kind(effects: coordinator::Effects, kind: BatchKind) -> Self {
+        effects.events.into_iter().for_each(event_log::write);
         let write = effects.write.map(|write| GroupWrite { write, kind });
         Self { responses: responses(effects.responses), write }
     }

@@ -305,7 +305,10 @@ impl<M: StateMachine> Shard<M> {
             self.transition(CoordinatorState::Inactive);
             self.set_view_loading(false);
             if let Err(error) = result {
-                error!(partition = %self.partition.name(), %error, "coordinator failed; retrying");
+                // The log of a replica that has moved away is closed just before its shard stops.
+                if self.partition.is_in_use() || !matches!(error, ShardError::Log(_)) {
+                    error!(partition = %self.partition.name(), %error, "coordinator failed; retrying");
+                }
                 let _stopped = timeout(RETRY_BACKOFF, self.stop.requested()).await;
             }
         }
