@@ -173,6 +173,9 @@ impl Console {
         if matches!(route, "history" | "cluster" | "events") {
             source.require(Operation::Describe, Resource::Cluster)?;
         }
+        if matches!(route, "degraded" | "topics" | "topic") {
+            source.find_unreachable().await;
+        }
         match route {
             "node" => Ok(self.node(&source.viewer)),
             "history" => Ok(self.history.to_json()),

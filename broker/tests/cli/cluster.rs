@@ -68,6 +68,19 @@ fn non_kafka_server_error() {
 }
 
 #[test]
+fn port_without_a_broker_is_named() {
+    let node = Node::start_with(&["ottla.admin.listener=127.0.0.1:0"]);
+    let line = node.wait_for_log(&["metrics are on http://"]);
+    let admin = line.split_once("http://").unwrap().1.split('/').next().unwrap();
+    for (address, words) in
+        [(admin, "may be the admin port"), (&node.controller_address(), "a controller listener")]
+    {
+        let transcript = Session::at(address).run("topic list --timeout 3600").transcript();
+        assert!(transcript.contains(words), "{transcript}");
+    }
+}
+
+#[test]
 fn status_shows_a_full_log_directory() {
     let node = Node::start_with(&["ottla.log.dir.free.bytes.min=1000000000000000000"]);
     for (options, code) in [(&[][..], 0), (&["--check"], 1)] {

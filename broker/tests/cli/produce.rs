@@ -212,3 +212,23 @@ fn interrupted_produce_delivers_and_reports_queued_records() {
     assert_eq!(row[1], lines.to_string(), "{summary}");
     assert!(lines < 10_000);
 }
+
+#[test]
+fn interrupted_produce_does_not_outwait_a_dead_cluster() {
+    let node = Node::start();
+    let mut command = ottla();
+    command.args(["produce", "orders", "--timeout", "3600", "-b", node.address()]);
+    let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut input = child.stdin.take().unwrap();
+    input.write_all(b"first\n").unwrap();
+    let consume = ["consume", "orders", "--from-beginning", "-n", "1", "-b", node.address()];
+    while ottla().args(consume).output().unwrap().stdout.is_empty() {}
+    drop(node);
+    // More than a pipe holds, so that the command has read some when the write returns.
+    input.write_all("line\n".repeat(50_000).as_bytes()).unwrap();
+    testkit::send_signal(child.id(), testkit::Signal::TERM).unwrap();
+    let output = child.wait_with_output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("may or may not be written"), "{error}");
+    assert_eq!(output.status.code(), Some(130));
+}

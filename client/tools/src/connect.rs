@@ -1,10 +1,11 @@
 //! The flags that name a cluster and its topics, and the connection to that cluster.
 
-use std::{path::Path, time::Duration};
+use std::{io, path::Path, time::Duration};
 
 use clap::Args;
-use client::{Cluster, ClusterOptions, Endpoint, Env};
-use protocol::TopicName;
+use client::{Cluster, ClusterOptions, Connection, ConnectionOptions, Endpoint, Env};
+use futures_util::future::join_all;
+use protocol::{ApiKey, TopicName};
 use tokio::time::sleep;
 
 use crate::{
@@ -14,6 +15,10 @@ use crate::{
 
 /// A spinner is shown once connecting has taken this long.
 const SPINNER_DELAY: Duration = Duration::from_secs(1);
+
+/// For how long a refused connection is retried without `--timeout`. A node that was just started binds
+/// its port much sooner.
+const REFUSAL_WAIT: Duration = Duration::from_millis(1500);
 
 /// The minimum connect timeout for each of several bootstrap addresses.
 const CONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
@@ -42,6 +47,25 @@ pub(crate) struct Connect {
 impl Connect {
     /// Connects to the cluster.
     pub(crate) async fn cluster(&self, allow_auto_topic_creation: bool) -> Result<Cluster, Error> {
+        self.cluster_unless_controller(allow_auto_topic_creation).await.map_err(|error| match error
+        {
+            Error::Client(client::Error::UnsupportedVersion {
+                api: ApiKey::Metadata,
+                address,
+                ..
+            }) => Error::Cluster(format!(
+                "{address} is a controller listener, which serves no clients"
+            ))
+            .with_tip("--bootstrap takes a broker's listener, usually on port 9092"),
+            error => error,
+        })
+    }
+
+    /// Like [`Self::cluster`], but a controller listener gives the client's error for the Metadata API.
+    pub(crate) async fn cluster_unless_controller(
+        &self,
+        allow_auto_topic_creation: bool,
+    ) -> Result<Cluster, Error> {
         let bootstrap = self.endpoints()?;
         let mut options = ClusterOptions {
             retry_for: self.timeout.retry_for(),
@@ -57,7 +81,7 @@ impl Connect {
             let share = (self.timeout.limit() / count).max(CONNECT_TIMEOUT_MIN);
             options.connection.connect_timeout = options.connection.connect_timeout.min(share);
         }
-        let connecting = Cluster::connect(settings.env.clone(), bootstrap, options);
+        let connecting = Cluster::connect(settings.env.clone(), bootstrap.clone(), options);
         let waiting = async {
             sleep(SPINNER_DELAY).await;
             let _spinner =
@@ -67,7 +91,29 @@ impl Connect {
         tokio::select! {
             biased;
             connected = connecting => connected.map_err(|error| self.explain(error)),
+            error = Box::pin(self.no_broker_there(&settings.env, &bootstrap)) => Err(self.explain(error)),
             never = waiting => never,
+        }
+    }
+
+    /// Completes if every address serves HTTP or refuses connections, which retries hardly change.
+    async fn no_broker_there(&self, env: &Env, bootstrap: &[Endpoint]) -> client::Error {
+        sleep(REFUSAL_WAIT).await;
+        let options = ConnectionOptions::default();
+        let attempts = bootstrap.iter().map(|Endpoint { host, port }| {
+            Connection::open_without_login(&*env.net, host, *port, &options)
+        });
+        let is_final = |error: &client::Error| match error {
+            client::Error::Connect { source, .. } => {
+                source.kind() == io::ErrorKind::ConnectionRefused
+                    && self.timeout.explicit().is_none()
+            }
+            error => serves_http(error),
+        };
+        let errors = join_all(attempts).await.into_iter().map(|it| it.err().filter(is_final));
+        match errors.collect::<Option<Vec<_>>>().and_then(|mut errors| errors.pop()) {
+            Some(error) => error,
+            None => std::future::pending().await,
         }
     }
 
@@ -121,9 +167,13 @@ impl Connect {
             }
             client::Error::Connect { .. } => {
                 "is a node running there? `ottla start` starts one on 127.0.0.1:9092; \
-                 --bootstrap HOST:PORT selects another address"
+                 --bootstrap HOST:PORT selects another address, and --timeout SECONDS waits for one"
                     .to_owned()
             }
+            error if serves_http(error) => format!(
+                "{address} may be the admin port, with the console; --bootstrap takes a broker's \
+                 listener, usually on port 9092"
+            ),
             client::Error::Disconnected { .. } | client::Error::Malformed { .. }
                 if self.command_config().is_some() =>
             {
@@ -137,6 +187,10 @@ impl Connect {
         };
         Error::from(error).with_tip(tip)
     }
+}
+
+fn serves_http(error: &client::Error) -> bool {
+    matches!(error, client::Error::Disconnected { reason, .. } if reason.to_string().ends_with("serves HTTP"))
 }
 
 /// One topic, as an argument or, as in Kafka's tools, as a flag.

@@ -6,16 +6,19 @@ mod record_builder;
 mod report;
 mod sink;
 
-use std::{future, mem, path::PathBuf};
+use std::{future, mem, path::PathBuf, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster, producer::DeliveryFuture};
-use futures_util::future::{BoxFuture, try_join};
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, try_join},
+};
 use protocol::{PartitionIndex, TopicName};
 use tokio::{
     select,
     sync::mpsc::{self, Receiver, Sender},
-    time::Instant,
+    time::{Instant, sleep},
 };
 
 use self::{
@@ -32,6 +35,9 @@ use crate::{
 
 /// Sending pauses while this many records await their acknowledgement.
 const UNACKNOWLEDGED_MAX: usize = 10_000;
+
+/// How long the outstanding acknowledgements and the end of a transaction may take after a signal.
+const STOP_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Sends one record for each line of standard input or of files.
 #[derive(Debug, Args)]
@@ -83,14 +89,28 @@ const EXAMPLES: &str = r"Examples:
 
 impl Produce {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
+        let stop = mem::replace(&mut context.stop, Box::pin(future::pending())).shared();
+        select! {
+            biased;
+            result = Box::pin(self.send(&mut context, stop.clone().boxed())) => return result,
+            () = stop.then(|()| sleep(STOP_WAIT_MAX)) => {}
+        }
+        context.note(format_args!(
+            "the cluster has not responded within {} s of the signal: the last records may or may \
+             not be written",
+            STOP_WAIT_MAX.as_secs()
+        ));
+        Err(Error::Interrupted)
+    }
+
+    async fn send(&self, context: &mut Context, stop: BoxFuture<'static, ()>) -> Result<(), Error> {
         let options = self.sending.options(self.connect.timeout.explicit())?;
         self.transactions.check(&options)?;
         let (topic, files) = self.topic_and_files();
         let input = Input::new(&files, self.framing(), options.request_bytes_max);
         let size = input.size_in_bytes()?;
         let builder = self.recipe.builder(topic.clone());
-        let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
-        let mut report = Report::new(&mut context, &self.output, self.verbose);
+        let mut report = Report::new(context, &self.output, self.verbose);
         // No progress bar for input of unknown size, which may be typed at the terminal.
         let progress = size.filter(|_| report.allows_progress_bar());
         let progress = progress.map(|size| Progress::of_bytes(Some(size), "sending"));

@@ -41,6 +41,14 @@ pub(super) async fn describe(source: &Source<'_>, last_voters: &Mutex<Voters>) -
     }
     let mut nodes = join_all(probes).await;
     count_replicas(source, &mut nodes);
+    if described.is_none() {
+        let is_unreachable = |node: &&NodeStatus| {
+            node.broker.as_ref().is_some_and(|it| it.state == State::Unreachable)
+        };
+        source.set_unreachable(
+            nodes.iter().filter(is_unreachable).map(|it| BrokerId(it.id)).collect(),
+        );
+    }
     let partitions = PartitionCounts::of_cluster(source);
     let features: BTreeMap<_, _> = source.image.features().iter().collect();
     json!({

@@ -73,7 +73,8 @@ pub(super) fn find(
     let mut problems = Vec::new();
     let mut add = |is_critical: bool, text: String| problems.push(Problem { is_critical, text });
     if !has_active_controller {
-        let effect = "leaders cannot change, and the metadata shown here may be stale";
+        let effect = "leaders cannot change, and the metadata shown here may be stale. Start a \
+                      majority of the controllers, or run `ottla recover` if it is lost for good";
         add(true, format!("No active controller is reachable: {effect}"));
     }
     if !nodes.iter().any(|node| node.broker.is_some()) {

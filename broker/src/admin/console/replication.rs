@@ -1,9 +1,10 @@
-//! The replication state of partitions, according to the metadata image.
+//! The replication state of partitions, according to the metadata image. While no controller is active,
+//! the image still has dead brokers as leaders and in the ISR, so those that are unreachable don't count.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::{ConfigResource, Partition, Topic, record::DamageKind};
-use protocol::effective_min_insync_replicas;
+use protocol::{BrokerId, effective_min_insync_replicas};
 use serde::Serialize;
 
 use super::source::Source;
@@ -20,9 +21,14 @@ pub(super) enum State {
 }
 
 impl State {
-    pub(super) fn of(partition: &Partition, min_isr: usize) -> Self {
-        let (isr, replicas) = (partition.isr.len(), partition.replication_factor());
-        if partition.leader.is_none() {
+    pub(super) fn of(
+        partition: &Partition,
+        min_isr: usize,
+        unreachable: &BTreeSet<BrokerId>,
+    ) -> Self {
+        let isr = partition.isr.iter().filter(|id| !unreachable.contains(id)).count();
+        let replicas = partition.replication_factor();
+        if partition.leader.is_none_or(|leader| unreachable.contains(&leader)) {
             Self::Offline
         } else if isr < effective_min_insync_replicas(min_isr, replicas) {
             Self::UnderMinIsr
@@ -74,18 +80,18 @@ impl PartitionCounts {
     pub(super) fn of_cluster(source: &Source<'_>) -> Self {
         let (mut counts, mut min_isr) = (Self::default(), MinIsr::new(source));
         for topic in source.image.topics().iter() {
-            counts.add(topic, min_isr.of(topic));
+            counts.add(topic, min_isr.of(topic), source.unreachable());
         }
         counts
     }
 
-    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize) {
+    pub(super) fn add(&mut self, topic: &Topic, min_isr: usize, unreachable: &BTreeSet<BrokerId>) {
         for (_, partition) in topic.partitions() {
             self.total += 1;
             let kinds = || partition.damage.iter().map(|it| it.kind);
             self.unreadable += usize::from(kinds().any(|kind| kind == DamageKind::NoCopy));
             self.damaged += usize::from(kinds().any(|kind| kind != DamageKind::NoCopy));
-            match State::of(partition, min_isr) {
+            match State::of(partition, min_isr, unreachable) {
                 State::Offline => self.offline += 1,
                 State::UnderMinIsr => self.under_min_isr += 1,
                 State::UnderReplicated => self.under_replicated += 1,

@@ -3,10 +3,11 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+    time::Duration,
 };
 
-use client::Endpoint;
+use client::{Endpoint, connection::api_versions_request};
 use futures_util::future::join_all;
 use metadata::{ClusterImage, Topic};
 use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
@@ -20,11 +21,15 @@ use crate::{
 
 const WARNINGS_MAX: usize = 10;
 
+/// An active controller confirms a broker's metadata at least every two seconds.
+const METADATA_AGE_MAX: Duration = Duration::from_secs(3);
+
 pub(super) struct Source<'a> {
     pub(super) broker: &'a Broker,
     pub(super) peers: &'a Peers,
     pub(super) image: Arc<ClusterImage>,
     pub(super) viewer: Viewer,
+    unreachable: OnceLock<BTreeSet<BrokerId>>,
     warnings: Mutex<BTreeSet<String>>,
 }
 
@@ -35,7 +40,39 @@ impl<'a> Source<'a> {
             Some(controller) if broker.cluster.metadata.index() < 0 => controller.image(),
             _ => broker.cluster.metadata.owned_image(),
         };
-        Self { broker, peers, image, viewer, warnings: Mutex::default() }
+        Self {
+            broker,
+            peers,
+            image,
+            viewer,
+            unreachable: OnceLock::new(),
+            warnings: Mutex::default(),
+        }
+    }
+
+    /// The unfenced brokers that did not respond while no controller was active to fence them.
+    pub(super) fn unreachable(&self) -> &BTreeSet<BrokerId> {
+        self.unreachable.get_or_init(BTreeSet::new)
+    }
+
+    pub(super) fn set_unreachable(&self, brokers: BTreeSet<BrokerId>) {
+        self.unreachable.get_or_init(|| brokers);
+    }
+
+    /// Contacts the unfenced brokers if this node knows of no active controller.
+    pub(super) async fn find_unreachable(&self) {
+        let has_controller = match &self.broker.controller {
+            Some(own) if !self.broker.config.roles.broker => own.leader_info().is_some(),
+            _ => self.broker.cluster.active_controller.is_caught_up_within(METADATA_AGE_MAX),
+        };
+        if !has_controller {
+            let mut silent: BTreeSet<_> = self.image.brokers().unfenced().map(|it| it.id).collect();
+            let requests = silent.iter().map(|id| (*id, api_versions_request())).collect();
+            for (id, _) in self.call_each(requests).await {
+                silent.remove(&id);
+            }
+            self.set_unreachable(silent);
+        }
     }
 
     /// Fails with 403 unless the operation is allowed.

@@ -48,9 +48,9 @@ struct TopicRow<'a> {
 }
 
 impl<'a> TopicRow<'a> {
-    fn new(topic: &'a Topic, min_isr: usize) -> Self {
+    fn new(topic: &'a Topic, min_isr: usize, source: &Source<'_>) -> Self {
         let mut partitions = PartitionCounts::default();
-        partitions.add(topic, min_isr);
+        partitions.add(topic, min_isr, source.unreachable());
         let replication_factor =
             topic.partition(PartitionIndex(0)).map_or(0, Partition::replication_factor);
         Self {
@@ -178,7 +178,7 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
     let (mut rows, mut min_isr) = (Vec::new(), MinIsr::new(source));
     for topic in source.topics() {
         if listing.matches(topic.name.as_str()) {
-            rows.push(TopicRow::new(topic, min_isr.of(topic)));
+            rows.push(TopicRow::new(topic, min_isr.of(topic), source));
         }
     }
     rows.retain(|row| match show {
@@ -223,12 +223,12 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let partitions = partitions_of(topic).collect();
     let usage = Usage::fetch(source, partitions).await;
     let min_isr = MinIsr::new(source).of(topic);
-    let mut summary = TopicRow::new(topic, min_isr);
+    let mut summary = TopicRow::new(topic, min_isr, source);
     summary.set_configs(source);
     summary.set_usage(&usage);
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
-        let state = State::of(partition, min_isr);
+        let state = State::of(partition, min_isr, source.unreachable());
         if (shows_all || state != State::Healthy) && listing.matches(&index.to_string()) {
             rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
         }
@@ -239,14 +239,14 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     Ok(body)
 }
 
-/// The partitions of all topics that are not fully replicated. It needs no other node.
+/// The partitions of all topics that are not fully replicated.
 pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let listing = Listing::parse(query, &["state", "partition", "leader"])?;
     let (mut rows, usage, mut min_isrs) = (Vec::new(), Usage::default(), MinIsr::new(source));
     for topic in source.topics().filter(|it| listing.matches(it.name.as_str())) {
         let min_isr = min_isrs.of(topic);
         for (index, partition) in topic.partitions() {
-            let state = State::of(partition, min_isr);
+            let state = State::of(partition, min_isr, source.unreachable());
             if state != State::Healthy {
                 rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
             }

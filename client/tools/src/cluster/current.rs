@@ -115,5 +115,5 @@ pub(super) async fn describe_cluster(
 /// The error of a command for which [`Current::find`] found nothing.
 pub(super) fn no_active_controller() -> Error {
     Error::Cluster("no active controller: none of the reachable brokers gets a response from one".to_owned())
-        .with_tip("a majority of the controllers must be running, and reachable from each other and from the brokers")
+        .with_tip("a majority of the controllers must be running, and reachable from each other and from the brokers; if a majority is lost for good, see `ottla recover --help`")
 }

@@ -133,7 +133,7 @@ async fn locate(connect: &Connect, node: BrokerId) -> Result<Endpoint, Error> {
         let found = listed.into_iter().find(|listed| listed.broker_id == node)?;
         Some(Endpoint { host: found.host, port: found.port.try_into().ok()? })
     };
-    let cluster = match connect.cluster(false).await {
+    let cluster = match connect.cluster_unless_controller(false).await {
         Ok(cluster) => cluster,
         // The bootstrap address is a controller listener.
         Err(Error::Client(client::Error::UnsupportedVersion {

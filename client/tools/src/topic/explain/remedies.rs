@@ -66,6 +66,16 @@ pub(super) fn remedies(
             false => clean_election(facts, &problem.causes),
         });
     }
+    if !facts.has_controller && facts.is_ottla {
+        remedies.push(Remedy {
+            risk: Risk::LosesRecords,
+            description:
+                "If a majority of the controllers is lost for good, stop the others, and run \
+                          `ottla recover` on one of them. The latest metadata changes may be lost."
+                    .to_owned(),
+            command: None,
+        });
+    }
     // The other commands need a controller.
     match problem.condition {
         _ if !facts.has_controller => {}

@@ -39,6 +39,8 @@ pub(super) enum Condition {
     Unreadable,
     LeaderDiskFull,
     UnderMinIsr,
+    /// An ISR member is unreachable, and no controller is active to remove it.
+    IsrUnavailable,
     UnderReplicated,
     /// An ISR member is not keeping up.
     Lagging,
@@ -126,12 +128,18 @@ fn condition(facts: &Facts, partition: &Partition, causes: &[Cause]) -> Option<C
     let configured = facts.min_insync_replicas.unwrap_or(1);
     let min_isr = effective_min_insync_replicas(configured, state.replication_factor());
     let of_leader = causes.iter().find(|it| it.role == Role::Leader).map(|it| it.cause);
+    let is_unreachable = |it: &&Cause| (it.role, it.cause) == (Role::Isr, CauseKind::Unreachable);
+    let unreachable = causes.iter().filter(is_unreachable).count();
+    // An active controller soon fences a dead broker. Until then, it may be unreachable only from here.
+    let lost = if facts.has_controller { 0 } else { unreachable };
     Some(match of_leader {
         _ if state.leader.is_none() => Condition::Offline,
         Some(CauseKind::Damaged | CauseKind::NoCopy) => Condition::Unreadable,
         Some(CauseKind::FullLogDir) => Condition::LeaderDiskFull,
         Some(kind) if kind != CauseKind::ControlledShutdown => Condition::LeaderUnavailable,
-        _ if state.isr.len() < min_isr => Condition::UnderMinIsr,
+        _ if state.isr.len() < min_isr + lost => Condition::UnderMinIsr,
+        _ if lost > 0 => Condition::IsrUnavailable,
+        _ if unreachable > 0 => Condition::Lagging,
         _ if state.is_under_replicated() => Condition::UnderReplicated,
         _ if causes.iter().any(|it| it.role == Role::Isr) => Condition::Lagging,
         _ => return None,

@@ -416,3 +416,21 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn unreachable_isr_member_stops_writes_while_no_controller_can_remove_it() {
+    for (isr, has_controller, expected) in [
+        (&[1, 2][..], false, Condition::UnderMinIsr),
+        (&[1, 2, 3], false, Condition::IsrUnavailable),
+        (&[1, 2], true, Condition::Lagging),
+    ] {
+        let mut case = Case::with_isr(isr);
+        (case.0.has_controller, case.broker(2).unreachable) =
+            (has_controller, Some("refused".into()));
+        let problem = case.report().problems.remove(0);
+        assert_eq!(problem.condition, expected);
+        let names_recovery =
+            problem.remedies.iter().any(|it| it.description.contains("ottla recover"));
+        assert_eq!(names_recovery, !has_controller);
+    }
+}

@@ -33,6 +33,7 @@ impl Condition {
             Self::Unreadable => "unreadable records",
             Self::LeaderDiskFull => "leader's disk full",
             Self::UnderMinIsr => "under min ISR",
+            Self::IsrUnavailable => "ISR member unavailable",
             Self::UnderReplicated => "under-replicated",
             Self::Lagging => "lagging",
         }
@@ -46,6 +47,10 @@ impl Condition {
             Self::LeaderDiskFull => "Writes fail with KAFKA_STORAGE_ERROR.",
             Self::UnderMinIsr => {
                 "Writes with acks=all fail, and other new records are not committed."
+            }
+            Self::IsrUnavailable => {
+                "Writes with acks=all time out, and other new records are not committed, until the \
+                 member returns or a controller removes it from the ISR."
             }
             Self::UnderReplicated => "Writes and reads work, with fewer copies.",
             Self::Lagging => "Writes with acks=all wait for an ISR member until it leaves the ISR.",
