@@ -90,7 +90,9 @@ fn check(expression: &str, shown: &[&str]) -> Result<(), String> {
         }
         available.extend(labels);
     }
-    for grouping in enclosed(expression, " by (", ")") {
+    // The right side of `and on` only filters, so its grouping does not change the result's labels.
+    let result = expression.split("and on (").next().unwrap_or(expression);
+    for grouping in enclosed(result, " by (", ")") {
         let kept: Vec<_> = grouping.split(',').map(str::trim).collect();
         if let Some(label) = kept.iter().find(|label| !available.contains(*label)) {
             return Err(format!("no label {label} to group by"));

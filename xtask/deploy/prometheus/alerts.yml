@@ -6,8 +6,17 @@ groups:
   - name: ottla-availability
     rules:
       # Raise `for` if a restart takes longer than this, as it may where pods are rescheduled.
+      # A pod without an address is no target. It counts as down, and not as removed, while its cluster
+      # lacks a broker or a voter.
       - alert: OttlaNodeDown
-        expr: up{job="ottla"} == 0
+        expr: >-
+          up{job="ottla"} == 0
+          or (max_over_time(up{job="ottla"}[1h]) unless on (cluster, instance) up{job="ottla"})
+          and on (cluster) (
+            kafka_controller_kafkacontroller_fencedbrokercount{job="ottla"} > 0
+            or count by (cluster) (kafka_server_raftmetrics_number_of_voters{job="ottla"})
+              < max by (cluster) (kafka_server_raftmetrics_number_of_voters{job="ottla"})
+          )
         for: 45s
         labels:
           severity: critical

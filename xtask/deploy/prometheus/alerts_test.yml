@@ -52,6 +52,30 @@ tests:
                 the effect on partitions.
               runbook: docs/operations.md#a-crashed-broker
 
+  - name: a pod without an address is down, unless its node was removed
+    interval: 15s
+    input_series:
+      - series: 'up{job="ottla", cluster="broker", instance="n1"}'
+        values: 1x4 stale
+      - series: 'kafka_controller_kafkacontroller_fencedbrokercount{job="ottla", cluster="broker", instance="n2"}'
+        values: 0x4 1x8
+      - series: 'up{job="ottla", cluster="voter", instance="n1"}'
+        values: 1x4 stale
+      - series: 'kafka_server_raftmetrics_number_of_voters{job="ottla", cluster="voter", instance="n2"}'
+        values: 2x12
+      - series: 'up{job="ottla", cluster="removed", instance="n1"}'
+        values: 1x4 stale
+      - series: 'kafka_controller_kafkacontroller_fencedbrokercount{job="ottla", cluster="removed", instance="n2"}'
+        values: 0x12
+      - series: 'kafka_server_raftmetrics_number_of_voters{job="ottla", cluster="removed", instance="n2"}'
+        values: 1x12
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count by (cluster, instance) (ALERTS{alertstate="firing", alertname="OttlaNodeDown"})
+        exp_samples:
+          - { labels: '{cluster="broker", instance="n1"}', value: 1 }
+          - { labels: '{cluster="voter", instance="n1"}', value: 1 }
+
   - name: a healthy cluster does not hide another one without a controller
     interval: 15s
     input_series:
