@@ -75,7 +75,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let ottla = match &options.ottla {
         Some(file) => file.clone(),
         None => {
-            build(&mut dist::build_command(&project, &toolchain))?;
+            build(&mut dist::build_command(&project, &toolchain)?)?;
             dist::binary(&project)
         }
     };

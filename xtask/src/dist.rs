@@ -49,7 +49,7 @@ pub(crate) fn run(ottla: Option<PathBuf>) -> Result<ExitCode> {
     let binary = match ottla {
         Some(file) => file.canonicalize().with_context(|| format!("--ottla {}", file.display()))?,
         None => {
-            let mut build = build_command(&project, &Toolchain::prepare(&project)?);
+            let mut build = build_command(&project, &Toolchain::prepare(&project)?)?;
             ensure!(build.status().context("running cargo build")?.success(), "the build failed");
             binary(&project)
         }
@@ -76,9 +76,12 @@ pub(crate) fn binary(project: &Project) -> PathBuf {
 }
 
 /// The command that builds the fully optimised binary.
-pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Command {
-    let mut build = toolchain.cargo(BuildMode::Real, "build");
+pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Result<Command> {
+    let mut build = toolchain.cargo(BuildMode::Real, "rustc");
     build.args(["--profile=production", "--locked", "--package", "broker", "--bin", "ottla"]);
+    if cfg!(target_os = "linux") {
+        build.args(["--", "-L"]).arg(static_libstdcxx(project)?);
+    }
     // The build's own call of git fails in a checkout that another user owns.
     let describe = ["describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=-modified"];
     if std::env::var_os(COMMIT_VARIABLE).is_none()
@@ -87,7 +90,19 @@ pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Command
     {
         build.env(COMMIT_VARIABLE, commit);
     }
-    build
+    Ok(build)
+}
+
+/// Returns a directory with only the archive of libstdc++, so that the linker prefers it to the shared
+/// library. RocksDB would otherwise need a newer libstdc++ than RHEL 9 has.
+fn static_libstdcxx(project: &Project) -> Result<PathBuf> {
+    const ARCHIVE: &str = "libstdc++.a";
+    let archive = output(Command::new("c++").arg(format!("-print-file-name={ARCHIVE}")))?;
+    let directory = project.target.join("static-libstdc++");
+    testkit::recreate_dir(&directory)?;
+    std::fs::copy(&archive, directory.join(ARCHIVE))
+        .with_context(|| format!("copying {archive} (Fedora: dnf install libstdc++-static)"))?;
+    Ok(directory)
 }
 
 /// Replaces the contents of `directory` with the packages of `binary`.

@@ -73,7 +73,7 @@ pub(crate) fn check_debug(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn check_release(context: &mut StepContext<'_>) -> Result<Outcome> {
-    context.build(&mut dist::build_command(context.project, context.toolchain))?;
+    context.build(&mut dist::build_command(context.project, context.toolchain)?)?;
     check_binary(context, &dist::binary(context.project))
 }
 

@@ -123,7 +123,9 @@ fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Pa
     let binary = match std::env::var_os(BINARY_VARIABLE) {
         Some(binary) => PathBuf::from(binary),
         None => {
-            context.build(&mut build_command(context.project, context.toolchain))?;
+            context.build(&mut build_command(context.project, context.toolchain)?)?;
+            let libraries = output(Command::new("ldd").arg(binary(context.project)))?;
+            ensure!(!libraries.contains("libstdc++"), "the binary needs libstdc++: {libraries}");
             binary(context.project)
         }
     };
