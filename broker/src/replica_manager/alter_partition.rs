@@ -11,7 +11,7 @@ use std::{
 };
 
 use protocol::{
-    BrokerEpoch,
+    BrokerEpoch, ErrorCode,
     api::alter_partition::{
         AlterPartitionPartition, AlterPartitionPartitionResult, AlterPartitionRequest,
         AlterPartitionResponse, AlterPartitionTopic, BrokerState,
@@ -23,7 +23,7 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, sleep_until},
 };
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 use super::{Key, partition::Partition, partitions::Partitions};
 use crate::{
@@ -202,8 +202,14 @@ fn handle_response(
                 continue;
             }
             all_accepted = false;
-            warn!(partition = %partition.name(), %error, "ISR change rejected by the controller");
-            match IsrRejection::from_error(error) {
+            let (name, rejection) = (partition.name(), IsrRejection::from_error(error));
+            // Proposals race with elections, fencings and the completion of reassignments.
+            if matches!(rejection, IsrRejection::Unknown) || error == ErrorCode::InvalidRequest {
+                warn!(partition = %name, %error, "ISR change rejected by the controller");
+            } else {
+                info!(partition = %name, %error, "ISR change superseded by a metadata change");
+            }
+            match rejection {
                 IsrRejection::Definite => partition.handle_isr_rejected(&proposal),
                 IsrRejection::Outdated => {}
                 IsrRejection::Unknown => {

@@ -5,8 +5,9 @@
 //! and the first response wins. Raft tolerates duplicates.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     future::poll_fn,
+    io,
     sync::{Arc, Mutex, OnceLock},
     task::Poll,
     time::Duration,
@@ -26,6 +27,8 @@ pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(60);
 const HEDGES_MAX: usize = 3;
 /// The interval between hedges doubles up to this multiple.
 const HEDGE_BACKOFF_MAX: u32 = 4;
+/// A node whose port is closed may be restarting, so it gets a warning only after this long.
+const RESTART_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Why a request to a voter failed.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +45,21 @@ pub(super) enum CallError {
     UnknownVerdict,
 }
 
+impl CallError {
+    /// Whether a restart of the voter causes this error.
+    fn may_be_restart(&self) -> bool {
+        match self {
+            Self::Client(client::Error::Connect { source, .. }) => {
+                source.kind() == io::ErrorKind::ConnectionRefused
+            }
+            Self::Client(error @ client::Error::Disconnected { .. }) => {
+                !error.is_security_failure()
+            }
+            _ => false,
+        }
+    }
+}
+
 /// A connection to a voter, and thus to one incarnation of its process.
 #[derive(Debug)]
 pub(super) struct Link {
@@ -56,7 +74,8 @@ pub(super) struct Links {
     pub net: Arc<dyn Net>,
     latencies: Arc<Mutex<Latencies>>,
     open: Mutex<BTreeMap<VoterKey, Arc<Link>>>,
-    unreachable: Mutex<BTreeSet<VoterKey>>,
+    /// Since when each node is unreachable, until that has been logged as a warning.
+    unreachable: Mutex<BTreeMap<VoterKey, Option<Instant>>>,
 }
 
 /// A request to one voter.
@@ -83,7 +102,7 @@ impl Links {
     /// Forgets the nodes for which `is_member` does not hold.
     pub(super) fn retain(&self, is_member: impl Fn(&VoterKey) -> bool) {
         locked(&self.open).retain(|key, _| is_member(key));
-        locked(&self.unreachable).retain(is_member);
+        locked(&self.unreachable).retain(|key, _| is_member(key));
     }
 
     /// Sends a request, and returns the response with the link that carried it.
@@ -160,14 +179,20 @@ impl Links {
         let (voter, endpoint) = (call.target.node_id, call.endpoint);
         let role = if call.is_voter { "voter" } else { "observer" };
         let mut unreachable = locked(&self.unreachable);
-        match error {
-            Some(error) if unreachable.insert(call.target) => {
-                tracing::warn!(%voter, %endpoint, %error, "{role} is unreachable");
-            }
-            None if unreachable.remove(&call.target) => {
+        let Some(error) = error else {
+            if unreachable.remove(&call.target).is_some() {
                 tracing::info!(%voter, %endpoint, "{role} is reachable again");
             }
-            _ => {}
+            return;
+        };
+        let is_first = !unreachable.contains_key(&call.target);
+        let since = unreachable.entry(call.target).or_insert_with(|| Some(Instant::now()));
+        let is_due =
+            |since: &mut Instant| !error.may_be_restart() || since.elapsed() >= RESTART_TIME_MAX;
+        if since.take_if(is_due).is_some() {
+            tracing::warn!(%voter, %endpoint, %error, "{role} is unreachable");
+        } else if is_first {
+            tracing::info!(%voter, %endpoint, %error, "{role} has stopped or is restarting");
         }
     }
 }
