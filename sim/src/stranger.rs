@@ -14,8 +14,9 @@ use broker::{
     format_node,
     observer::NoopObserver,
 };
+use client::{Connection, ConnectionOptions};
 use madsim::{rand::RngCore, runtime::Handle};
-use protocol::BrokerId;
+use protocol::{BrokerId, api::describe_cluster::DescribeClusterRequest};
 use simdisk::SimDisk;
 use store::RocksStores;
 use tokio::{sync::oneshot, time::Instant};
@@ -25,6 +26,7 @@ use crate::{
     entity::Stream,
     env::{SeededEntropy, SkewedClock},
     format::{CLUSTER_ID, OTHER_CLUSTER_ID},
+    property::{PUBLISHED_PREFIX, Violation},
     store::SimStores,
     world::World,
 };
@@ -41,6 +43,8 @@ pub(crate) enum Stranger {
 /// A stranger that serves.
 #[derive(Debug)]
 pub(crate) struct RunningStranger {
+    id: BrokerId,
+    address: IpAddr,
     exit_error: oneshot::Receiver<String>,
 }
 
@@ -70,7 +74,7 @@ impl Stranger {
         let started = starting.await?.context("starting a stranger")?;
         let (failure, exit_error) = oneshot::channel();
         node.spawn(async move { failure.send(started.failed().await.to_string()) });
-        Ok(RunningStranger { exit_error })
+        Ok(RunningStranger { id, address: self.address(), exit_error })
     }
 
     fn config(self, id: BrokerId) -> Result<BrokerConfig> {
@@ -106,11 +110,20 @@ impl Stranger {
 }
 
 impl RunningStranger {
-    /// The tested cluster's nodes are strangers to it too, and must not stop it.
-    pub(crate) fn check_still_runs(mut self) -> Result<()> {
-        match self.exit_error.try_recv() {
-            Ok(error) => bail!("the second cluster has stopped: {error}"),
-            Err(_) => Ok(()),
+    /// Checks that no broker of the tested cluster has joined it, or has stopped it.
+    pub(crate) async fn check_runs_alone(mut self, world: &World) -> Result<()> {
+        if let Ok(error) = self.exit_error.try_recv() {
+            bail!("the second cluster has stopped: {error}");
         }
+        let (net, host) = (world.network.for_machine(self.address), self.address.to_string());
+        let options = ConnectionOptions::default();
+        let connection = Connection::open(&*net, &host, BROKER_PORT, &options).await?;
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let brokers = connection.call(&request).await?.brokers;
+        if let Some(joined) = brokers.iter().find(|broker| broker.broker_id != self.id) {
+            let details = format!("broker {} follows another quorum", joined.broker_id);
+            return Err(Violation { property: PUBLISHED_PREFIX, partition: None, details }.into());
+        }
+        Ok(())
     }
 }

@@ -48,8 +48,11 @@ pub(super) async fn address_swarm(world: World) -> Result<()> {
             strangers.push(stranger.start(&world, id).await?);
         }
     }
-    swarm(world, &faults, &Operations::addresses()).await?;
-    strangers.into_iter().try_for_each(|stranger| stranger.check_still_runs())
+    swarm(world.clone(), &faults, &Operations::addresses()).await?;
+    for stranger in strangers {
+        stranger.check_runs_alone(&world).await?;
+    }
+    Ok(())
 }
 
 /// The active controller's machine is replaced by a node that is its own quorum. The other nodes
@@ -67,13 +70,19 @@ pub(super) async fn stranger_at_a_controllers_address_stops_no_node(world: World
         world.network.misdirect(machine.address(), replaced.address(), &[kind.address()]);
     }
     sleep(MISDIRECTED_TIME).await;
-    for machine in others().filter(|_| task_rng().gen_bool(0.5)) {
-        machine.stop().await?;
-        sleep_up_to(1000).await;
-        machine.start();
-        machine.wait_until_serving().await?;
-    }
-    fixture.write(20).await?;
+    let served = async {
+        for machine in others().filter(|_| task_rng().gen_bool(0.5)) {
+            machine.stop().await?;
+            sleep_up_to(1000).await;
+            machine.start();
+            machine.wait_until_serving().await?;
+        }
+        fixture.write(20).await
+    };
+    // A broker that follows the stranger does not serve. The cause is the better report.
+    let served = served.await;
+    stranger.check_runs_alone(&world).await?;
+    served?;
     for machine in others() {
         ensure!(machine.serves(), "node {} stopped: {:?}", machine.id(), machine.fatal_error());
     }
@@ -81,7 +90,6 @@ pub(super) async fn stranger_at_a_controllers_address_stops_no_node(world: World
     world.network.heal();
     replaced.start();
     wait_for_convergence(&world).await?;
-    stranger.check_still_runs()?;
     fixture.expect_acked_records().await
 }
 

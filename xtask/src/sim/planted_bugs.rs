@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 16] = [
+pub(crate) const QUICK_BUGS: [&str; 18] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -32,6 +32,8 @@ pub(crate) const QUICK_BUGS: [&str; 16] = [
     "ShortLogStaysEligible",
     "TransactionIndexNotVerified",
     "HungReplicaStaysInIsr",
+    "BrokerFollowsOtherQuorum",
+    "RaftKeepsWrongPeer",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
