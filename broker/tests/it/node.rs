@@ -210,18 +210,16 @@ impl Host {
         let runtimes = Runtimes::new(&self.log);
         let env = self.env(runtimes.quorum.handle().clone());
         let started = runtimes.main.spawn(Box::pin(Node::start(config, env)));
+        let mut starting = Starting(Some(runtimes));
         let started = timeout(START_TIME_MAX, started)
             .await
             .expect("timed out waiting for the node to start")
             .unwrap();
         match started {
             Ok(node) => {
-                Ok(TestNode { node: Some(node), runtimes: Some(runtimes), host: Some(self) })
+                Ok(TestNode { node: Some(node), runtimes: starting.0.take(), host: Some(self) })
             }
-            Err(error) => {
-                runtimes.end();
-                Err((self, error))
-            }
+            Err(error) => Err((self, error)),
         }
     }
 
@@ -349,6 +347,17 @@ impl Runtimes {
             self.quorum.shutdown_timeout(KILL_TIME_MAX);
         });
         thread.join().unwrap();
+    }
+}
+
+/// Ends the runtimes of a start that has failed or was abandoned.
+struct Starting(Option<Runtimes>);
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        if let Some(runtimes) = self.0.take() {
+            runtimes.end();
+        }
     }
 }
 
