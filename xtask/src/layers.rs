@@ -56,7 +56,7 @@ const CRATES: &[Layering] = &[
             &["checker"],
             &["machine"],
             &["world"],
-            &["convergence"],
+            &["convergence", "stranger"],
             &["workload"],
             &["invariant"],
             &["run"],
