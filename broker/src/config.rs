@@ -35,6 +35,7 @@ mod roles;
 mod rules;
 mod sasl;
 mod scrub;
+mod security;
 mod sources;
 mod system;
 mod tls;
@@ -85,9 +86,9 @@ pub(crate) use reserve::Reserve;
 pub(crate) use system::read_text;
 
 use endpoints::Endpoints;
-use jvm_options::JvmOptions;
 #[cfg(feature = "cli")]
 pub(crate) use jvm_options::has_jvm_trust_store;
+use security::Security;
 use sources::{FOREVER, Settings};
 
 /// The number of Raft heartbeats that a voter must miss before it starts an election.
@@ -329,13 +330,7 @@ impl BrokerConfig {
         let node_id = roles::node_id(settings)?;
         let endpoints = Endpoints::from_settings(settings, roles, &sources.hostname)?;
         let quorum = Quorum::from_settings(settings, node_id, roles, &endpoints)?;
-        let secrets_dir = image_secrets::SECRETS_DIR.as_ref();
-        image_secrets::apply(settings, &endpoints, &sources.environment, secrets_dir)?;
-        rules::check(settings)?;
-        rules::check_security_providers(settings, &endpoints)?;
-        restrictions::check(settings, &endpoints)?;
-        let jvm = JvmOptions(&sources.environment);
-        settings.warnings.extend(jvm.check(&endpoints)?);
+        security::check(settings, &endpoints, &sources.environment)?;
         let admin_listener = endpoints.admin_listener(settings)?;
         let console = ConsoleSettings::from_settings(
             settings,
@@ -348,34 +343,16 @@ impl BrokerConfig {
             Some(dir) => PathBuf::from(dir),
             None => log_dirs.first().expect("log_dirs is not empty").clone(),
         };
-        let initial_voters = match roles.controller && quorum.voters.is_empty() {
-            true => quorum::initial_voters(&sources.environment, node_id, &endpoints)?,
-            false => Vec::new(),
+        let (initial_voters, is_quorum_of_one) = match roles.controller {
+            true => quorum.own_voters(settings, &sources.environment, node_id, &endpoints)?,
+            false => (Vec::new(), false),
         };
-        let is_quorum_of_one = roles.controller
-            && match initial_voters.len() {
-                0 => quorum.is_single_voter(settings, node_id, &endpoints),
-                count => count == 1,
-            };
         if is_quorum_of_one && settings.is_single_node {
             defaults::apply_single_replicas(settings)?;
         }
-        let tls = TlsSettings::from_settings(settings, &endpoints, &jvm.default_trust())?;
-        let has_other_voters = roles.controller && !is_quorum_of_one;
-        let found = SaslSettings::from_settings(settings, &endpoints, jvm).and_then(|sasl| {
-            let peers =
-                PeerSettings::from_settings(settings, &endpoints, &sasl, roles, has_other_voters)?;
-            Ok((sasl, peers))
-        });
-        let (sasl, peers) = match found {
-            Err(error) if logins == Logins::Optional => {
-                let error = settings.redact(error);
-                settings.warnings.push(format!("the node's start will need its logins: {error}"));
-                (SaslSettings::without_logins(), PeerSettings::without_logins())
-            }
-            found => found?,
-        };
-        let authorizer = AuthorizerSettings::from_settings(settings, &endpoints, has_other_voters)?;
+        let node = security::Node { roles, is_quorum_of_one, environment: &sources.environment };
+        let Security { tls, sasl, peers, authorizer } =
+            Security::from_settings(settings, &endpoints, node, logins)?;
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised
             .iter()
@@ -438,16 +415,8 @@ impl BrokerConfig {
                 settings,
                 system::resolve_host,
             )?,
-            connections_max_idle: match settings.number("connections.max.idle.ms") {
-                ..0 => FOREVER,
-                _ => settings.millis("connections.max.idle.ms")?,
-            },
-            request_bytes_queued_max: match settings.number("queued.max.request.bytes") {
-                ..1 => {
-                    REQUEST_MEMORY_BYTES_DEFAULT.max(settings.count("socket.request.max.bytes")?)
-                }
-                _ => settings.count("queued.max.request.bytes")?,
-            },
+            connections_max_idle: connections_max_idle(settings)?,
+            request_bytes_queued_max: request_bytes_queued_max(settings)?,
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
@@ -548,6 +517,20 @@ fn non_negative(settings: &Settings, name: &str) -> u64 {
 }
 
 /// `log.dirs`, or `log.dir` where it isn't set.
+fn connections_max_idle(settings: &Settings) -> Result<Duration, ConfigError> {
+    match settings.number("connections.max.idle.ms") {
+        ..0 => Ok(FOREVER),
+        _ => settings.millis("connections.max.idle.ms"),
+    }
+}
+
+fn request_bytes_queued_max(settings: &Settings) -> Result<usize, ConfigError> {
+    match settings.number("queued.max.request.bytes") {
+        ..1 => Ok(REQUEST_MEMORY_BYTES_DEFAULT.max(settings.count("socket.request.max.bytes")?)),
+        _ => settings.count("queued.max.request.bytes"),
+    }
+}
+
 fn log_dirs(settings: &mut Settings) -> Result<Vec<PathBuf>, ConfigError> {
     let key = if settings.is_set("log.dirs") { "log.dirs" } else { "log.dir" };
     let mut dirs: Vec<PathBuf> = Vec::new();

@@ -18,14 +18,14 @@ use crate::{controller::locked, heartbeats::Sessions, quorum_loop::Proposer, raf
 const NEXT_ROUND_DELAY: Duration = Duration::from_secs(1);
 
 /// The task that balances leaders while this node is the active controller.
-pub(crate) struct Balancer {
+pub(crate) struct PreferredElection {
     pub quorum: Arc<Quorum>,
     pub proposer: Proposer,
     pub sessions: Arc<Mutex<Sessions>>,
     pub interval: Duration,
 }
 
-impl Balancer {
+impl PreferredElection {
     pub(crate) async fn run(self) {
         let _panic_guard = self.quorum.panic_guard("the leader balancer");
         let mut pause = self.interval;

@@ -1,4 +1,4 @@
-//! The [`Controller`] handle: startup, shutdown, and one method for each API.
+//! The [`Controller`] handle: its state, its shutdown, and one method for each API.
 //!
 //! Each method returns the response, or a top-level error code. The server puts that code into the
 //! right response field, and authorizes the request.
@@ -13,6 +13,7 @@ mod heartbeat;
 mod log_reports;
 mod operations;
 mod reassignments;
+mod startup;
 mod voters;
 
 use std::{
@@ -45,16 +46,11 @@ use tokio::{
 };
 
 use crate::{
-    BrokerAccess, Error, Formatted, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint,
-    VoterKey,
-    auto_balancer::{AutoBalancer, Balancing},
-    balancer::Balancer,
+    BrokerAccess, Error, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
+    auto_balancer::Balancing,
     decision_counts::DecisionCounter,
-    downgrades::Downgrades,
     events::EventLog,
-    failover::{SlowDiskDetector, UnresponsiveBrokerDetector},
-    fencing::BrokerFencer,
-    generation::guard::{self, GenerationGuard, GenerationWatch},
+    generation::guard::GenerationGuard,
     heartbeats::Sessions,
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
@@ -62,16 +58,12 @@ use crate::{
         vote::{RaftVoteRequest, RaftVoteResponse},
     },
     metadata_poll::{MetadataPollRequest, MetadataPollResponse, MetadataPolls},
-    probe::{self, BrokerIncarnation, Prober},
+    probe::BrokerIncarnation,
     published::Published,
-    quorum_bootstrap::{
-        self, BrokerReports, QuorumBootstrap, VoterIdentityRequest, VoterIdentityResponse,
-    },
-    quorum_loop::{Proposer, QuorumLoop, queue},
-    raft::{Quorum, QuorumConfig, QuorumParts},
-    recovery,
-    token_expiry::TokenExpiry,
-    voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
+    quorum_bootstrap::{self, BrokerReports, VoterIdentityRequest, VoterIdentityResponse},
+    quorum_loop::Proposer,
+    raft::Quorum,
+    voter_changes::VoterChanges,
 };
 
 /// The configuration of a controller.
@@ -213,234 +205,6 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Starts a controller on a formatted store. A single voter is active when this returns; in a
-    /// larger quorum, the leader is elected later.
-    ///
-    /// # Errors
-    /// The store cannot be opened, is not formatted, belongs to another node or has data that this
-    /// build cannot read; or the settings are inconsistent.
-    pub async fn start(config: ControllerConfig, env: ControllerEnv) -> Result<Self, Error> {
-        let (store, Formatted { format, bootstrap }) = recovery::open_store(&config, &env).await?;
-        if let Some(by) = guard::superseded_by(&*store)? {
-            return Err(Error::Superseded { by });
-        }
-        let initial_users = credentials::initial_users(&bootstrap);
-        let is_automatic = crate::format::is_automatic(&*store)?;
-        let cluster_id: Arc<str> = format.cluster_id.into();
-        let initial_voters: Vec<_> = format.voters.keys().copied().collect();
-        let quorum_config = QuorumConfig {
-            cluster_id: cluster_id.clone(),
-            key: format.key,
-            voters: format.voters,
-            listed: config.listed_voters.clone(),
-            heartbeat_interval: config.quorum_heartbeat_interval,
-            election_timeout: config.quorum_election_timeout,
-            snapshot_entries: config.snapshot_entries,
-            snapshot_entries_kept: config.snapshot_entries_kept,
-        };
-        let published = Arc::new(Published::default());
-        let (events, decision_counter) =
-            (Arc::<EventLog>::default(), Arc::<DecisionCounter>::default());
-        let parts = QuorumParts {
-            store: store.clone(),
-            net: env.net.clone(),
-            published: published.clone(),
-            events: events.clone(),
-            observer: env.observer.clone(),
-        };
-        let quorum = Quorum::start(quorum_config, parts).await?;
-        let quorum = Arc::new(quorum);
-        // A quorum that was formatted without voters discovers them. A newcomer skips this, because
-        // its quorum already exists.
-        let is_listed = initial_voters.is_empty() && !config.listed_voters.is_empty();
-        let discovers_voters = is_listed && !quorum.is_catching_up();
-        let settings = Arc::new(config.settings);
-
-        let (proposer, requests) = queue();
-        let quorum_loop = QuorumLoop {
-            quorum: quorum.clone(),
-            published: published.clone(),
-            decision_counter: decision_counter.clone(),
-            node: config.node_id,
-            clock: env.clock.clone(),
-            entropy: env.entropy,
-            observer: env.observer,
-            cluster_id: cluster_id.clone(),
-            settings: settings.clone(),
-            bootstrap,
-            history_term: None,
-        };
-        let sessions = Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout)));
-        let fencer = BrokerFencer {
-            node: config.node_id,
-            // At least two heartbeats must be missed.
-            isolation_timeout: (config.broker_session_timeout / 2)
-                .max(2 * config.broker_heartbeat_interval),
-            net: env.brokers.transport.clone(),
-            quorum: quorum.clone(),
-            published: published.clone(),
-            sessions: sessions.clone(),
-            proposer: proposer.clone(),
-        };
-        let (disconnects, disconnected) = mpsc::channel(probe::DISCONNECTS_QUEUED_MAX);
-        let prober = Prober {
-            node: config.node_id,
-            net: env.brokers.transport.clone(),
-            quorum: quorum.clone(),
-            published: published.clone(),
-            sessions: sessions.clone(),
-            proposer: proposer.clone(),
-            heartbeat_interval: config.broker_heartbeat_interval,
-            disconnects: disconnected,
-        };
-        let unresponsive_brokers = UnresponsiveBrokerDetector {
-            node: config.node_id,
-            cluster_id: cluster_id.clone(),
-            settings: settings.clone(),
-            brokers: env.brokers.clone(),
-            quorum: quorum.clone(),
-            published: published.clone(),
-            sessions: sessions.clone(),
-            proposer: proposer.clone(),
-        };
-        let slow_disks = SlowDiskDetector {
-            node: config.node_id,
-            heartbeat_interval: config.broker_heartbeat_interval,
-            settings: settings.clone(),
-            quorum: quorum.clone(),
-            published: published.clone(),
-            sessions: sessions.clone(),
-            proposer: proposer.clone(),
-        };
-        let mut tasks = vec![
-            tokio::spawn(quorum_loop.run(requests)),
-            tokio::spawn(fencer.run()),
-            tokio::spawn(prober.run()),
-            tokio::spawn(unresponsive_brokers.run()),
-            tokio::spawn(slow_disks.run()),
-        ];
-        let (electing, beating) = (quorum.clone(), quorum.clone());
-        tasks.push(tokio::spawn(async move { electing.run_elections().await }));
-        tasks.push(tokio::spawn(async move { beating.run_heartbeats().await }));
-        let downgrades = Downgrades { quorum: quorum.clone(), published: published.clone() };
-        tasks.push(tokio::spawn(downgrades.run()));
-        let generation_guard = Arc::new(GenerationGuard::new(quorum.clone()));
-        let generation_watch = GenerationWatch {
-            guard: generation_guard.clone(),
-            published: published.clone(),
-            store: store.clone(),
-            net: env.net.clone(),
-            brokers: env.brokers.clone(),
-            cluster_id: cluster_id.clone(),
-            controllers: config.other_controllers.clone(),
-        };
-        tasks.push(tokio::spawn(generation_watch.run()));
-        let balancing = Arc::<Balancing>::default();
-        let auto_balancer = AutoBalancer {
-            node: config.node_id,
-            settings: settings.clone(),
-            quorum: quorum.clone(),
-            published: published.clone(),
-            proposer: proposer.clone(),
-            sessions: sessions.clone(),
-            shared: balancing.clone(),
-        };
-        tasks.push(tokio::spawn(auto_balancer.run()));
-        if let Some(interval) = config.leader_balance_interval {
-            let (quorum, proposer) = (quorum.clone(), proposer.clone());
-            let sessions = sessions.clone();
-            tasks.push(tokio::spawn(Balancer { quorum, proposer, sessions, interval }.run()));
-        }
-        let token_expiry = TokenExpiry {
-            quorum: quorum.clone(),
-            published: published.clone(),
-            proposer: proposer.clone(),
-            clock: env.clock.clone(),
-            interval: config.token_expiry_check_interval,
-        };
-        tasks.push(tokio::spawn(token_expiry.run()));
-        if quorum.is_catching_up() {
-            let (quorum, store) = (quorum.clone(), store.clone());
-            tasks.push(tokio::spawn(
-                async move { quorum.enable_voting_when_caught_up(store).await },
-            ));
-        }
-        let voter_changes = Arc::new(VoterChanges {
-            quorum: quorum.clone(),
-            published: published.clone(),
-            net: env.net.clone(),
-            cluster_id: cluster_id.clone(),
-            key: format.key,
-            listener_name: config.listener_name,
-            changing_voters: Default::default(),
-            writing: Default::default(),
-        });
-        let voter_list_check = VoterListCheck {
-            quorum: quorum.clone(),
-            published: published.clone(),
-            listed: config.listed_voters.keys().copied().collect(),
-            is_standalone: config.other_controllers.is_empty(),
-        };
-        tasks.push(tokio::spawn(voter_list_check.run()));
-        if let Some(endpoint) = config.endpoint {
-            let registration = Registration {
-                changes: voter_changes.clone(),
-                endpoint,
-                other_listener_ports: config.other_listener_ports,
-                configured: config.other_controllers,
-                election_timeout: config.quorum_election_timeout,
-                joins: config.auto_join,
-            };
-            tasks.push(tokio::spawn(registration.run()));
-        }
-        let broker_reports =
-            Arc::new(Mutex::new(BrokerReports::new(format.key, config.bootstrap_brokers)));
-        if discovers_voters {
-            let quorum_bootstrap = QuorumBootstrap {
-                cluster_id: cluster_id.clone(),
-                key: format.key,
-                listed: config.listed_voters,
-                broker_reports: broker_reports.clone(),
-                quorum: quorum.clone(),
-                store: store.clone(),
-                net: env.net,
-            };
-            tasks.push(tokio::spawn(quorum_bootstrap.run()));
-        }
-        let controller = Self {
-            quorum,
-            polls: MetadataPolls::new(published.clone(), env.clock),
-            voter_changes,
-            broker_reports,
-            generation_guard,
-            log_reports: Mutex::default(),
-            election_waits: Mutex::default(),
-            position_warnings: Mutex::default(),
-            published,
-            events,
-            decision_counter,
-            proposer,
-            disconnects,
-            sessions,
-            balancing,
-            cluster_id,
-            key: format.key,
-            is_initial_voter: discovers_voters || !initial_voters.is_empty(),
-            is_automatic,
-            initial_users,
-            initial_voters,
-            settings,
-            store: Mutex::new(Some(store)),
-            tasks: Mutex::new(tasks),
-        };
-        if controller.is_active() {
-            // An empty decision writes a new cluster's bootstrap records. If it fails, the first
-            // request writes them.
-            let _ = controller.decide(|_, _| Decision::unchanged(())).await;
-        }
-        Ok(controller)
-    }
-
     /// Passes the quorum's leadership to another voter, if this node has it, and never leads again. Call
     /// it before a clean stop, while the controller listener is still open.
     pub async fn hand_over(&self) {

@@ -17,6 +17,9 @@ use crate::{
     quorum_loop::Proposer, raft::Quorum,
 };
 
+/// The logger of this module, whose name operators use to set its level.
+const LOGGER: &str = "controller::fencing";
+
 /// A sleep must take at least this long to count as a process pause, and not as a busy machine.
 const PROCESS_PAUSE_MIN: Duration = Duration::from_millis(500);
 
@@ -50,7 +53,7 @@ impl BrokerFencer {
             if term != handled_term {
                 let is_done = match term {
                     Some(term) => {
-                        tracing::info!(term, "this node is the active controller");
+                        tracing::info!(target: LOGGER, term, "this node is the active controller");
                         // This controller's configuration may differ from the previous one's. Even
                         // an empty decision writes a new cluster's bootstrap records.
                         let reevaluate = |image: &ClusterImage, context: &mut DecideContext<'_>| {
@@ -59,7 +62,7 @@ impl BrokerFencer {
                         self.proposer.submit(reevaluate).await.is_ok()
                     }
                     None => {
-                        tracing::info!("this node is no longer the active controller");
+                        tracing::info!(target: LOGGER, "this node is no longer the active controller");
                         true
                     }
                 };
@@ -74,14 +77,14 @@ impl BrokerFencer {
             if term.is_some() && may_resign_at <= Instant::now() && self.is_unreachable().await {
                 // KRaft followers fetch from the leader, and so notice if it is unreachable. Here
                 // the leader pushes, so it has to detect this itself.
-                tracing::warn!("no broker can reach this controller; resigning leadership");
+                tracing::warn!(target: LOGGER, "no broker can reach this controller; resigning leadership");
                 self.quorum.resign().await;
                 may_resign_at = Instant::now() + backoff;
                 backoff = RESIGN_BACKOFF_MAX.min(2 * backoff);
                 continue;
             }
             for (id, epoch) in expired {
-                tracing::info!(broker = %id, broker_epoch = %epoch, "fencing broker: heartbeat session expired");
+                tracing::info!(target: LOGGER, broker = %id, broker_epoch = %epoch, "fencing broker: heartbeat session expired");
                 let (sessions, detected_at) = (self.sessions.clone(), Instant::now());
                 let fenced = self.proposer.submit(move |image, context| {
                     // A heartbeat arrived while this decision was queued.
@@ -91,7 +94,7 @@ impl BrokerFencer {
                     image.fence_broker(id, epoch, FenceReason::Silent, context.settings)
                 });
                 if let Err(error) = fenced.await {
-                    tracing::warn!(broker = %id, %error, "failed to fence broker");
+                    tracing::warn!(target: LOGGER, broker = %id, %error, "failed to fence broker");
                 }
             }
             let asleep_since = Instant::now();

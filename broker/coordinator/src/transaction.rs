@@ -12,6 +12,7 @@ mod request;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod timeout;
 mod transactions;
 
 pub use config::TransactionConfig;

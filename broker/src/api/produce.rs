@@ -84,11 +84,10 @@ pub(super) async fn handle(
             let appended = match acks {
                 Ok(acks) => {
                     let verified = verified.next().unwrap_or_else(|| without_id(batch.as_ref()));
-                    let destination = Destination {
-                        request_bytes,
-                        ..Destination::new(&topic, partition.index, authorized)
-                    };
-                    append(&broker, &context, &destination, batch, acks, verified).await
+                    let destination = Destination::new(&topic, partition.index, authorized);
+                    let appender =
+                        Appender { broker: &broker, context: &context, acks, request_bytes };
+                    appender.append(&destination, batch, verified).await
                 }
                 Err(error) => Err(RefusedBatch::from(error)),
             };
@@ -155,8 +154,6 @@ struct Destination<'a> {
     partition: PartitionIndex,
     /// The result of [`authorize_topic`].
     authorized: Result<(), ErrorCode>,
-    /// The size of the whole request, which only an append needs.
-    request_bytes: usize,
 }
 
 impl<'a> Destination<'a> {
@@ -165,13 +162,7 @@ impl<'a> Destination<'a> {
         partition: PartitionIndex,
         authorized: Result<(), ErrorCode>,
     ) -> Self {
-        Self {
-            topic: &topic.name,
-            topic_id: topic.topic_id,
-            partition,
-            authorized,
-            request_bytes: 0,
-        }
+        Self { topic: &topic.name, topic_id: topic.topic_id, partition, authorized }
     }
 }
 
@@ -196,72 +187,80 @@ fn without_id(batch: Option<&BytesMut>) -> Verified {
     }
 }
 
-/// Appends a batch, unless it would overtake an earlier rejected batch of the same producer.
-async fn append(
-    broker: &Broker,
-    context: &RequestContext,
-    destination: &Destination<'_>,
-    batch: Option<BytesMut>,
+/// Appends the batches of one request.
+struct Appender<'a> {
+    broker: &'a Broker,
+    context: &'a RequestContext,
     acks: Acks,
-    verified: Verified,
-) -> Result<AppendResult, RefusedBatch> {
-    let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
-    let Some(header) = header.filter(BatchHeader::has_producer_id) else {
-        return try_append(broker, context, destination, batch, acks, verified, false).await;
-    };
-    let key = (
-        destination.topic.clone(),
-        destination.topic_id,
-        destination.partition,
-        header.producer_id,
-    );
-    let refused =
-        || context.connection_state.refused_batches.lock().expect("no panic under this lock");
-    let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
-    let appended =
-        try_append(broker, context, destination, batch, acks, verified, follows_refused).await;
-    match &appended {
-        Ok(_) => refused().clear(&key),
-        Err(refusal) if refusal.error.is_retriable() => {
-            refused().record_rejection(key, &header, Instant::now());
-        }
-        // A batch rejected behind an earlier one will be retried. Other failed batches will not,
-        // and some clients continue with the next sequence.
-        Err(_) if follows_refused => {}
-        Err(_) => refused().clear(&key),
-    }
-    appended
+    /// The size of the whole request.
+    request_bytes: usize,
 }
 
-async fn try_append(
-    broker: &Broker,
-    context: &RequestContext,
-    destination: &Destination<'_>,
-    batch: Option<BytesMut>,
-    acks: Acks,
-    verified: Verified,
-    follows_refused: bool,
-) -> Result<AppendResult, RefusedBatch> {
-    // As in Kafka, the transactional id is authorized before the topic.
-    let unauthorized = ErrorCode::TransactionalIdAuthorizationFailed;
-    if verified.as_ref().is_err_and(|refusal| refusal.error == unauthorized) {
-        return Err(unauthorized.into());
+impl Appender<'_> {
+    /// Appends a batch, unless it would overtake an earlier rejected batch of the same producer.
+    async fn append(
+        &self,
+        destination: &Destination<'_>,
+        batch: Option<BytesMut>,
+        verified: Verified,
+    ) -> Result<AppendResult, RefusedBatch> {
+        let header = batch.as_ref().and_then(|batch| BatchHeader::parse(batch).ok());
+        let Some(header) = header.filter(BatchHeader::has_producer_id) else {
+            return self.try_append(destination, batch, verified, false).await;
+        };
+        let key = (
+            destination.topic.clone(),
+            destination.topic_id,
+            destination.partition,
+            header.producer_id,
+        );
+        let refused = || {
+            self.context.connection_state.refused_batches.lock().expect("no panic under this lock")
+        };
+        let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
+        let appended = self.try_append(destination, batch, verified, follows_refused).await;
+        match &appended {
+            Ok(_) => refused().clear(&key),
+            Err(refusal) if refusal.error.is_retriable() => {
+                refused().record_rejection(key, &header, Instant::now());
+            }
+            // A batch rejected behind an earlier one will be retried. Other failed batches will not,
+            // and some clients continue with the next sequence.
+            Err(_) if follows_refused => {}
+            Err(_) => refused().clear(&key),
+        }
+        appended
     }
-    let partition = writable_partition(broker, context, destination)?;
-    let Some(batch) = batch else {
-        let message = "Produce requests must contain one record batch a partition";
-        return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
-    };
-    let terms = ProduceContext {
-        zstd_allowed: context.api_version >= ZSTD_FROM,
-        follows_refused,
-        protocol: transactional::protocol(context),
-        verification: verified?,
-        request_bytes: destination.request_bytes,
-    };
-    partition
-        .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())
-        .await
+
+    async fn try_append(
+        &self,
+        destination: &Destination<'_>,
+        batch: Option<BytesMut>,
+        verified: Verified,
+        follows_refused: bool,
+    ) -> Result<AppendResult, RefusedBatch> {
+        let Self { broker, context, acks, request_bytes } = *self;
+        // As in Kafka, the transactional id is authorized before the topic.
+        let unauthorized = ErrorCode::TransactionalIdAuthorizationFailed;
+        if verified.as_ref().is_err_and(|refusal| refusal.error == unauthorized) {
+            return Err(unauthorized.into());
+        }
+        let partition = writable_partition(broker, context, destination)?;
+        let Some(batch) = batch else {
+            let message = "Produce requests must contain one record batch a partition";
+            return Err(RefusedBatch::new(ErrorCode::InvalidRecord, message));
+        };
+        let terms = ProduceContext {
+            zstd_allowed: context.api_version >= ZSTD_FROM,
+            follows_refused,
+            protocol: transactional::protocol(context),
+            verification: verified?,
+            request_bytes,
+        };
+        partition
+            .append(&broker.replicas.batch_validator, batch, acks, terms, broker.env.clock.now())
+            .await
+    }
 }
 
 /// The hosted partition that a batch is for, if the client may write to it.

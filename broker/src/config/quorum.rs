@@ -33,6 +33,25 @@ pub struct Quorum {
 }
 
 impl Quorum {
+    /// A controller's initial voters from its environment, and whether it is the only voter.
+    pub(super) fn own_voters(
+        &self,
+        settings: &Settings,
+        environment: &[(String, String)],
+        node: BrokerId,
+        endpoints: &Endpoints,
+    ) -> Result<(Vec<Voter>, bool), ConfigError> {
+        let voters = match self.voters.is_empty() {
+            true => initial_voters(environment, node, endpoints)?,
+            false => Vec::new(),
+        };
+        let is_alone = match voters.len() {
+            0 => self.is_single_voter(settings, node, endpoints),
+            count => count == 1,
+        };
+        Ok((voters, is_alone))
+    }
+
     pub(super) fn from_settings(
         settings: &mut Settings,
         node: BrokerId,
@@ -99,12 +118,7 @@ impl Quorum {
     }
 
     /// Whether this node is the whole quorum: the only voter, or the only bootstrap server.
-    pub(super) fn is_single_voter(
-        &self,
-        settings: &Settings,
-        node: BrokerId,
-        endpoints: &Endpoints,
-    ) -> bool {
+    fn is_single_voter(&self, settings: &Settings, node: BrokerId, endpoints: &Endpoints) -> bool {
         let own = || own_address(endpoints).map(|own| Address::new(&own.host, own.port));
         match (self.voters.as_slice(), self.bootstrap_servers.as_slice()) {
             ([only], _) => only.id == node,
@@ -138,7 +152,7 @@ fn parse_address(text: &str) -> Option<Address> {
 ///
 /// Their directory ids are dropped. A voter that lost its disk would otherwise format itself with
 /// its old id, and vote as if it still had its log.
-pub(super) fn initial_voters(
+fn initial_voters(
     environment: &[(String, String)],
     node: BrokerId,
     endpoints: &Endpoints,

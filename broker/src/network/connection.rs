@@ -178,20 +178,10 @@ impl<H: Handler> Connection<H> {
                 self.on_frame(frame)?;
                 continue;
             }
-            let busy = self.starting.is_some()
-                || !self.read_ahead.is_empty()
-                || !self.pending_responses.is_empty()
-                || self.writer.is_busy();
-            if !self.is_reading && !busy {
+            if !self.is_reading && !self.is_busy() {
                 return self.close_reason.take().map_or(Ok(()), Err);
             }
-            let idle = !busy && self.frames.is_between_frames();
-            let ends_at = self.closes_at.or_else(|| idle.then(|| self.idle_deadline()));
-            let ends_at = ends_at.filter(|_| self.mute.is_none());
-            let ends_at = [ends_at, self.login_deadline].into_iter().flatten().min();
-            let may_read = self.is_reading
-                && self.read_ahead.len() < REQUESTS_AHEAD_MAX
-                && !(busy && self.login_deadline.is_some());
+            let (ends_at, may_read) = (self.deadline(), self.may_read());
             let handler = &self.handler;
             let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
             tokio::select! {
@@ -207,13 +197,7 @@ impl<H: Handler> Connection<H> {
                     let (_, trace) = self.pending_responses.pop_front().expect("it was just polled");
                     self.send(response, trace, Instant::now());
                 }
-                written = self.writer.write(on_sent), if self.writer.is_busy() => {
-                    written.map_err(CloseReason::Io)?;
-                    self.coalesced_bytes = 0;
-                    // The idle time starts now: the request may have taken longer than the idle
-                    // timeout.
-                    self.idle_since = Instant::now();
-                }
+                written = self.writer.write(on_sent), if self.writer.is_busy() => self.on_written(written)?,
                 () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
                 frame = self.frames.next(), if may_read => self.on_frame(frame)?,
                 () = timer.sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
@@ -224,8 +208,33 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    fn idle_deadline(&self) -> Instant {
-        self.idle_since + self.idle_max
+    /// Whether any request that was read lacks its complete response.
+    fn is_busy(&self) -> bool {
+        self.starting.is_some()
+            || !self.read_ahead.is_empty()
+            || !self.pending_responses.is_empty()
+            || self.writer.is_busy()
+    }
+
+    fn may_read(&self) -> bool {
+        self.is_reading
+            && self.read_ahead.len() < REQUESTS_AHEAD_MAX
+            && (self.login_deadline.is_none() || !self.is_busy())
+    }
+
+    /// When the connection is closed: for lack of a login, after the client's close, or as idle.
+    fn deadline(&self) -> Option<Instant> {
+        let is_idle = !self.is_busy() && self.frames.is_between_frames();
+        let closes_at = self.closes_at.or_else(|| is_idle.then(|| self.idle_since + self.idle_max));
+        [closes_at.filter(|_| self.mute.is_none()), self.login_deadline].into_iter().flatten().min()
+    }
+
+    fn on_written(&mut self, written: std::io::Result<()>) -> Result<(), CloseReason> {
+        written.map_err(CloseReason::Io)?;
+        self.coalesced_bytes = 0;
+        // The idle time starts now: the request may have taken longer than the idle timeout.
+        self.idle_since = Instant::now();
+        Ok(())
     }
 
     /// Whether to read an already available request before writing the queued responses.

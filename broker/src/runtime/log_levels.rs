@@ -247,7 +247,9 @@ mod tests {
     #[test]
     fn listed_loggers_are_modules() {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        for (name, module) in LOGGERS.iter().filter_map(|logger| logger.split_once('.')) {
+        // This one is the explicit target of `failure_detection::session_expiry`.
+        let modules = LOGGERS.iter().filter(|logger| **logger != "controller.fencing");
+        for (name, module) in modules.filter_map(|logger| logger.split_once('.')) {
             let file = format!("{name}/src/{}.rs", module.replace('.', "/"));
             assert!(workspace.join(&file).is_file(), "{file}");
         }

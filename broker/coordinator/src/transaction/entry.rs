@@ -10,9 +10,9 @@ use protocol::{ErrorCode, Timestamp, TransactionalId, bug, sometimes};
 use super::{
     ConnectionId, Effects, Markers, Request, Response, TransactionMetadata, TransactionRecord,
     TransactionState, Write,
-    config::next_check,
     decide::{self, Context, Decision, Settings},
     effects::WriteKind,
+    timeout,
 };
 use crate::{Now, RequestId};
 
@@ -147,7 +147,13 @@ impl Entry {
         let mut effects = Effects::default();
         if !self.is_writing {
             effects.markers = self.start_markers(id);
-            let mut draft = self.decide_own_work(settings, now);
+            let aborted = timeout::abort(self.committed(), self.times_out_at, settings, now);
+            let mut draft = Draft {
+                completed: self.decide_completion(now),
+                is_timeout: aborted.is_some(),
+                changed: aborted,
+                responses: Vec::new(),
+            };
             effects.responses = self.decide_waiting(id, &mut draft, settings, now);
             self.start_write(id, draft, &mut effects, settings, now);
         }
@@ -170,18 +176,10 @@ impl Entry {
         Some(Markers::new(id, prepared))
     }
 
-    /// Completes the prepared transaction, or aborts the ongoing one after its timeout.
-    fn decide_own_work(&self, settings: &Settings, now: Now) -> Draft {
-        let mut draft = Draft::default();
-        let Some(committed) = &self.committed else { return draft };
-        if committed.state.is_prepared() && self.markers == MarkerProgress::Written {
-            draft.completed = Some(committed.completed(now.timestamp));
-        } else if committed.state == TransactionState::Ongoing && self.times_out_at <= now.elapsed {
-            draft.changed = Some(committed.fenced(settings.protocol, now.timestamp));
-            sometimes!("a transaction times out");
-            draft.is_timeout = true;
-        }
-        draft
+    /// Completes the prepared transaction, once its markers are written.
+    fn decide_completion(&self, now: Now) -> Option<TransactionMetadata> {
+        let prepared = self.committed.as_ref().filter(|committed| committed.state.is_prepared())?;
+        (self.markers == MarkerProgress::Written).then(|| prepared.completed(now.timestamp))
     }
 
     /// Adds the waiting requests to the draft. Returns the responses that need no write.
@@ -284,9 +282,7 @@ impl Entry {
             // The start may come from another broker's clock. From here on the monotonic clock
             // counts, so a clock that is behind adds at most one more timeout.
             let age_ms = now.timestamp.0.saturating_sub(begun.started_at.0).max(0);
-            let left_ms = u64::try_from(i64::from(begun.timeout_ms).saturating_sub(age_ms));
-            let timeout_at = now.elapsed + Duration::from_millis(left_ms.unwrap_or(0));
-            self.times_out_at = next_check(timeout_at, settings.config.timeout_check_interval);
+            self.times_out_at = timeout::deadline(begun, age_ms, settings, now);
         }
     }
 

@@ -8,7 +8,7 @@ use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
 use replica::AppendOrigin;
 use storage::FirstBatch;
 
-use super::{Acks, FetchWaiter, Partition, ProducedBatch};
+use super::{Acks, FetchWaiter, Partition, ProducedBatch, append::Append};
 use crate::replica_manager::log_dirs::DiskSpaceState;
 
 /// A snapshot of a replica's offsets and leadership.
@@ -136,7 +136,8 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         if state.queued.is_empty() {
-            let append = self.try_append(&mut state, &mut batch, Acks::All, origin, false, now);
+            let append =
+                self.try_append(&mut state, &mut batch, Append::internal(Acks::All, origin, now));
             if let Some(append) = append.map_err(|refused| refused.error)? {
                 return Ok(append.appended.base_offset.plus(count.into()));
             }

@@ -10,7 +10,7 @@ use protocol::{ErrorCode, Offset, Timestamp, records::BatchHeader};
 use replica::AppendOrigin;
 use tokio::time::sleep;
 
-use super::{Acks, Partition, PartitionState, ProducedBatch};
+use super::{Acks, Partition, PartitionState, ProducedBatch, append::Append};
 
 /// With this many bytes queued, further appends are refused.
 const QUEUED_BYTES_MAX: usize = 8 << 20;
@@ -97,7 +97,8 @@ impl Partition {
         while let Some((mut batch, now)) = state.queued.batches.pop_front() {
             // The minimum ISR and the transaction were checked when the batch was queued.
             let origin = AppendOrigin::Admitted;
-            let appended = self.try_append(&mut state, &mut batch, Acks::None, origin, false, now);
+            let appended =
+                self.try_append(&mut state, &mut batch, Append::internal(Acks::None, origin, now));
             if let Ok(Some(_)) = appended {
                 state.queued.bytes -= batch.bytes.len();
                 state.queued.records -= i64::from(batch.header.record_count);

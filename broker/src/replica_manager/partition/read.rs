@@ -1,24 +1,17 @@
-//! Reads from a partition: records for Fetch, and offsets for ListOffsets.
+//! Reads from a partition for Fetch: its checks, its offsets, and the location of its records.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, bug};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
 use replica::{ReadUpTo, Role};
 use storage::Slice;
-use tokio::time::{Instant, sleep};
 
 use super::{FetchOrigin, FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts};
 use crate::{
     replica_manager::{fetch_session::CachedOffsets, served_by::ServedBy},
     runtime::{blocking, observer::Event},
 };
-
-/// The interval at which ListOffsets checks whether the record that it found is committed yet.
-const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The longest that one ListOffsets request waits for that commit, over all its partitions.
-const COMMIT_WAIT_MAX: Duration = Duration::from_millis(200);
 
 impl ServedBy {
     /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
@@ -109,39 +102,19 @@ pub(crate) struct LogReadInfo {
     pub(crate) records: Option<LocatedRecords>,
 }
 
-/// The offset that a ListOffsets request looks up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OffsetSpec {
-    Latest,
-    Earliest,
-    MaxTimestamp,
-    /// The first record at or after this timestamp.
-    Time(Timestamp),
-    /// An offset in tiered storage, which is not supported. The lookup finds nothing.
-    Tiered,
-}
-
-impl OffsetSpec {
-    /// Decodes the timestamp field of a ListOffsets request. Its special values depend on the
-    /// version.
-    pub(crate) fn from_request(timestamp: Timestamp, version: i16) -> Result<Self, ErrorCode> {
-        match (timestamp.0, version) {
-            (-1, _) => Ok(Self::Latest),
-            (-2, _) | (-4, 8..) => Ok(Self::Earliest),
-            (-3, 7..) => Ok(Self::MaxTimestamp),
-            (-5, 9..) | (-6, 11..) => Ok(Self::Tiered),
-            (0.., _) => Ok(Self::Time(timestamp)),
-            _ => Err(ErrorCode::UnsupportedVersion),
-        }
+/// The epoch and its end offset at which the fetcher's log diverges from this one (KIP-595).
+fn diverging_epoch(
+    state: &PartitionState,
+    spec: &ReadSpec,
+) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
+    if spec.last_fetched_epoch < LeaderEpoch(0) {
+        return Ok(None);
     }
-}
-
-/// The result of a ListOffsets lookup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TimestampAndOffset {
-    pub(crate) timestamp: Timestamp,
-    pub(crate) offset: Offset,
-    pub(crate) leader_epoch: LeaderEpoch,
+    let (epoch, end) = state.epoch_end_offset(spec.last_fetched_epoch);
+    if epoch < LeaderEpoch(0) {
+        return Err(ErrorCode::OffsetOutOfRange);
+    }
+    Ok((epoch < spec.last_fetched_epoch || end < spec.offset).then_some((epoch, end)))
 }
 
 impl Partition {
@@ -174,33 +147,18 @@ impl Partition {
             records: None,
         };
         // Only the leader can report a divergence: a follower does not know the epochs without records.
-        if spec.last_fetched_epoch >= LeaderEpoch(0) && checks_epochs && !is_follower_read {
-            let (epoch, end) = state.epoch_end_offset(spec.last_fetched_epoch);
-            if epoch < LeaderEpoch(0) {
-                return Err(ErrorCode::OffsetOutOfRange);
-            }
-            if epoch < spec.last_fetched_epoch || end < spec.offset {
-                read.diverging = Some((epoch, end));
-                return Ok(read);
-            }
+        if checks_epochs && !is_follower_read {
+            read.diverging = diverging_epoch(&state, spec)?;
+        }
+        if read.diverging.is_some() {
+            return Ok(read);
         }
         bounds.check(spec.offset)?;
         if let Some(origin) = spec.follower {
-            let (broker, log) = (origin.follower.broker, spec.log_start_offset..spec.offset);
-            if !state.electable.contains(&broker)
-                && let Some(end) = state.replica.check_first_fetch(broker, log)?
-            {
-                read.diverging = Some((spec.last_fetched_epoch, end));
+            Self::count_follower_fetch(&mut state, spec, origin, &mut read)?;
+            if read.diverging.is_some() {
                 return Ok(read);
             }
-            // Count the fetch offset only now that the follower's log is known not to diverge
-            // (KAFKA-8400).
-            read.may_join_isr = Self::update_follower_fetch_state(&mut state, origin, spec.offset)?;
-            state
-                .replica
-                .update_follower_log_start_offset(origin.follower.broker, spec.log_start_offset);
-            read.offsets.high_watermark = state.replica.high_watermark();
-            read.offsets.last_stable_offset = state.replica.last_stable_offset();
         } else if is_follower_read || (!is_replica && state.replica.leader().is_ok()) {
             let (up_to, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
@@ -210,6 +168,29 @@ impl Partition {
                 Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
         }
         Ok(read)
+    }
+
+    /// Takes a follower's fetch offset as its log end, unless its first fetch shows that it diverges.
+    fn count_follower_fetch(
+        state: &mut PartitionState,
+        spec: &ReadSpec,
+        origin: FetchOrigin,
+        read: &mut LogReadInfo,
+    ) -> Result<(), ErrorCode> {
+        let (broker, log) = (origin.follower.broker, spec.log_start_offset..spec.offset);
+        if !state.electable.contains(&broker)
+            && let Some(end) = state.replica.check_first_fetch(broker, log)?
+        {
+            read.diverging = Some((spec.last_fetched_epoch, end));
+            return Ok(());
+        }
+        // Count the fetch offset only now that the follower's log is known not to diverge
+        // (KAFKA-8400).
+        read.may_join_isr = Self::update_follower_fetch_state(state, origin, spec.offset)?;
+        state.replica.update_follower_log_start_offset(broker, spec.log_start_offset);
+        read.offsets.high_watermark = state.replica.high_watermark();
+        read.offsets.last_stable_offset = state.replica.last_stable_offset();
+        Ok(())
     }
 
     /// Reads a located slice: inline if it is in the page cache, otherwise on the blocking pool.
@@ -295,118 +276,5 @@ impl Partition {
         }
         state.fetch_waiters(isolation).register(waiter);
         false
-    }
-
-    /// Waits briefly until a record found in leader epoch `found_in` is readable, and returns
-    /// whether it is. The record with the maximum timestamp is often the last one, and about to be
-    /// committed. The wait is counted from `received_at`, when the request arrived.
-    async fn wait_until_readable(
-        &self,
-        offset: Offset,
-        isolation: FetchIsolation,
-        served_by: ServedBy,
-        found_in: LeaderEpoch,
-        received_at: Instant,
-    ) -> Result<bool, ErrorCode> {
-        loop {
-            {
-                let state = self.state();
-                served_by.check(&state)?;
-                let bounds = state.replica.read_bounds(isolation.up_to());
-                // After a leader change, the offset may hold a different record.
-                if bounds.leader_epoch != found_in {
-                    return Err(ErrorCode::NotLeaderOrFollower);
-                }
-                if bounds.up_to > offset {
-                    return Ok(true);
-                }
-                // The record is committed, but an open transaction hides it, maybe for minutes.
-                if bounds.high_watermark > offset {
-                    return Ok(false);
-                }
-            }
-            if received_at.elapsed() >= COMMIT_WAIT_MAX {
-                return Ok(false);
-            }
-            sleep(COMMIT_POLL_INTERVAL).await;
-        }
-    }
-
-    /// Looks up an offset for ListOffsets.
-    pub(crate) async fn find_offset(
-        self: &Arc<Self>,
-        spec: OffsetSpec,
-        isolation: FetchIsolation,
-        served_by: ServedBy,
-        current_leader_epoch: LeaderEpoch,
-        received_at: Instant,
-    ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-        loop {
-            let (bounds, is_behind, search) = {
-                let state = self.state();
-                state.replica.check_leader_epoch(current_leader_epoch)?;
-                served_by.check(&state)?;
-                let bounds = state.replica.read_bounds(isolation.up_to());
-                let untimed = |offset, leader_epoch| {
-                    Some(TimestampAndOffset { timestamp: Timestamp(-1), offset, leader_epoch })
-                };
-                // Until a new leader's high watermark reaches the start of its epoch, it may be
-                // below an offset that the previous leader returned (KIP-207).
-                let leader = state.replica.leader();
-                let is_behind = isolation != FetchIsolation::LogEnd
-                    && leader
-                        .is_ok_and(|leader| bounds.high_watermark < leader.epoch_start_offset());
-                let search = match spec {
-                    OffsetSpec::Latest if is_behind => return Err(ErrorCode::OffsetNotAvailable),
-                    OffsetSpec::Latest => return Ok(untimed(bounds.up_to, bounds.leader_epoch)),
-                    OffsetSpec::Earliest => {
-                        let start = bounds.log_start_offset;
-                        let epoch =
-                            state.log.epoch_for_offset(start).unwrap_or(bounds.leader_epoch);
-                        return Ok(untimed(start, epoch));
-                    }
-                    OffsetSpec::Tiered => return Ok(None),
-                    OffsetSpec::MaxTimestamp => state.log.find_max_timestamp(),
-                    OffsetSpec::Time(timestamp) => state.log.find_timestamp(timestamp),
-                };
-                (bounds, is_behind, search)
-            };
-            // Finding the record reads and decompresses batches.
-            let found = {
-                let _permit = self.log_dir.timestamp_lookup_permit().await;
-                blocking::spawn(move || search.run()).await
-            };
-            match found.expect("a timestamp lookup does not panic") {
-                Ok(found) => {
-                    let is_readable = match &found {
-                        Some(found) => {
-                            let epoch = bounds.leader_epoch;
-                            self.wait_until_readable(
-                                found.offset,
-                                isolation,
-                                served_by,
-                                epoch,
-                                received_at,
-                            )
-                            .await?
-                        }
-                        None => false,
-                    };
-                    if !is_readable && is_behind {
-                        return Err(ErrorCode::OffsetNotAvailable);
-                    }
-                    return Ok(found.filter(|_| is_readable).map(|found| TimestampAndOffset {
-                        timestamp: found.timestamp,
-                        offset: found.offset,
-                        leader_epoch: found.leader_epoch.unwrap_or(LeaderEpoch(-1)),
-                    }));
-                }
-                Err(error) => match self.handle_read_error(&error, bounds.log_start_offset) {
-                    // Retention deleted the segment during the lookup. Search the remaining log.
-                    ErrorCode::OffsetOutOfRange => {}
-                    error => return Err(error),
-                },
-            }
-        }
     }
 }

@@ -1,7 +1,12 @@
-//! A replica's status and traffic counters, for metrics and the admin endpoints.
+//! The reports on a replica: its role, traffic and disk usage for metrics, its offsets for
+//! DescribeReplicas, and the end of its log for elections and a disaster recovery.
 
-use protocol::BrokerId;
+use protocol::{
+    BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset,
+    api::describe_replicas::{DescribedReplica, EPOCHS_MAX, EpochStart, FollowerPosition},
+};
 use replica::Role;
+use storage::{CleanerBacklog, Log, LogExtent};
 
 use super::Partition;
 use crate::metrics::Traffic;
@@ -35,6 +40,29 @@ impl ReplicaStatus {
             Self::Leader { .. } | Self::Offline => 0,
         }
     }
+}
+
+/// The sizes of one replica at one time.
+#[derive(Debug)]
+pub(crate) struct ReplicaUsage {
+    pub(crate) directory: DirectoryId,
+    pub(crate) bytes: u64,
+    pub(crate) cleaner: CleanerBacklog,
+    /// The records between the last stable offset and the high watermark. 0 on a follower.
+    pub(crate) unstable_records: i64,
+}
+
+/// The most leader epochs in a report. Logs diverge only within their last few.
+const REPORTED_EPOCHS_MAX: usize = 8;
+
+/// The end of a replica's log.
+#[derive(Debug)]
+pub(crate) struct LogEnd {
+    pub(crate) extent: LogExtent,
+    /// The latest epochs that have records, oldest first.
+    pub(crate) epochs: Vec<EpochStart>,
+    /// The highest offset that is known to be committed.
+    pub(crate) committed_end: Offset,
 }
 
 impl Partition {
@@ -111,4 +139,95 @@ impl Partition {
             self.metrics.isr_expands.increment();
         }
     }
+
+    pub(crate) fn usage(&self) -> ReplicaUsage {
+        let state = self.state();
+        let replica = &state.replica;
+        ReplicaUsage {
+            directory: self.log_dir.id(),
+            bytes: state.log.size_in_bytes(),
+            cleaner: state.log.cleaner_backlog(),
+            unstable_records: match replica.leader() {
+                Ok(_) => replica.high_watermark().0 - replica.last_stable_offset().0,
+                Err(_) => 0,
+            },
+        }
+    }
+
+    /// `None` if the log is offline, or is being truncated.
+    pub(crate) fn log_end(&self) -> Option<LogEnd> {
+        let state = self.state();
+        let is_readable = state.is_in_use() && !state.is_offline() && !state.log.is_truncating();
+        is_readable.then(|| LogEnd {
+            extent: log_extent(&state.log, state.replica.high_watermark()),
+            epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),
+            committed_end: state.replica.high_watermark().max(state.damage.committed_end),
+        })
+    }
+
+    /// Takes all offsets under one lock.
+    ///
+    /// Errors: NOT_LEADER_OR_FOLLOWER if the log was closed, KAFKA_STORAGE_ERROR.
+    pub(crate) fn describe(&self, include_epochs: bool) -> Result<DescribedReplica, ErrorCode> {
+        let state = self.state();
+        if !state.is_in_use() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if state.is_offline() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let replicas = state.assignment.iter().flat_map(|known| &known.replicas);
+        let followers = replicas.filter_map(|broker| {
+            let log_end_offset = state.replica.leader().ok()?.follower_end_offset(*broker)?;
+            Some(FollowerPosition { broker_id: *broker, log_end_offset })
+        });
+        let (leader_high_watermark_epoch, leader_high_watermark) =
+            state.last_leader_high_watermark.unwrap_or((LeaderEpoch(-1), Offset(-1)));
+        Ok(DescribedReplica {
+            partition_index: self.name.partition,
+            error_code: ErrorCode::None,
+            log_start_offset: state.log.log_start_offset(),
+            log_end_offset: state.log.log_end_offset(),
+            high_watermark: state.replica.high_watermark(),
+            leader_high_watermark,
+            leader_high_watermark_epoch,
+            epochs: if include_epochs { latest_epochs(&state.log, EPOCHS_MAX) } else { Vec::new() },
+            followers: followers.collect(),
+            cleaned_end: state.log.cleaned_end(),
+            size_bytes: i64::try_from(state.log.size_in_bytes()).unwrap_or(i64::MAX),
+        })
+    }
+}
+
+pub(crate) fn log_extent(log: &Log, high_watermark: Offset) -> LogExtent {
+    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    // The epoch of an emptied log may be that of a leader whose records it never had.
+    let last_epoch = log.last_epoch().filter(|_| start < end);
+    // An epoch starts where the previous one ends.
+    let previous = last_epoch.and_then(|epoch| log.epoch_end_offset(LeaderEpoch(epoch.0 - 1)));
+    LogExtent {
+        log_start_offset: start,
+        log_end_offset: end,
+        high_watermark: high_watermark.max(start).min(end),
+        last_epoch: last_epoch.unwrap_or_default(),
+        last_epoch_start: previous.map_or(start, |(_, end)| end.max(start)),
+    }
+}
+
+/// The latest epochs that have records, oldest first.
+fn latest_epochs(log: &Log, count_max: usize) -> Vec<EpochStart> {
+    let (mut epochs, mut end) = (Vec::new(), log.log_end_offset());
+    while epochs.len() < count_max
+        && let Some(epoch) = log.epoch_for_offset(end.plus(-1))
+    {
+        // An epoch starts where the previous one ends.
+        let previous = log.epoch_end_offset(LeaderEpoch(epoch.0 - 1));
+        end = previous.map_or_else(|| log.log_start_offset(), |(_, end)| end);
+        epochs.push(EpochStart { epoch, start_offset: end });
+        if end <= log.log_start_offset() {
+            break;
+        }
+    }
+    epochs.reverse();
+    epochs
 }

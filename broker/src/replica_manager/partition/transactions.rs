@@ -10,7 +10,7 @@ use protocol::{
 };
 use replica::{ActiveProducer, AppendOrigin, TransactionMarker, VerificationGuard};
 
-use super::{Acks, AppendResult, Partition, ProducedBatch};
+use super::{Acks, AppendResult, Partition, ProducedBatch, append::Append};
 
 impl Partition {
     /// Takes the guard that the append of a transaction's first batch needs, before the coordinator
@@ -38,7 +38,8 @@ impl Partition {
     ) -> Result<AppendResult, ErrorCode> {
         let batch = self.marker_batch(&marker, now);
         let origin = AppendOrigin::Marker(marker);
-        let appended = self.append_or_roll(batch, Acks::All, origin, false, None, now).await;
+        let appended =
+            self.append_or_roll(batch, Append::internal(Acks::All, origin, now), None).await;
         appended.map_err(|refused| refused.error)
     }
 

@@ -158,6 +158,29 @@ impl Log {
     }
 }
 
+/// The end of a scan for the first batch of a read.
+enum Seek {
+    WrongIndexEntry,
+    WouldBlock,
+    /// `next` is the batch at `position`, or `None` at the segment's end. `previous` is the last skipped
+    /// batch, with its position.
+    Reached {
+        position: u64,
+        previous: Option<(u64, BatchHeader)>,
+        next: Option<BatchHeader>,
+    },
+}
+
+/// The offsets between two neighbouring batches, or between a batch and the segment's bounds.
+fn offsets_between(
+    segment: &SegmentView,
+    previous: Option<&(u64, BatchHeader)>,
+    next: Option<&BatchHeader>,
+) -> Range<Offset> {
+    let start = previous.map_or(segment.base_offset, |(_, header)| header.next_offset());
+    start..next.map_or(segment.end_offset, |header| header.base_offset)
+}
+
 impl Slice {
     /// Reads the batches, blocking on the disk if necessary. The result may be empty.
     ///
@@ -289,61 +312,64 @@ impl Slice {
         mut scan: Scan,
         floor: Option<OffsetEntry>,
     ) -> Result<Option<ReadOutcome>, Error> {
-        let (mut expected, scanned_from) = (floor, scan.position());
-        let mut previous: Option<(u64, BatchHeader)> = None;
+        let scanned_from = scan.position();
+        let (position, previous, next) = match self.seek(segment, &mut scan, floor)? {
+            Seek::WrongIndexEntry => return Ok(None),
+            Seek::WouldBlock => return Ok(Some(ReadOutcome::WouldBlock)),
+            Seek::Reached { position, previous, next } => (position, previous, next),
+        };
+        let gap = offsets_between(segment, previous.as_ref(), next.as_ref());
+        // Either compaction left a gap here, or the previous batch's last offset is corrupt, so
+        // verify that batch's CRC.
+        let is_in_gap = !gap.is_empty() && (next.is_none() || gap.end > self.from);
+        if is_in_gap && let Some((position, header)) = previous {
+            let Some(validated) = scan.read_validated(position, &header)? else {
+                return Ok(Some(ReadOutcome::WouldBlock));
+            };
+            validated.map_err(|error| corrupt(&segment.log, position, &error))?;
+        }
+        match next {
+            Some(header) => {
+                self.read_batches(segment, scan, scanned_from, position, &header).map(Some)
+            }
+            None if gap.is_empty() || segment.accepts_end_gap => Ok(Some(ReadOutcome::Exhausted)),
+            None => Err(corrupt(&segment.log, position, &MISSING)),
+        }
+    }
+
+    /// Skips the batches that end before `from`. `floor` is the index entry at which the scan starts.
+    fn seek(
+        &self,
+        segment: &SegmentView,
+        scan: &mut Scan,
+        mut floor: Option<OffsetEntry>,
+    ) -> Result<Seek, Error> {
+        let mut previous = None;
         loop {
             let position = scan.position();
-            let step = scan.next()?;
-            if let Some(entry) = expected.take()
-                && !matches!(&step, Step::WouldBlock)
-                && !bug!(IndexNotTruncated)
-                && !matches!(&step, Step::Batch(_, h) if h.last_offset() == entry.offset)
-            {
-                return Ok(None);
-            }
+            let (step, entry) = (scan.next()?, floor.take());
+            let is_entry_wrong = entry.is_some_and(|entry| {
+                !matches!(&step, Step::WouldBlock)
+                    && !bug!(IndexNotTruncated)
+                    && !matches!(&step, Step::Batch(_, header) if header.last_offset() == entry.offset)
+            });
             let next = match step {
-                Step::WouldBlock => return Ok(Some(ReadOutcome::WouldBlock)),
+                _ if is_entry_wrong => return Ok(Seek::WrongIndexEntry),
+                Step::WouldBlock => return Ok(Seek::WouldBlock),
                 Step::Invalid(error) => return Err(corrupt(&segment.log, position, &error)),
                 Step::End => None,
                 Step::Batch(_, header) => Some(header),
             };
-            let previous_end =
-                previous.as_ref().map_or(segment.base_offset, |(_, h)| h.next_offset());
-            let next_start = next.as_ref().map_or(segment.end_offset, |header| header.base_offset);
-            if next_start < previous_end {
+            let between = offsets_between(segment, previous.as_ref(), next.as_ref());
+            if between.end < between.start {
                 return Err(corrupt(&segment.log, position, &OVERLAP));
             }
             match next {
                 Some(header) if header.last_offset() < self.from => {
-                    previous = Some((position, header));
-                    continue;
+                    previous = Some((position, header))
                 }
-                // There is an offset gap before this batch. Either compaction left it, or the
-                // previous batch's last offset is corrupt, so verify that batch's CRC.
-                _ if next_start > previous_end.max(self.from)
-                    || (next.is_none() && next_start > previous_end) =>
-                {
-                    if let Some((position, header)) = previous {
-                        match scan.read_validated(position, &header)? {
-                            None => return Ok(Some(ReadOutcome::WouldBlock)),
-                            Some(Ok(_)) => {}
-                            Some(Err(error)) => {
-                                return Err(corrupt(&segment.log, position, &error));
-                            }
-                        }
-                    }
-                }
-                _ => {}
+                _ => return Ok(Seek::Reached { position, previous, next }),
             }
-            return match next {
-                None if next_start > previous_end && !segment.accepts_end_gap => {
-                    Err(corrupt(&segment.log, position, &MISSING))
-                }
-                None => Ok(Some(ReadOutcome::Exhausted)),
-                Some(header) => {
-                    self.read_batches(segment, scan, scanned_from, position, &header).map(Some)
-                }
-            };
         }
     }
 
