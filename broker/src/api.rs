@@ -1,9 +1,9 @@
 //! The Kafka APIs: one file per API, behind one dispatch point.
 //!
 //! `table` lists the served APIs with their handlers. `dispatch` decodes each request, calls its
-//! handler and encodes the response.
+//! handler and encodes the response. `broker` and `request_context` are a handler's arguments, and
+//! `shared` has the steps that several handlers have in common. Every other module is a handler.
 
-mod active_controller;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod allocate_producer_ids;
@@ -16,22 +16,15 @@ mod alter_replica_log_dirs;
 mod alter_user_scram_credentials;
 mod api_versions;
 mod assign_replicas_to_dirs;
-mod authorization;
-mod auto_creation;
 mod broker;
 mod broker_heartbeat;
-mod broker_loggers;
 mod broker_registration;
 mod cluster_events;
-mod config_access;
-mod config_alteration;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
-mod cordon_check;
 mod create_delegation_token;
 mod create_partitions;
 mod create_topics;
-mod current_leaders;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
@@ -58,7 +51,6 @@ mod explain_authorization;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
-mod group_access;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -69,8 +61,6 @@ mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod list_transactions;
-mod listing;
-mod login;
 mod metadata;
 mod metadata_poll;
 mod offset_commit;
@@ -82,21 +72,15 @@ mod produce;
 mod push_telemetry;
 mod quorum;
 mod recovery;
-mod refused_batches;
 mod repair;
 mod report_disk_usage;
 mod request_context;
 mod sasl_authenticate;
 mod sasl_handshake;
-mod stored_logins;
+mod shared;
 mod sync_group;
 mod table;
-mod throttling;
-mod tls_alteration;
-mod token_access;
 mod token_expiry;
-mod topic_access;
-mod transaction_access;
 mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;

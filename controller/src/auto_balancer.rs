@@ -3,6 +3,8 @@
 //!
 //! The policy and its planner run on the blocking pool. The quorum loop sees only a batch of moves.
 
+pub(crate) mod usage_reports;
+
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
@@ -16,9 +18,10 @@ use protocol::BrokerId;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    blocking, controller::locked, heartbeats::Sessions, published::Published,
-    quorum_loop::Proposer, raft::Quorum, usage_reports::UsageReports,
+    blocking, controller::locked, failure_detection::sessions::Sessions, published::Published,
+    quorum_loop::Proposer, raft::Quorum,
 };
+use usage_reports::UsageReports;
 
 /// The interval between steps. The shorter one applies while moves are planned or in progress.
 const STEP_INTERVAL: Duration = Duration::from_secs(1);

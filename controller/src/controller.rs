@@ -8,7 +8,7 @@ mod administration;
 mod balancing;
 mod client_quotas;
 mod credentials;
-mod generation;
+mod disaster_recovery;
 mod heartbeat;
 mod log_reports;
 mod operations;
@@ -49,16 +49,15 @@ use crate::{
     BrokerAccess, Error, Member, Observer, QuorumInfo, RaftTimes, VoterEndpoint, VoterKey,
     auto_balancer::Balancing,
     decision_counts::DecisionCounter,
+    disaster_recovery::generation::guard::GenerationGuard,
     events::EventLog,
-    generation::guard::GenerationGuard,
-    heartbeats::Sessions,
+    failure_detection::{connection_probe::BrokerIncarnation, sessions::Sessions},
     message::{
         append::{RaftAppendRequest, RaftAppendResponse},
         snapshot::{RaftSnapshotRequest, RaftSnapshotResponse},
         vote::{RaftVoteRequest, RaftVoteResponse},
     },
     metadata_poll::{MetadataPollRequest, MetadataPollResponse, MetadataPolls},
-    probe::BrokerIncarnation,
     published::Published,
     quorum_bootstrap::{self, BrokerReports, VoterIdentityRequest, VoterIdentityResponse},
     quorum_loop::Proposer,

@@ -4,6 +4,11 @@
 
 /// Re-exported by the crate root.
 pub(crate) mod root {
+    #[deprecated(note = "use `disaster_recovery::backup`")]
+    pub mod backup {
+        pub use crate::disaster_recovery::backup::*;
+    }
+
     #[deprecated(note = "use `NoopObserver`")]
     pub use crate::NoopObserver as Nobody;
 

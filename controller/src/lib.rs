@@ -1,34 +1,29 @@
 #![doc = include_str!("../README.md")]
 
 mod auto_balancer;
-pub mod backup;
-mod balancer;
 pub mod blocking;
 mod broker_access;
 mod controller;
 mod decision_counts;
 mod deprecated;
+pub mod disaster_recovery;
 mod downgrades;
 mod election_log;
 mod error;
 pub mod events;
-pub mod failover;
-mod fencing;
+pub mod failure_detection;
 pub mod format;
-pub mod generation;
-mod heartbeats;
 pub mod histogram;
 mod keys;
 pub mod metadata_poll;
 mod observer;
-mod probe;
+mod preferred_election;
 mod published;
 pub mod quorum_bootstrap;
 mod quorum_loop;
 mod raft;
-mod recovery;
+mod store_repair;
 mod token_expiry;
-mod usage_reports;
 mod voter_changes;
 
 pub use broker_access::{BrokerAccess, RequestRoute};

@@ -22,7 +22,7 @@ use crate::cpu::{self, CpuLayer};
 pub use crate::deprecated::logs::*;
 
 /// The module that logs truncations.
-const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::truncation";
+const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::follower::truncation";
 
 // Each run has its own thread.
 thread_local! {

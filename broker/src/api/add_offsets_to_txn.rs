@@ -7,7 +7,7 @@ use protocol::{
     api::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
 };
 
-use super::{auto_creation, group_access, transaction_access};
+use super::shared::{auto_creation, group_access, transaction_access};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{

@@ -11,7 +11,7 @@ use protocol::{
     },
 };
 
-use super::{metadata::is_internal, transaction_access};
+use super::{metadata::is_internal, shared::transaction_access};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{

@@ -6,7 +6,8 @@ use protocol::api::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
+use super::shared::active_controller::controller_for_cluster_action;
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

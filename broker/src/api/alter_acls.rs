@@ -14,8 +14,9 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     network::ListenerKind,
     security::{Audit, Operation, Resource},
 };

@@ -8,8 +8,9 @@ use protocol::api::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntryResult,
 };
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     security::{Operation, Resource},
 };
 

@@ -13,10 +13,8 @@ use protocol::{
     },
 };
 
-use crate::api::{
-    Broker, RequestContext,
-    config_alteration::{Alteration, alter},
-};
+use super::shared::config_alteration::{Alteration, alter};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -14,8 +14,9 @@ use protocol::{
 };
 use tracing::info;
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     security::{Operation, Resource, derive_scram_keys},
 };
 

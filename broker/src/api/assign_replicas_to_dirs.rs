@@ -6,7 +6,8 @@ use protocol::api::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse,
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
+use super::shared::active_controller::controller_for_cluster_action;
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

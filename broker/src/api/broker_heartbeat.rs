@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use protocol::api::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
+use super::shared::active_controller::controller_for_cluster_action;
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -9,7 +9,8 @@ use protocol::{
 };
 use tracing::warn;
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
+use super::shared::active_controller::controller_for_cluster_action;
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

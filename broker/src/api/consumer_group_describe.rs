@@ -10,7 +10,7 @@ use protocol::{
     },
 };
 
-use super::group_access::coordinator_of;
+use super::shared::group_access::coordinator_of;
 use crate::{
     api::{Broker, RequestContext},
     security::{Operation, Resource},

@@ -11,7 +11,7 @@ use protocol::{
     },
 };
 
-use super::group_access;
+use super::shared::group_access;
 use crate::{
     api::{Broker, RequestContext},
     security::{Operation, Resource},

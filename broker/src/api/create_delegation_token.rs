@@ -11,12 +11,12 @@ use protocol::{
 };
 use tracing::{info, warn};
 
+use super::shared::{
+    active_controller::decide_or_forward,
+    token_access::{check_login, signer},
+};
 use crate::{
-    api::{
-        Broker, RequestContext,
-        active_controller::decide_or_forward,
-        token_access::{check_login, signer},
-    },
+    api::{Broker, RequestContext},
     security::{Operation, Principal, Resource},
 };
 

@@ -11,8 +11,9 @@ use protocol::{
     },
 };
 
+use super::shared::{active_controller::decide_or_forward, throttling::mutations};
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward, throttling::mutations},
+    api::{Broker, RequestContext},
     security::{Operation, Resource},
 };
 

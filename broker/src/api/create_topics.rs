@@ -9,11 +9,9 @@ use protocol::{
     api::create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse},
 };
 
+use super::shared::{active_controller::decide_or_forward, auto_creation, throttling::mutations};
 use crate::{
-    api::{
-        Broker, RequestContext, active_controller::decide_or_forward, auto_creation,
-        metadata::is_internal, throttling::mutations,
-    },
+    api::{Broker, RequestContext, metadata::is_internal},
     security::{Operation, Resource},
 };
 

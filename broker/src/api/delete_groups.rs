@@ -8,7 +8,7 @@ use protocol::{
     api::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
 };
 
-use super::group_access;
+use super::shared::group_access;
 use crate::{
     api::{Broker, RequestContext},
     security::Operation,

@@ -25,8 +25,9 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::{broker_loggers, config_access};
 use crate::{
-    api::{Broker, RequestContext, broker_loggers, config_access},
+    api::{Broker, RequestContext},
     config::{describe_broker, describe_cluster_default, group_layers, topic_config},
     network::ListenerKind,
     security::Operation,

@@ -13,11 +13,9 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::token_access::{check_login, signer};
 use crate::{
-    api::{
-        Broker, RequestContext,
-        token_access::{check_login, signer},
-    },
+    api::{Broker, RequestContext},
     security::{Operation, Resource, TokenSigner},
 };
 

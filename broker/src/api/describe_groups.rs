@@ -7,7 +7,7 @@ use protocol::{
     api::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup},
 };
 
-use super::group_access::coordinator_of;
+use super::shared::group_access::coordinator_of;
 use crate::{
     api::{Broker, RequestContext},
     security::{Operation, Resource},

@@ -9,8 +9,9 @@ use protocol::{
     api::describe_metadata::{DescribeMetadataRequest, DescribeMetadataResponse},
 };
 
+use super::shared::config_access::may_describe;
 use crate::{
-    api::{Broker, RequestContext, config_access::may_describe},
+    api::{Broker, RequestContext},
     config::broker_key,
     runtime::YieldBudget,
     security::{Operation, Resource},

@@ -9,8 +9,9 @@ use protocol::{
     api::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse},
 };
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     network::ListenerKind,
     security::{Operation, Resource},
 };

@@ -9,7 +9,7 @@ use protocol::{
     },
 };
 
-use super::transaction_access;
+use super::shared::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
     runtime::YieldBudget,

@@ -21,8 +21,11 @@ use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::{
-    Broker, RequestContext, api_versions, listing, login::Login, request_context::ConnectionState,
-    sasl_authenticate, table::Api, throttling::Meter,
+    Broker, RequestContext, api_versions,
+    request_context::ConnectionState,
+    sasl_authenticate,
+    shared::{listing, login::Login, throttling::Meter},
+    table::Api,
 };
 use crate::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},

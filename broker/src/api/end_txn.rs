@@ -8,7 +8,7 @@ use protocol::{
     api::end_txn::{EndTxnRequest, EndTxnResponse},
 };
 
-use super::{dispatch::Reply, transaction_access};
+use super::{dispatch::Reply, shared::transaction_access};
 use crate::api::{Broker, RequestContext};
 
 /// The first version that may return PRODUCER_FENCED.

@@ -15,11 +15,9 @@ use protocol::{
 };
 use tracing::debug;
 
+use super::shared::active_controller::controller_for_cluster_action;
 use crate::{
-    api::{
-        Broker, RequestContext, active_controller::controller_for_cluster_action, dispatch::Call,
-        table::Api,
-    },
+    api::{Broker, RequestContext, dispatch::Call, table::Api},
     network::{Frame, ListenerKind, MemoryPermit, Outcome},
     security::Principal,
 };

@@ -23,8 +23,9 @@ use protocol::{
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
+use super::shared::throttling::limit_fetch;
 use crate::{
-    api::{Broker, RequestContext, dispatch::Reply, throttling::limit_fetch},
+    api::{Broker, RequestContext, dispatch::Reply},
     metrics::{Waits, count},
     network::Attachments,
     replica_manager::{

@@ -14,8 +14,9 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::{auto_creation, group_access, transaction_access};
 use crate::{
-    api::{Broker, RequestContext, auto_creation, group_access, transaction_access},
+    api::{Broker, RequestContext},
     coordinators::{
         group::{self, OFFSETS_TOPIC},
         internal_topics::TRANSACTIONS_TOPIC,

@@ -7,7 +7,7 @@ use protocol::{
     api::heartbeat::{HeartbeatRequest, HeartbeatResponse},
 };
 
-use super::group_access::coordinator_of;
+use super::shared::group_access::coordinator_of;
 use crate::{
     api::{Broker, RequestContext},
     security::Operation,

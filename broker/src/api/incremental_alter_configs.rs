@@ -16,10 +16,11 @@ use protocol::{
     },
 };
 
-use crate::api::{
-    Broker, RequestContext, broker_loggers,
+use super::shared::{
+    broker_loggers,
     config_alteration::{Alteration, alter},
 };
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -29,7 +30,7 @@ pub(super) async fn handle(
     let is_logger = |it: &mut AlterConfigsResource| it.resource_type == RESOURCE_BROKER_LOGGER;
     let loggers: Vec<_> = request.resources.extract_if(.., is_logger).collect();
     let mut local = broker_loggers::alter(&broker, &context, &loggers, request.validate_only);
-    local.extend(super::cordon_check::refuse_unknown_paths(
+    local.extend(super::shared::cordon_check::refuse_unknown_paths(
         &broker,
         &context,
         &mut request.resources,

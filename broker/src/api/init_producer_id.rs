@@ -11,9 +11,10 @@ use protocol::{
     api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
 };
 
-use super::transaction_access;
+use super::shared::auto_creation;
+use super::shared::transaction_access;
 use crate::{
-    api::{Broker, RequestContext, auto_creation},
+    api::{Broker, RequestContext},
     coordinators::internal_topics::TRANSACTIONS_TOPIC,
     security::{Operation, Resource, ResourceType},
 };

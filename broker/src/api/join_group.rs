@@ -9,7 +9,7 @@ use protocol::{
     api::join_group::{JoinGroupRequest, JoinGroupResponse},
 };
 
-use super::group_access;
+use super::shared::group_access;
 use crate::{
     api::{Broker, RequestContext},
     security::Operation,

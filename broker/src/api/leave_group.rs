@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coordinator::Response;
 use protocol::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 
-use super::group_access;
+use super::shared::group_access;
 use crate::{
     api::{Broker, RequestContext},
     security::Operation,

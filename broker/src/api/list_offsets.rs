@@ -13,11 +13,11 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::topic_access;
 use crate::{
     api::{
         Broker, RequestContext,
         dispatch::{Reply, time_suspensions},
-        topic_access,
     },
     metrics::Waits,
     replica_manager::{

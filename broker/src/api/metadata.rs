@@ -11,8 +11,9 @@ use protocol::{
     },
 };
 
+use super::shared::auto_creation;
 use crate::{
-    api::{Broker, RequestContext, auto_creation},
+    api::{Broker, RequestContext},
     security::{Operation, Resource},
 };
 

@@ -13,7 +13,7 @@ use protocol::{
     },
 };
 
-use super::{group_access, topic_access};
+use super::shared::{group_access, topic_access};
 use crate::{
     api::{Broker, RequestContext},
     security::Operation,

@@ -21,7 +21,7 @@ use protocol::{
 use tokio::time::Instant;
 use tracing::error;
 
-use super::group_access::{await_offsets_topic, coordinator_of};
+use super::shared::group_access::{await_offsets_topic, coordinator_of};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::group::OffsetsView,

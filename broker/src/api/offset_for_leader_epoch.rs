@@ -12,8 +12,9 @@ use protocol::{
 };
 use tokio::time::Instant;
 
+use super::shared::topic_access;
 use crate::{
-    api::{Broker, RequestContext, topic_access},
+    api::{Broker, RequestContext},
     runtime::YieldBudget,
     security::{Operation, Resource},
 };

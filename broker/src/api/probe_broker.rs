@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use controller::failover::probe_broker::{
+use controller::failure_detection::probe_broker::{
     ProbeBrokerRequest, ProbeBrokerResponse, TIMEOUT_MAX, responds_within,
 };
 use protocol::ErrorCode;

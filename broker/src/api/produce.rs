@@ -24,13 +24,15 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
+use super::shared::{
+    current_leaders::add_to_produce,
+    topic_access::{TopicRef, authorize_named},
+};
 use crate::{
     api::{
         Broker, RequestContext,
-        current_leaders::add_to_produce,
         dispatch::{Reply, time_suspensions},
         metadata::is_internal,
-        topic_access::{TopicRef, authorize_named},
     },
     metrics::Waits,
     replica_manager::partition::{

@@ -13,7 +13,8 @@ use controller::{
     quorum_bootstrap::{VoterIdentityRequest, VoterIdentityResponse},
 };
 
-use crate::api::{Broker, RequestContext, active_controller::controller_for_cluster_action};
+use super::shared::active_controller::controller_for_cluster_action;
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn append(
     broker: Arc<Broker>,

@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use controller::{
     Controller,
-    backup::{Backup, MetadataBackupRequest, MetadataBackupResponse},
-    generation::{
-        ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
-        QuorumGenerationResponse, ReportLogsRequest, ReportLogsResponse,
+    disaster_recovery::{
+        backup::{Backup, MetadataBackupRequest, MetadataBackupResponse},
+        generation::{
+            ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
+            QuorumGenerationResponse, ReportLogsRequest, ReportLogsResponse,
+        },
     },
 };
 use protocol::ErrorCode;
 use tokio::time::Instant;
 
+use super::shared::active_controller::{controller_for_cluster_action, decide_or_forward};
 use crate::{
-    api::{
-        Broker, RequestContext,
-        active_controller::{controller_for_cluster_action, decide_or_forward},
-    },
+    api::{Broker, RequestContext},
     network::ListenerKind,
     runtime::blocking,
     security::{Operation, Resource},

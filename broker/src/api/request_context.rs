@@ -8,7 +8,7 @@ use std::{
 use ::metadata::config::ClientAttributes;
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
-use super::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
+use super::shared::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
 use crate::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 
 /// State that handlers keep between the requests of one connection.

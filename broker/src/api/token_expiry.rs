@@ -15,12 +15,12 @@ use protocol::{
 };
 use tracing::info;
 
+use super::shared::{
+    active_controller::decide_or_forward,
+    token_access::{check_login, signer},
+};
 use crate::{
-    api::{
-        Broker, RequestContext,
-        active_controller::decide_or_forward,
-        token_access::{check_login, signer},
-    },
+    api::{Broker, RequestContext},
     network::ListenerKind,
 };
 

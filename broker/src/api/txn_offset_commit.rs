@@ -12,9 +12,8 @@ use protocol::{
 };
 
 use super::{
-    group_access,
     offset_commit::{readable_topic, remove_unknown},
-    transaction_access,
+    shared::{group_access, transaction_access},
 };
 use crate::{
     api::{Broker, RequestContext},

@@ -9,8 +9,9 @@ use protocol::{
     api::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse},
 };
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     security::{Operation, Resource},
 };
 

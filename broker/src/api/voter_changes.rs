@@ -13,8 +13,9 @@ use protocol::{
     },
 };
 
+use super::shared::active_controller::decide_or_forward;
 use crate::{
-    api::{Broker, RequestContext, active_controller::decide_or_forward},
+    api::{Broker, RequestContext},
     network::ListenerKind,
     security::{Operation, Resource},
 };

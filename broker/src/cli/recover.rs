@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use client::Endpoint;
-use controller::backup::Backup;
+use controller::disaster_recovery::backup::Backup;
 use protocol::BrokerId;
 use tracing::warn;
 

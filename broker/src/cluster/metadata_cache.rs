@@ -10,7 +10,7 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, Guard};
-use controller::failover::METADATA_LAG_MAX;
+use controller::failure_detection::METADATA_LAG_MAX;
 use metadata::ClusterImage;
 use tokio::{
     sync::Notify,

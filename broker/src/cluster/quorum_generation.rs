@@ -13,7 +13,7 @@ use std::{
 };
 
 use client::{Connection, warnings::Warnings};
-use controller::generation::QuorumGenerationRequest;
+use controller::disaster_recovery::generation::QuorumGenerationRequest;
 use metadata::record::QuorumGeneration;
 use protocol::{DirectoryId, ErrorCode, bug};
 use storage::{

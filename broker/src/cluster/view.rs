@@ -7,7 +7,7 @@ use std::sync::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net};
-use controller::failover::probe_broker::expecting;
+use controller::failure_detection::probe_broker::expecting;
 use protocol::{BrokerEpoch, BrokerId, api::api_versions::ApiVersionsRequest};
 
 use super::{

@@ -13,7 +13,7 @@ mod target;
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use controller::{
-    backup::Backup,
+    disaster_recovery::backup::Backup,
     rebuild::{INDEX_MARGIN, RebuiltQuorum, TERM_MARGIN},
 };
 use metadata::{

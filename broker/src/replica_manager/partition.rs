@@ -7,37 +7,15 @@
 //! under the lock, run on the blocking pool, finish under the lock. Two async locks order that
 //! work: `maintenance_lock`, then `roll_lock`.
 
-mod ack_queue;
-mod append;
-mod changed_partitions;
-mod checking;
-mod cleaning;
 mod committed;
-mod damage;
-mod fetch_waiter;
-mod fetched_batches;
+mod fetch;
 mod follower;
 mod leader;
-mod list_offsets;
 mod maintenance;
-mod moving;
 mod observer;
-mod produced_batch;
-mod queued_appends;
-mod read;
-mod records;
-mod repairing;
-mod retention;
-mod rolling;
-mod session_watch;
-mod stall;
+mod produce;
 mod state;
 mod status;
-mod stored_batches;
-mod transactions;
-mod truncation;
-mod uncommitted_batches;
-mod unreplicated_batches;
 
 use std::{
     ops::{Deref, DerefMut},
@@ -55,28 +33,28 @@ pub(crate) use replica::{
 use storage::NoWaitScope;
 use tracing::error;
 
-pub(crate) use ack_queue::PendingAck;
-pub(crate) use append::{AppendInfo, AppendResult, ProduceContext};
-pub(crate) use changed_partitions::ChangedPartitions;
-pub(crate) use cleaning::CleaningStep;
 pub(crate) use committed::CommitState;
-pub(crate) use fetch_waiter::FetchWaiter;
-use fetched_batches::FetchedBatches;
+pub(crate) use fetch::list_offsets::{OffsetSpec, TimestampAndOffset};
+pub(crate) use fetch::read::{FetchIsolation, LogReadInfo, ReadSpec};
+pub(crate) use fetch::records::{LocatedRecords, ReadShortcuts, Records};
+pub(crate) use fetch::session_watch::{PartitionWatch, Reader, SessionWatcher};
+pub(crate) use fetch::stored_batches::StoredBatches;
+pub(crate) use fetch::waiter::FetchWaiter;
+pub(crate) use follower::changed_partitions::ChangedPartitions;
+pub(crate) use follower::stall::Stall;
+use follower::validation::FetchedBatches;
 pub(crate) use follower::{FetchBlocked, FetchOutcome, FollowerFetch};
 pub(crate) use leader::{FetchOrigin, Follower};
-pub(crate) use list_offsets::{OffsetSpec, TimestampAndOffset};
-pub(crate) use moving::Switch;
+pub(crate) use maintenance::compaction::CleaningStep;
+pub(crate) use maintenance::log_dir_move::Switch;
+pub(crate) use maintenance::repair::Compaction;
 pub(crate) use observer::ReplicaObserver;
-use produced_batch::ProducedBatch;
-pub(crate) use produced_batch::{BatchValidator, RecordError, RefusedBatch};
-pub(crate) use read::{FetchIsolation, LogReadInfo, ReadSpec};
-pub(crate) use records::{LocatedRecords, ReadShortcuts, Records};
-pub(crate) use repairing::Compaction;
-pub(crate) use session_watch::{PartitionWatch, Reader, SessionWatcher};
-pub(crate) use stall::Stall;
+pub(crate) use produce::ack_queue::PendingAck;
+pub(crate) use produce::append::{AppendInfo, AppendResult, ProduceContext};
+use produce::validation::ProducedBatch;
+pub(crate) use produce::validation::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
 pub(crate) use status::{ReplicaStatus, ReplicaUsage, log_extent};
-pub(crate) use stored_batches::StoredBatches;
 
 use crate::{
     metrics::{Metrics, Traffic},

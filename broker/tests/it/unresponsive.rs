@@ -1,7 +1,7 @@
 //! ProbeBroker on real sockets, and the early fencing of a broker that nobody can reach.
 
 use client::{Connection, ConnectionOptions, net::Tcp};
-use controller::failover::probe_broker::ProbeBrokerRequest;
+use controller::failure_detection::probe_broker::ProbeBrokerRequest;
 use protocol::{BrokerId, ErrorCode, api::metadata::MetadataRequest};
 
 use crate::{

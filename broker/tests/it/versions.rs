@@ -250,12 +250,24 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ReadReplicaRequest::default()).await;
     call_at_every_version(&mut c, ScrubReplicaRequest::default()).await;
     call_at_every_version(&mut c, DiscardDamageRequest::default()).await;
-    call_at_every_version(&mut c, controller::generation::QuorumGenerationRequest::default()).await;
-    call_at_every_version(&mut c, controller::backup::MetadataBackupRequest::default()).await;
-    call_at_every_version(&mut c, controller::generation::ManageRecoveryRequest::default()).await;
     call_at_every_version(
         &mut c,
-        controller::failover::probe_broker::ProbeBrokerRequest::default(),
+        controller::disaster_recovery::generation::QuorumGenerationRequest::default(),
+    )
+    .await;
+    call_at_every_version(
+        &mut c,
+        controller::disaster_recovery::backup::MetadataBackupRequest::default(),
+    )
+    .await;
+    call_at_every_version(
+        &mut c,
+        controller::disaster_recovery::generation::ManageRecoveryRequest::default(),
+    )
+    .await;
+    call_at_every_version(
+        &mut c,
+        controller::failure_detection::probe_broker::ProbeBrokerRequest::default(),
     )
     .await;
     call_at_every_version(&mut c, AlterUserScramCredentialsRequest::default()).await;

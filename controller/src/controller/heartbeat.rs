@@ -8,7 +8,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::{Controller, locked};
-use crate::failover::{HUNG_AFTER, STALLED_AFTER};
+use crate::failure_detection::{HUNG_AFTER, STALLED_AFTER};
 
 impl Controller {
     /// Handles BrokerHeartbeat.

@@ -16,7 +16,7 @@ use protocol::{
 use tokio::time::{Instant, sleep};
 
 use super::{Controller, locked};
-use crate::generation::ReportLogsRequest;
+use crate::disaster_recovery::generation::ReportLogsRequest;
 
 /// The key for how long an election waits for a replica that may hold more records.
 const TIMEOUT_KEY: &str = "ottla.unclean.recovery.timeout.ms";

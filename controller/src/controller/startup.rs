@@ -10,20 +10,22 @@ use super::{Controller, ControllerConfig, ControllerEnv, credentials, locked};
 use crate::{
     Error, Format, Formatted,
     auto_balancer::AutoBalancer,
-    balancer::PreferredElection,
+    disaster_recovery::generation::guard::{self, GenerationGuard, GenerationWatch},
     downgrades::Downgrades,
     events::EventLog,
-    failover::{SlowDiskDetector, UnresponsiveBrokerDetector},
-    fencing::BrokerFencer,
-    generation::guard::{self, GenerationGuard, GenerationWatch},
-    heartbeats::Sessions,
+    failure_detection::{
+        SlowDiskDetector, UnresponsiveBrokerDetector,
+        connection_probe::{self, BrokerIncarnation, Prober},
+        session_expiry::BrokerFencer,
+        sessions::Sessions,
+    },
     metadata_poll::MetadataPolls,
-    probe::{self, BrokerIncarnation, Prober},
+    preferred_election::PreferredElection,
     published::Published,
     quorum_bootstrap::{BrokerReports, QuorumBootstrap},
     quorum_loop::{QuorumLoop, queue},
     raft::{Quorum, QuorumConfig, QuorumParts},
-    recovery,
+    store_repair,
     token_expiry::TokenExpiry,
     voter_changes::{VoterChanges, configured::VoterListCheck, registration::Registration},
 };
@@ -36,7 +38,8 @@ impl Controller {
     /// The store cannot be opened, is not formatted, belongs to another node or has data that this
     /// build cannot read; or the settings are inconsistent.
     pub async fn start(config: ControllerConfig, env: ControllerEnv) -> Result<Self, Error> {
-        let (store, Formatted { format, bootstrap }) = recovery::open_store(&config, &env).await?;
+        let (store, Formatted { format, bootstrap }) =
+            store_repair::open_store(&config, &env).await?;
         if let Some(by) = guard::superseded_by(&*store)? {
             return Err(Error::Superseded { by });
         }
@@ -57,7 +60,7 @@ impl Controller {
             && !quorum.is_catching_up();
         let (cluster_id, key): (Arc<str>, _) = (format.cluster_id.into(), format.key);
         let (proposer, requests) = queue();
-        let (disconnects, disconnected) = mpsc::channel(probe::DISCONNECTS_QUEUED_MAX);
+        let (disconnects, disconnected) = mpsc::channel(connection_probe::DISCONNECTS_QUEUED_MAX);
         let controller = Self {
             polls: MetadataPolls::new(published.clone(), env.clock.clone()),
             voter_changes: Arc::new(VoterChanges {

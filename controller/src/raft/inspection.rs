@@ -15,7 +15,9 @@ use super::{
     stored::{Position, StoredPosition, StoredVote},
     type_config::{Entry, Membership},
 };
-use crate::{Error, Format, format, generation::guard, keys, published::AppliedImage};
+use crate::{
+    Error, Format, disaster_recovery::generation::guard, format, keys, published::AppliedImage,
+};
 
 /// The number of log entries that are in memory at once.
 const ENTRIES_PER_SCAN_MAX: usize = 256;

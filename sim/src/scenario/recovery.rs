@@ -8,7 +8,7 @@ use client::{
     Admin,
     admin::{ReassignmentOptions, ReassignmentTargets},
 };
-use controller::{
+use controller::disaster_recovery::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
 };

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     api::{
         dispatch::time_suspensions,
-        topic_access::{TopicRef, authorize_named},
+        shared::topic_access::{TopicRef, authorize_named},
     },
     metrics::Waits,
     network::Attachments,

@@ -18,7 +18,7 @@ use super::{
     wait::Wakeup,
 };
 use crate::{
-    api::current_leaders::add_to_fetch,
+    api::shared::current_leaders::add_to_fetch,
     metrics::Waits,
     network::{Attachments, MemoryPermit},
     replica_manager::{

@@ -11,7 +11,7 @@ use protocol::{
 
 use super::{Destination, authorize_topic, writable_partition};
 use crate::{
-    api::{Broker, RequestContext, metadata::is_internal, transaction_access},
+    api::{Broker, RequestContext, metadata::is_internal, shared::transaction_access},
     coordinators::verification::{GuardedPartition, Rejections},
     replica_manager::partition::{RefusedBatch, VerificationGuard},
     runtime::YieldBudget,

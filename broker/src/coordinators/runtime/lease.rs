@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use controller::failover::LEADERSHIP_LEASE;
+use controller::failure_detection::LEADERSHIP_LEASE;
 use protocol::bug;
 use tokio::{
     sync::Mutex,

@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use controller::generation::ReportLogsRequest;
+use controller::disaster_recovery::generation::ReportLogsRequest;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, fmt};
 
-use controller::backup::Backup;
+use controller::disaster_recovery::backup::Backup;
 
 use super::RecoverError;
 

@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use client::{Connection, ConnectionOptions, net::Net};
 use controller::{
-    backup::{Backup, MetadataBackupRequest},
-    generation::QuorumGenerationRequest,
+    disaster_recovery::{
+        backup::{Backup, MetadataBackupRequest},
+        generation::QuorumGenerationRequest,
+    },
     metadata_poll::MetadataPollRequest,
 };
 use futures_util::{StreamExt, future::join_all, stream};

@@ -9,7 +9,7 @@ use std::{
 
 use controller::{
     VoterEndpoint, VoterKey,
-    backup::Backup,
+    disaster_recovery::backup::Backup,
     format,
     inspection::{self, StoredMetadata},
     rebuild::{self, RebuiltQuorum},

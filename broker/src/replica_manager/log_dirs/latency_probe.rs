@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use controller::failover::{FailoverConfig, HUNG_AFTER, STALLED_AFTER};
+use controller::failure_detection::{FailoverConfig, HUNG_AFTER, STALLED_AFTER};
 use protocol::api::broker_heartbeat::LogDirLatency;
 use tokio::{
     task::JoinHandle,

@@ -8,7 +8,7 @@ use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
 use replica::AppendOrigin;
 use storage::FirstBatch;
 
-use super::{Acks, FetchWaiter, Partition, ProducedBatch, append::Append};
+use super::{Acks, FetchWaiter, Partition, ProducedBatch, produce::append::Append};
 use crate::replica_manager::log_dirs::DiskSpaceState;
 
 /// A snapshot of a replica's offsets and leadership.

@@ -1,5 +1,10 @@
 //! The follower side of a partition: its next fetch position, and the handling of fetch responses.
 
+pub(super) mod changed_partitions;
+pub(super) mod stall;
+pub(super) mod truncation;
+pub(super) mod validation;
+
 use std::{ops::ControlFlow, sync::Arc};
 
 use protocol::{
@@ -12,11 +17,10 @@ use replica::{FetchPosition, Truncation};
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-use super::{
-    ChangedPartitions, FetchedBatches, Partition, PartitionState,
-    fetched_batches::first_base_offset, log_offsets, truncation::Cause,
-};
+use super::{ChangedPartitions, FetchedBatches, Partition, PartitionState, log_offsets};
 use crate::replica_manager::log_dirs::DiskSpaceState;
+use truncation::Cause;
+use validation::first_base_offset;
 
 /// The parameters of a follower's next fetch for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

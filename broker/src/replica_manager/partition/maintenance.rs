@@ -5,6 +5,13 @@
 //! has the same file names. Closing and deletion wait for the running job, and no job touches the
 //! files after them.
 
+pub(super) mod compaction;
+pub(super) mod damage;
+pub(super) mod log_dir_move;
+pub(super) mod repair;
+pub(super) mod retention;
+pub(super) mod scrub;
+
 use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{ErrorCode, Timestamp, Uuid};

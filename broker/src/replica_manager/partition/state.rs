@@ -17,9 +17,13 @@ use storage::{AbortedTxn, DeletionJob, Log, LogConfig, RollJob, SyncJob, read_ma
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
-    FetchIsolation, ReplicaObserver, ack_queue::AckQueue, changed_partitions::Fetchers,
-    fetch_waiter::FetchWaiters, queued_appends::QueuedAppends, session_watch::IdleFollowers,
-    uncommitted_batches::UncommittedBatches, unreplicated_batches::UnreplicatedBatches,
+    FetchIsolation, ReplicaObserver,
+    fetch::{
+        session_watch::IdleFollowers, tail_cache::UnreplicatedBatches,
+        uncommitted_sizes::UncommittedBatches, waiter::FetchWaiters,
+    },
+    follower::changed_partitions::Fetchers,
+    produce::{ack_queue::AckQueue, queued_appends::QueuedAppends},
 };
 use crate::runtime::observer::{Event, ReplicaId};
 
@@ -34,7 +38,7 @@ pub(crate) struct PartitionState {
     pub(super) electable: Vec<BrokerId>,
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
-    pub(super) damage: super::damage::DamageState,
+    pub(super) damage: super::maintenance::damage::DamageState,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -97,7 +101,7 @@ impl PartitionState {
             assignment: None,
             electable: Vec::new(),
             deferred_assignment: None,
-            damage: super::damage::DamageState::default(),
+            damage: super::maintenance::damage::DamageState::default(),
             queued: QueuedAppends::default(),
             observer,
             acks: AckQueue::default(),

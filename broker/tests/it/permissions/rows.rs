@@ -7,9 +7,11 @@ mod transactions;
 
 use controller::{
     RaftRegisterRequest,
-    backup::MetadataBackupRequest,
-    failover::probe_broker::ProbeBrokerRequest,
-    generation::{QuorumGenerationRequest, ReportLogsRequest},
+    disaster_recovery::{
+        backup::MetadataBackupRequest,
+        generation::{QuorumGenerationRequest, ReportLogsRequest},
+    },
+    failure_detection::probe_broker::ProbeBrokerRequest,
     message::{append::RaftAppendRequest, snapshot::RaftSnapshotRequest, vote::RaftVoteRequest},
     metadata_poll::MetadataPollRequest,
     quorum_bootstrap::VoterIdentityRequest,

@@ -11,8 +11,8 @@ use std::{
 use clap::Args;
 use client::env::{Clock, Entropy, SystemClock, SystemEntropy};
 use controller::{
-    backup::{Backup as Content, MetadataBackupRequest},
     blocking,
+    disaster_recovery::backup::{Backup as Content, MetadataBackupRequest},
 };
 use serde::Serialize;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use client::Cluster;
-use controller::generation::{ManageRecoveryRequest, ManageRecoveryResponse};
+use controller::disaster_recovery::generation::{ManageRecoveryRequest, ManageRecoveryResponse};
 use metadata::generation::KeptTopic;
 use protocol::{BrokerId, ErrorCode, TopicId};
 use serde::Serialize;

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
 use broker::recover::RecoverOptions;
-use controller::generation::{ManageRecoveryRequest, ManageRecoveryResponse, ReportLogsRequest};
+use controller::disaster_recovery::generation::{
+    ManageRecoveryRequest, ManageRecoveryResponse, ReportLogsRequest,
+};
 use metadata::generation::{LogPosition, ReportedLog};
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, Uuid};
 

@@ -262,7 +262,7 @@ pub(super) fn cluster_events() -> Vec<Row> {
 }
 
 pub(super) fn manage_recovery() -> Vec<Row> {
-    use controller::generation::ManageRecoveryRequest;
+    use controller::disaster_recovery::generation::ManageRecoveryRequest;
     vec![
         row("without an action", ManageRecoveryRequest::default()).needs(Describe, Cluster),
         row("with an action", new!(ManageRecoveryRequest { finish: true }))

@@ -1,0 +1,164 @@
+//! Automatic topic creation (`auto.create.topics.enable`).
+//!
+//! Kafka responds with UNKNOWN_TOPIC_OR_PARTITION and creates the topic in the background. Ottla
+//! waits up to [`WAIT_MAX`] for the creation, so the first response usually contains the topic.
+
+use std::time::Duration;
+
+use protocol::{
+    ErrorCode, Message, TopicName,
+    api::create_topics::{
+        CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
+        CreateTopicsResponse,
+    },
+};
+use tokio::time::{Instant, timeout};
+use tracing::{info, warn};
+
+use super::transaction_access;
+use crate::{
+    api::{Broker, RequestContext},
+    config::BrokerConfig,
+    coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
+    security::{Operation, Resource},
+};
+
+/// How long a Metadata request waits for its topics to be created.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Creates each topic that is missing, has a valid name, and that the principal may describe and
+/// create. The denials are audited when the response is built.
+pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, names: &[TopicName]) {
+    let is_allowed = |name: &&TopicName| {
+        let may = |operation, resource| context.may_see(broker, operation, resource);
+        let topic = Resource::Topic(name);
+        may(Operation::Describe, topic)
+            && (may(Operation::Create, Resource::Cluster) || may(Operation::Create, topic))
+    };
+    let missing: Vec<_> = {
+        let image = broker.image();
+        names
+            .iter()
+            .filter(|name| image.topics().get(name.as_str()).is_none())
+            .filter(|name| metadata::validate_topic_name(name.as_str()).is_ok())
+            .filter(|name| {
+                name.as_str() != TRANSACTIONS_TOPIC || transaction_access::is_enabled(broker)
+            })
+            .filter(is_allowed)
+            .map(|name| topic_to_create(name, &broker.config))
+            .collect()
+    };
+    if !missing.is_empty() {
+        create(broker, Some(context), missing).await;
+    }
+}
+
+/// Creates a coordinator's topic if it is missing. The broker requests it under its own principal:
+/// a member of a group needs no right to create topics.
+pub(in crate::api) async fn create_internal(broker: &Broker, name: &str) {
+    if broker.image().topics().get(name).is_none() {
+        create(broker, None, vec![topic_to_create(&name.into(), &broker.config)]).await;
+    }
+}
+
+/// Catches up with the controller if a coordinator's topic is missing. Another broker may have just
+/// created it, and named this one as a coordinator.
+pub(in crate::api) async fn await_internal(broker: &Broker, name: &str) {
+    if broker.image().topics().get(name).is_none() {
+        let _best_effort = broker.read_barrier.wait(Instant::now()).await;
+    }
+}
+
+/// A topic with this broker's defaults, as in Kafka: the controller's configuration may not set
+/// them. An internal topic has its own settings, whichever request triggers its creation.
+pub(in crate::api) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -> CreatableTopic {
+    let (num_partitions, replication_factor, configs) = match name.as_str() {
+        OFFSETS_TOPIC => {
+            let topic = &config.offsets_topic;
+            (topic.partitions, topic.replication_factor, coordinator_configs(topic.segment_bytes))
+        }
+        TRANSACTIONS_TOPIC => {
+            let topic = &config.transactions.topic;
+            let mut configs = coordinator_configs(topic.segment_bytes);
+            configs.push(entry("min.insync.replicas", topic.min_insync_replicas));
+            // An unclean election could reverse an outcome whose markers are already written.
+            configs.push(entry("unclean.leader.election.enable", false));
+            (topic.partitions, topic.replication_factor, configs)
+        }
+        _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
+    };
+    let name = name.clone();
+    CreatableTopic { name, num_partitions, replication_factor, configs, ..Default::default() }
+}
+
+fn coordinator_configs(segment_bytes: i64) -> Vec<CreatableTopicConfig> {
+    vec![
+        entry("cleanup.policy", "compact"),
+        // Overrides the broker default, so that batches are stored as the coordinator wrote them.
+        entry("compression.type", "producer"),
+        entry("segment.bytes", segment_bytes),
+    ]
+}
+
+fn entry(name: &str, value: impl ToString) -> CreatableTopicConfig {
+    CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) }
+}
+
+/// Sends a CreateTopics request for a client, or else for this broker, and waits up to [`WAIT_MAX`]
+/// for the topics to appear in the image.
+async fn create(broker: &Broker, client: Option<&RequestContext>, topics: Vec<CreatableTopic>) {
+    let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
+    let version = *CreateTopicsRequest::VERSIONS.end();
+    let creation = async {
+        let error_of = |response: &CreateTopicsResponse| {
+            response.topics.first().map(|topic| topic.error_code).unwrap_or_default()
+        };
+        let response = match client {
+            Some(client) => broker.forwarder.forward(client.requester(), &request, version).await,
+            None => broker.forwarder.send_as_node(&request, error_of).await,
+        };
+        match response {
+            Ok(response) => {
+                let created = created(response);
+                let all_visible = |image: &metadata::ClusterImage| {
+                    created.iter().all(|name| image.topics().get(name.as_str()).is_some())
+                };
+                broker.cluster.metadata.wait_until(all_visible).await;
+                if !created.is_empty() {
+                    info!(topics = ?created, "auto-created topics");
+                }
+            }
+            Err(error) => warn!(topics = ?names, %error, "automatic topic creation failed"),
+        }
+    };
+    let _created_in_time = timeout(WAIT_MAX, creation).await;
+}
+
+/// The topics that now exist. Failures are logged, since the client's response has no field for
+/// them.
+fn created(response: CreateTopicsResponse) -> Vec<TopicName> {
+    let mut created = Vec::new();
+    for CreatableTopicResult { name, error_code, error_message, .. } in response.topics {
+        match error_code {
+            ErrorCode::None | ErrorCode::TopicAlreadyExists => created.push(name),
+            // The controller logs throttling, at a bounded rate.
+            ErrorCode::ThrottlingQuotaExceeded => {}
+            error => {
+                let reason = error_message.unwrap_or_default();
+                warn!(topic = %name, %error, reason, "automatic topic creation failed");
+            }
+        }
+    }
+    created
+}
+
+/// Whether the principal has Create on the cluster, or else on the topic.
+pub(in crate::api) fn may_create(
+    broker: &Broker,
+    context: &RequestContext,
+    name: &TopicName,
+) -> bool {
+    context.may_see(broker, Operation::Create, Resource::Cluster)
+        || context.allows(broker, Operation::Create, Resource::Topic(name))
+}

@@ -1,0 +1,60 @@
+//! Keeps the responses that list a whole cluster within the memory budget.
+//!
+//! Their size is known only once they are built, and a client need not read them. A large one that does
+//! not fit the budget is dropped, and built again when its memory is reserved. These APIs only read, so
+//! the repetition has no effect.
+
+use crate::network::{MemoryBudget, MemoryPermit, Outcome};
+
+/// A response up to this size never waits. A connection queues no further one behind it.
+const UNRESERVED_BYTES_MAX: usize = 1 << 20;
+
+pub(in crate::api) async fn within_budget<W, F>(
+    memory: &MemoryBudget,
+    serve: impl Fn() -> F,
+) -> (Outcome, W)
+where
+    F: Future<Output = (Outcome, W)>,
+{
+    let bytes = match serve().await {
+        (Outcome::Response(response), waits) if response.len() > UNRESERVED_BYTES_MAX => {
+            match memory.try_acquire(response.len(), &MemoryPermit::default()) {
+                Some(permit) => return (Outcome::Response(response.holding(permit)), waits),
+                None => response.len(),
+            }
+        }
+        served => return served,
+    };
+    let permit = memory.acquire(bytes, &MemoryPermit::default()).await;
+    match serve().await {
+        (Outcome::Response(response), waits) => {
+            (Outcome::Response(response.holding(permit)), waits)
+        }
+        served => served,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::ready, pin::pin};
+
+    use futures_util::{FutureExt as _, poll};
+
+    use super::*;
+    use crate::network::EncodedResponse;
+
+    #[tokio::test]
+    async fn large_response_waits_for_an_unread_one_but_a_small_one_does_not() {
+        let memory = MemoryBudget::new(3 << 20);
+        let of = |bytes: usize| {
+            move || ready((Outcome::Response(EncodedResponse::bare(vec![0; bytes].into())), ()))
+        };
+        let unread = within_budget(&memory, of(2 << 20)).await;
+        let mut waiting = pin!(within_budget(&memory, of(2 << 20)));
+        assert!(poll!(waiting.as_mut()).is_pending());
+        assert!(within_budget(&memory, of(1000)).now_or_never().is_some());
+        drop(unread);
+        let _served = waiting.await;
+        assert_eq!(memory.free_bytes(), 1 << 20);
+    }
+}

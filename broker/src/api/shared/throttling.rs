@@ -1,0 +1,208 @@
+//! Charges requests to their client's quotas, and throttles as KIP-219 says: the response is sent at
+//! once with `throttle_time_ms`, and the connection starts no further request for that long.
+//!
+//! The dispatch point calls [`Meter`] for every API. Fetch and the topic APIs also ask before they
+//! do their work, and report a delay in their response, which the meter then enforces.
+
+mod fetch;
+pub(in crate::api) mod mutations;
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use ::metadata::quota::{ClientQuotas, QuotaClient};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::{ApiKey, Message, bug, quota::QuotaKey};
+use tokio::time::Instant;
+
+use crate::api::{Broker, RequestContext, dispatch::Reply};
+use crate::{
+    metrics::{Waits, count},
+    network::ListenerKind,
+    security::{
+        Operation, Resource,
+        quota::{Allowance, QuotaManager},
+    },
+};
+pub(in crate::api) use fetch::limit_fetch;
+
+/// The delay that a connection's last request has caused, until the connection takes it.
+#[derive(Debug, Default)]
+pub(in crate::api) struct PendingMute {
+    /// Spares unthrottled requests the lock.
+    is_set: AtomicBool,
+    mute: Mutex<Option<Box<Mute>>>,
+}
+
+#[derive(Debug)]
+struct Mute {
+    client: QuotaClient,
+    quotas: Arc<ClientQuotas>,
+    end: Instant,
+}
+
+impl PendingMute {
+    /// A future that completes when the connection may start its next request.
+    pub(in crate::api) fn take(
+        &self,
+        manager: &Arc<QuotaManager>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        if !self.is_set.load(Ordering::Acquire) {
+            return None;
+        }
+        self.is_set.store(false, Ordering::Release);
+        let mute = self.mute.lock().expect("no panic under this lock").take()?;
+        let manager = Arc::clone(manager);
+        Some(Box::pin(async move { manager.wait_out(&mute.client, &mute.quotas, mute.end).await }))
+    }
+
+    fn set(&self, mute: Mute) {
+        *self.mute.lock().expect("no panic under this lock") = Some(Box::new(mute));
+        self.is_set.store(true, Ordering::Release);
+    }
+}
+
+/// Measures one request.
+pub(in crate::api) struct Meter {
+    broker: Arc<Broker>,
+    context: RequestContext,
+    request_bytes: usize,
+    started: Instant,
+}
+
+impl Meter {
+    /// `None` while no quota is set. A controller listener is never muted: its connections carry
+    /// heartbeats, and the forwarded requests of many clients.
+    pub(in crate::api) fn start(
+        broker: &Arc<Broker>,
+        context: &RequestContext,
+        request_bytes: usize,
+    ) -> Option<Box<Self>> {
+        (broker.quotas.is_enabled() && context.connection.kind == ListenerKind::Broker).then(|| {
+            let (broker, context) = (Arc::clone(broker), context.clone());
+            Box::new(Self { broker, context, request_bytes, started: Instant::now() })
+        })
+    }
+
+    /// Charges the request, writes the delay into its response, and mutes the connection.
+    pub(in crate::api) fn finish<M: Message + Send + 'static>(
+        &self,
+        mut reply: Reply<M>,
+        waits: Waits,
+    ) -> Reply<M> {
+        if waits.is_follower || self.is_exempt(M::KEY) {
+            return reply;
+        }
+        let manager = &self.broker.quotas;
+        let (quotas, client) = (Arc::clone(&manager.quotas()), self.context.quota_client());
+        let now = Instant::now();
+        let charge = |key, amount| {
+            let quota = quotas.for_client(&client, key)?;
+            manager.record(key, &quota, amount, now);
+            match manager.check(key, &quota, now) {
+                Allowance::Exceeded(delay) => Some(delay),
+                Allowance::Left(_) => None,
+            }
+        };
+        let mut delay = None;
+        let attached_bytes = match &reply {
+            Reply::WithAttachments(_, attachments) => attachments.added_bytes(),
+            _ => 0,
+        };
+        if let Reply::Now(response) | Reply::WithAttachments(response, _) = &mut reply {
+            delay = response.throttle_time_ms_mut().and_then(|millis| from_millis(*millis));
+            // The next fetch is delayed for these bytes, and comes back empty: see `limit_fetch`.
+            if M::KEY == ApiKey::Fetch
+                && delay.is_none()
+                && let Some(quota) = quotas.for_client(&client, QuotaKey::ConsumerByteRate)
+            {
+                let bytes = response.size(M::context(self.context.api_version)) + attached_bytes;
+                manager.record(QuotaKey::ConsumerByteRate, &quota, count(bytes), now);
+            }
+        }
+        if M::KEY == ApiKey::Produce {
+            delay = delay.max(charge(QuotaKey::ProducerByteRate, count(self.request_bytes)));
+        }
+        // As in Kafka, only the byte rate limits a producer with acks=0.
+        if !matches!(reply, Reply::None) {
+            let worked = now.saturating_duration_since(self.started).saturating_sub(waits.remote);
+            let nanos = u64::try_from(worked.as_nanos()).unwrap_or(u64::MAX);
+            delay = delay.max(charge(QuotaKey::RequestPercentage, nanos));
+        }
+        let Some(delay) = delay else { return reply };
+        if !bug!(ThrottledConnectionKeepsReading) {
+            self.context.connection_state.mute.set(Mute { client, quotas, end: now + delay });
+        }
+        with_throttle_time(reply, delay)
+    }
+
+    /// Whether the request is part of a login, or comes from another node. Nodes may share their
+    /// principal with clients, as all do on a plaintext listener.
+    fn is_exempt(&self, api: ApiKey) -> bool {
+        let is_from_node = match api {
+            ApiKey::Produce | ApiKey::Fetch => false,
+            ApiKey::ProbeBroker | ApiKey::QuorumGeneration => true,
+            _ => self.context.client_id.as_deref().is_some_and(is_node_client_id),
+        };
+        is_from_node
+            && self.context.may_see(&self.broker, Operation::ClusterAction, Resource::Cluster)
+    }
+}
+
+impl RequestContext {
+    fn quota_client(&self) -> QuotaClient {
+        QuotaClient::new(self.principal.name(), self.client_id.as_deref().unwrap_or_default())
+    }
+}
+
+/// Whether nodes use this client id on their connections to brokers.
+fn is_node_client_id(client_id: &str) -> bool {
+    let node = client_id.strip_prefix("broker-").and_then(|rest| rest.split_once('-'));
+    node.is_some_and(|(id, _purpose)| id.parse::<i32>().is_ok())
+        || matches!(client_id, "ottla-probe" | "ottla-controller")
+}
+
+fn with_throttle_time<M: Message + Send + 'static>(reply: Reply<M>, delay: Duration) -> Reply<M> {
+    let set = move |mut response: M| {
+        if let Some(millis) = response.throttle_time_ms_mut() {
+            *millis = to_millis(delay);
+        }
+        response
+    };
+    match reply {
+        Reply::Now(response) => Reply::Now(set(response)),
+        Reply::WithAttachments(response, attached) => {
+            Reply::WithAttachments(set(response), attached)
+        }
+        Reply::Later(response) => Reply::Later(Box::pin(response.map(set))),
+        Reply::None | Reply::Close(_) | Reply::Last(_) => reply,
+    }
+}
+
+fn to_millis(delay: Duration) -> i32 {
+    i32::try_from(delay.as_millis()).unwrap_or(i32::MAX)
+}
+
+fn from_millis(millis: i32) -> Option<Duration> {
+    u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_client_ids_of_nodes_are_recognised() {
+        for id in ["broker-1-fetcher", "broker-12-txn-markers", "ottla-probe"] {
+            assert!(is_node_client_id(id), "{id}");
+        }
+        for id in ["", "ottla", "broker-1", "broker-monitor-1", "my-broker-1-fetcher"] {
+            assert!(!is_node_client_id(id), "{id}");
+        }
+    }
+}

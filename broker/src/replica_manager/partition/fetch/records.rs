@@ -1,0 +1,181 @@
+//! The records of a fetch, with the aborted transactions that a `read_committed` consumer needs to
+//! filter them. Both are located under one hold of the partition lock, so that they match even if
+//! compaction replaces the segments, and both are read outside it.
+
+use std::{ops::Range, sync::Arc};
+
+use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::Batches};
+use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
+
+use crate::replica_manager::partition::{
+    FetchIsolation, Partition, PartitionState, ReadSpec, StoredBatches,
+};
+use crate::{config::BrokerConfig, runtime::blocking};
+
+/// The ways in which a fetch may avoid copying and verifying batches again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadShortcuts {
+    /// The size from which batches stay in their file; `None` if they never do.
+    zero_copy_bytes_min: Option<usize>,
+    /// Whether a follower gets uncommitted batches from memory.
+    uses_unreplicated: bool,
+}
+
+impl ReadShortcuts {
+    pub(crate) fn new(config: &BrokerConfig, connection_sends_files: bool) -> Self {
+        if config.fetch_verifies_every_read {
+            return Self::default();
+        }
+        Self {
+            zero_copy_bytes_min: connection_sends_files.then_some(config.fetch_zero_copy_bytes_min),
+            uses_unreplicated: true,
+        }
+    }
+}
+
+/// Records that are located but not read yet.
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "it lives briefly, and a box would cost each read")]
+pub(crate) enum LocatedRecords {
+    InLog(SliceRead),
+    InMemory(StoredBatches),
+}
+
+/// A read of the log.
+#[derive(Debug)]
+pub(crate) struct SliceRead {
+    slice: Slice,
+    /// Set for `read_committed`.
+    aborted: Option<AbortedLookup>,
+    is_for_follower: bool,
+}
+
+/// Batches as stored.
+#[derive(Debug, Default)]
+pub(crate) struct Records {
+    pub(crate) batches: StoredBatches,
+    /// For `read_committed`, the aborted transactions that overlap the batches.
+    pub(crate) aborted: Vec<AbortedTransaction>,
+}
+
+impl Partition {
+    /// Locates the records of `spec` within `offsets`.
+    pub(in crate::replica_manager) fn locate_records(
+        &self,
+        state: &mut PartitionState,
+        spec: &ReadSpec,
+        offsets: Range<Offset>,
+    ) -> Result<LocatedRecords, ErrorCode> {
+        let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
+        let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
+        if is_for_follower
+            && spec.shortcuts.uses_unreplicated
+            // That bug lets a damaged write reach the followers, so they must read the log.
+            && !bug!(FollowerSkipsCrcCheck)
+            && let Some(batches) = state.unreplicated.read(&offsets, spec.bytes_max, first)
+        {
+            return Ok(LocatedRecords::InMemory(batches));
+        }
+        let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
+        let mut slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
+        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
+        let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
+        // Without a verified index, the batches' headers show whether the read needs one.
+        if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min
+            && aborted.as_ref().is_none_or(AbortedLookup::is_verified)
+        {
+            let high_watermark = state.replica.high_watermark();
+            let conditions = ZeroCopy { bytes_min, high_watermark, is_for_follower };
+            state.log.allow_zero_copy(&mut slice, conditions);
+        }
+        Ok(LocatedRecords::InLog(SliceRead { slice, aborted, is_for_follower }))
+    }
+
+    /// Continues a consumer's read in `offsets`, which end at the bound of its first read.
+    pub(crate) async fn read_more(
+        self: &Arc<Self>,
+        spec: &ReadSpec,
+        offsets: Range<Offset>,
+    ) -> Result<Records, ErrorCode> {
+        let located = {
+            let mut state = self.state();
+            // The log may have been truncated or deleted from since the first read.
+            let bounds = state.replica.read_bounds(spec.isolation.up_to());
+            if bounds.check(offsets.start).is_err() {
+                return Ok(Records::default());
+            }
+            self.locate_records(&mut state, spec, offsets.start..offsets.end.min(bounds.up_to))?
+        };
+        self.read_records(located).await
+    }
+
+    /// Reads located records: inline from the page cache, otherwise on the blocking pool.
+    pub(crate) async fn read_records(
+        self: &Arc<Self>,
+        located: LocatedRecords,
+    ) -> Result<Records, ErrorCode> {
+        let SliceRead { slice, aborted, is_for_follower } = match located {
+            LocatedRecords::InLog(read) => read,
+            LocatedRecords::InMemory(batches) => {
+                return Ok(Records { batches, aborted: Vec::new() });
+            }
+        };
+        let from = slice.offsets().start;
+        let fetched = self.fetch_slice(slice, is_for_follower).await?;
+        let aborted = match (aborted, &fetched) {
+            (Some(lookup), Fetched::Bytes(bytes)) if !lookup.is_verified() => {
+                let mut batches = Batches::new(bytes).map_while(Result::ok);
+                if batches.any(|(header, _)| header.attributes.is_transactional()) {
+                    // The consumer fetches again, and gets the batches once the index is verified.
+                    self.state().log.verify_for(&lookup);
+                    self.log_dir.signals().request_work(self.key());
+                    return Ok(Records::default());
+                }
+                None
+            }
+            (aborted, _) => aborted,
+        };
+        let batches = StoredBatches::from(fetched);
+        let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
+        let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
+        let offsets = from..next_offset;
+        let (found, lookup) = match lookup.find_cached(&offsets).transpose() {
+            Some(found) => (found, lookup),
+            None => {
+                let finding = blocking::spawn(move || (lookup.find(&offsets), lookup));
+                finding.await.expect("a transaction index lookup does not panic")
+            }
+        };
+        if lookup.is_outdated() {
+            return Ok(Records::default());
+        }
+        let found = found.map_err(|error| self.handle_read_error(&error, from))?;
+        let describe = |AbortedTxn { producer_id, first_offset, .. }| AbortedTransaction {
+            producer_id,
+            first_offset,
+        };
+        Ok(Records { batches, aborted: found.into_iter().map(describe).collect() })
+    }
+
+    async fn fetch_slice(&self, slice: Slice, is_for_follower: bool) -> Result<Fetched, ErrorCode> {
+        let from = slice.offsets().start;
+        let fetched = match slice.fetch_cached().transpose() {
+            Some(fetched) => fetched,
+            None => {
+                // Producers wait for followers, so those never queue behind consumers.
+                let permit = match is_for_follower {
+                    true => None,
+                    false => Some(self.log_dir.consumer_read_permit().await),
+                };
+                let fetching = blocking::spawn(move || {
+                    let _permit = permit;
+                    (slice.fetch(), slice.compare_indexes())
+                });
+                let (fetched, compared) = fetching.await.expect("reading a slice does not panic");
+                self.ok_or_report(compared);
+                fetched
+            }
+        };
+        fetched.map_err(|error| self.handle_read_error(&error, from))
+    }
+}

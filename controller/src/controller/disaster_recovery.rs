@@ -1,0 +1,106 @@
+//! The APIs of disaster recovery: generations, the operator's actions and backups.
+
+use metadata::{Refusal, record::QuorumGeneration};
+use protocol::{ErrorCode, Timestamp};
+
+use super::{Controller, locked};
+use crate::{
+    VoterKey,
+    disaster_recovery::{
+        backup::Backup,
+        generation::{
+            ManageRecoveryRequest, ManageRecoveryResponse, QuorumGenerationRequest,
+            WAITING_PARTITIONS_MAX,
+        },
+    },
+};
+
+impl Controller {
+    /// Handles QuorumGeneration. If the sender's generation is newer, this controller stops.
+    ///
+    /// # Errors
+    /// INCONSISTENT_CLUSTER_ID.
+    pub fn exchange_generations(
+        &self,
+        request: &QuorumGenerationRequest,
+    ) -> Result<QuorumGeneration, ErrorCode> {
+        if *request.cluster_id != *self.cluster_id {
+            return Err(ErrorCode::InconsistentClusterId);
+        }
+        self.generation_guard.admits(request.generation);
+        Ok(self.quorum.generation().unwrap_or_default())
+    }
+
+    /// The initial voters, which identify this controller's quorum. Empty while it has no log.
+    #[must_use]
+    pub fn quorum_identity(&self) -> Vec<VoterKey> {
+        self.quorum.initial_voters().to_vec()
+    }
+
+    /// Checks the generation of a Raft request. A request of another cluster is refused later, with
+    /// a warning.
+    pub(super) fn check_generation(
+        &self,
+        cluster_id: &str,
+        generation: QuorumGeneration,
+    ) -> Result<(), ErrorCode> {
+        let is_admitted =
+            *cluster_id != *self.cluster_id || self.generation_guard.admits(generation);
+        if is_admitted { Ok(()) } else { Err(ErrorCode::InconsistentVoterSet) }
+    }
+
+    /// Handles ManageRecovery.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER; INVALID_REQUEST for several actions.
+    pub async fn manage_recovery(
+        &self,
+        request: &ManageRecoveryRequest,
+    ) -> Result<ManageRecoveryResponse, ErrorCode> {
+        let (mut actions, reports) = (request.actions(), locked(&self.log_reports).clone());
+        let result = match actions.pop() {
+            Some(_) if !actions.is_empty() => return Err(ErrorCode::InvalidRequest),
+            Some(action) => {
+                let reports = reports.clone();
+                self.decide(move |image, context| {
+                    image.act_on_recovery(&action, &reports, context.settings)
+                })
+                .await?
+            }
+            None => {
+                self.quorum.confirm_leadership().await.ok_or(ErrorCode::NotController)?;
+                Ok(())
+            }
+        };
+        let (image, mut response) = (self.image(), ManageRecoveryResponse::default());
+        if let Err(Refusal { error, message }) = result {
+            (response.error_code, response.error_message) = (error, Some(message));
+        } else if image.generation().is_recovered() {
+            let mut waiting = image.waiting_partitions(&reports);
+            response.waiting_partition_count = i32::try_from(waiting.len()).unwrap_or(i32::MAX);
+            waiting.truncate(WAITING_PARTITIONS_MAX);
+            response.waiting_partitions = waiting;
+            response.recovery = image.recovery().clone();
+            response.awaited_brokers = image.awaited_brokers(&reports);
+            response.kept_topics = image.kept_topics(&reports);
+        }
+        Ok(response)
+    }
+
+    /// The metadata that this controller has applied, whether or not it is active.
+    #[must_use]
+    pub fn backup(&self, now: Timestamp) -> Backup {
+        let applied = self.published.current();
+        Backup {
+            cluster_id: self.cluster_id.to_string(),
+            node_id: self.key.node_id,
+            taken_at: now,
+            index: applied.index(),
+            committed_index: applied.index(),
+            last_term: applied.last.map(|last| last.term),
+            term: self.quorum.info().term,
+            latest_generation: applied.image.generation(),
+            image: applied.image.clone(),
+        }
+    }
+}
