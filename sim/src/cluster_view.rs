@@ -333,8 +333,8 @@ impl controller::Observer for ViewRecorder {
         cpu::unmeasured(|| self.observer.restored(node, term, index, image));
     }
 
-    fn vowed(&self, node: BrokerId, vow: HardState) {
-        match vow {
+    fn hard_state_synced(&self, node: BrokerId, hard_state: HardState) {
+        match hard_state {
             HardState::Vote { term, candidate, .. } => {
                 let mut state = self.view.state();
                 *state.votes.entry(node).or_default() += 1;
@@ -345,11 +345,11 @@ impl controller::Observer for ViewRecorder {
                 self.view.state().progress.log_ends.insert(node, end);
             }
         }
-        self.observer.vowed(node, vow);
+        self.observer.hard_state_synced(node, hard_state);
     }
 
-    fn remembered(&self, node: BrokerId, vows: &[HardState]) {
-        self.observer.remembered(node, vows);
+    fn remembered(&self, node: BrokerId, hard_states: &[HardState]) {
+        self.observer.remembered(node, hard_states);
     }
 
     fn reached(&self, node: BrokerId, milestone: Milestone, index: u64) {

@@ -1,5 +1,5 @@
 //! Runs a user's application against a simulated cluster, from the application's own tests.
-//! `docs/testing-applications.md` has an example and the build settings.
+//! `docs/develop/simulate.md` has an example and the build settings.
 
 mod test_cluster;
 

@@ -180,7 +180,8 @@ fn write_report(recording: &Recording, suffix: &str, command: &str) {
 /// Prints a planted bug as one line of tab-separated fields.
 #[cfg(madsim)]
 fn print_bug(bug: &sim::planted_bugs::PlantedBug, name: &str, properties: &[&str]) {
-    let sim::planted_bugs::PlantedBug { tier, hunting_ground: scenario, title, .. } = bug;
+    let sim::planted_bugs::PlantedBug { tier, title, .. } = bug;
+    let scenario = bug.scenario();
     let (tier, seeds, properties) = (tier.name(), tier.seeds_max(), properties.join(","));
     println!("{name}\t{tier}\t{seeds}\t{scenario}\t{properties}\t{title}");
 }
@@ -226,7 +227,7 @@ impl Options {
             }
         }
         let seed = seed.ok_or(USAGE)?;
-        let name = name.or_else(|| bug.map(|planted| planted.hunting_ground));
+        let name = name.or_else(|| bug.map(sim::planted_bugs::PlantedBug::scenario));
         let bug = bug.map(|planted| planted.bug);
         let scenario = sim::scenario::pick(name, seed).map_err(|error| error.to_string())?;
         Ok(Self {

@@ -355,7 +355,7 @@ impl controller::Observer for ProcessObserver {
         self.check_controller(|model| model.restored(node, index, image));
     }
 
-    fn vowed(&self, node: BrokerId, hard_state: HardState) {
+    fn hard_state_synced(&self, node: BrokerId, hard_state: HardState) {
         self.check_controller(|model| model.on_hard_state(node, hard_state));
     }
 

@@ -30,9 +30,19 @@ pub struct PlantedBug {
     /// The limit on the seeds needed to detect it.
     pub tier: Tier,
     /// The name of the scenario that runs with this bug by default.
+    #[deprecated(note = "use `scenario()`")]
     pub hunting_ground: &'static str,
     /// The ids of the [properties](property) that are expected to detect it, the likeliest first.
     pub properties: &'static [&'static str],
+}
+
+/// The fields of a [`PlantedBug`] under their current names. A released field can have no alias.
+struct Definition {
+    bug: Bug,
+    title: &'static str,
+    tier: Tier,
+    scenario: &'static str,
+    properties: &'static [&'static str],
 }
 
 /// A limit on the number of seeds needed to detect a bug.
@@ -69,6 +79,18 @@ impl Tier {
 }
 
 impl PlantedBug {
+    #[allow(deprecated)]
+    const fn new(Definition { bug, title, tier, scenario, properties }: Definition) -> Self {
+        Self { bug, title, tier, hunting_ground: scenario, properties }
+    }
+
+    /// The name of the scenario that runs with this bug by default.
+    #[must_use]
+    #[allow(deprecated)]
+    pub const fn scenario(&self) -> &'static str {
+        self.hunting_ground
+    }
+
     /// The bug's short code, or its name if it has no code.
     #[must_use]
     pub fn id(&self) -> String {
@@ -93,7 +115,7 @@ macro_rules! planted_bugs {
         $(mod $module;)+
 
         /// All planted bugs, in the order of [`Bug::ALL`].
-        pub const ALL: &[PlantedBug] = &[$($module::BUG,)+];
+        pub const ALL: &[PlantedBug] = &[$(PlantedBug::new($module::BUG),)+];
     };
 }
 
@@ -219,7 +241,7 @@ mod tests {
     #[test]
     fn every_default_scenario_exists() {
         for planted in ALL {
-            let name = planted.hunting_ground;
+            let name = planted.scenario();
             assert_eq!(scenario::pick(Some(name), 0).unwrap().name, name);
         }
     }

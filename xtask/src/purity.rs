@@ -30,7 +30,7 @@ const IMPURE: [&str; 7] =
 const SIMULATOR: [&str; 3] = ["madsim", "simdisk", "sim"];
 
 /// Words that the `ottla` binary must not contain, as a symbol or as text.
-const TRACES: [&str; 2] = ["museum", "madsim"];
+const TRACES: [&str; 3] = ["planted_bugs", "museum", "madsim"];
 
 /// The names under which tokio is linked, which do not indicate the simulator.
 const TOKIO: [&str; 2] = ["madsim_tokio", "madsim-tokio"];

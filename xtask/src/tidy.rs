@@ -8,7 +8,7 @@ use std::process::Command;
 const LINES_MAX: usize = 1000;
 
 /// Words that production code must not contain, and the only paths that may.
-const SIMULATOR_WORDS: [&str; 2] = ["madsim", "museum"];
+const SIMULATOR_WORDS: [&str; 3] = ["madsim", "planted_bugs", "museum"];
 const SIMULATOR_PATHS: [&str; 6] = [
     "Cargo.toml",
     "Cargo.lock",
@@ -97,6 +97,9 @@ fn violations(file: &str, text: &str) -> Vec<String> {
                 violations.push(format!("line {number}: `{word}` is reserved for the simulator"));
             }
         }
+        if file.starts_with("client/") && line.contains("(planted_bugs)") {
+            violations.push(format!("line {number}: the released `--cfg museum` must work too"));
+        }
         for document in EXTERNAL_DOCUMENTS.iter().filter(|document| line.contains(**document)) {
             violations.push(format!(
                 "line {number}: `{document}` is outside the repository: state the fact in place"
@@ -136,7 +139,7 @@ mod tests {
     #[test]
     fn references_to_external_documents_are_refused_in_any_file() {
         for document in EXTERNAL_DOCUMENTS {
-            for file in ["sim/src/world.rs", "docs/tour.md", ".ci/run"] {
+            for file in ["sim/src/world.rs", "docs/start/tour.md", ".ci/run"] {
                 let found = violations(file, &format!("//! A.\n//! See {document}.\n"));
                 assert!(matches!(&found[..], [only] if only.starts_with("line 2: ")), "{found:?}");
             }

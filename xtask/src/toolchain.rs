@@ -34,9 +34,9 @@ impl BuildMode {
     }
 }
 
-/// The flags of a simulation build: `madsim` replaces the runtime, and `museum` compiles the
+/// The flags of a simulation build: `madsim` replaces the runtime, and `planted_bugs` compiles the
 /// planted bugs in.
-pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg museum";
+pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg planted_bugs";
 
 impl Toolchain {
     /// Finds or builds the requirements. The first call may take many minutes, and prints a notice.

@@ -228,7 +228,8 @@ bugs! {
     RaftKeepsWrongPeer,
 }
 
-#[cfg(not(museum))]
+// `--cfg museum` is the deprecated name of `--cfg planted_bugs`.
+#[cfg(not(any(planted_bugs, museum)))]
 impl Bug {
     /// Whether the bug is armed: always false outside the simulation build.
     #[inline(always)]
@@ -238,7 +239,7 @@ impl Bug {
     }
 }
 
-#[cfg(museum)]
+#[cfg(any(planted_bugs, museum))]
 mod armed {
     use std::cell::Cell;
 
@@ -275,7 +276,7 @@ mod armed {
     }
 }
 
-#[cfg(all(test, not(museum)))]
+#[cfg(all(test, not(any(planted_bugs, museum))))]
 mod tests {
     use super::Bug;
 

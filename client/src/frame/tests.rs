@@ -128,13 +128,13 @@ fn cancelled_read_loses_no_bytes() {
     run(async {
         let (mut near, mut far) = duplex(1024);
         let mut reader = FrameReader::new(100);
-        for byte in framed(&[b"patience".to_vec()]) {
+        for byte in framed(&[b"trickled".to_vec()]) {
             let next = std::pin::pin!(reader.next(&mut near));
             assert!(futures_util::poll!(next).is_pending());
             far.write_all(&[byte]).await.unwrap();
         }
         assert!(!reader.is_between_frames());
-        assert_eq!(reader.next(&mut near).await.unwrap().unwrap(), "patience");
+        assert_eq!(reader.next(&mut near).await.unwrap().unwrap(), "trickled");
         assert!(reader.is_between_frames());
     });
 }

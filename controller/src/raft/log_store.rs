@@ -234,7 +234,9 @@ impl LogStore {
     fn write(&self, batch: Batch, durability: Durability, hard_state: Option<HardState>) -> Write {
         let (observer, node) = (Arc::clone(&self.observer), self.node);
         let on_written = Box::new(move || {
-            hard_state.into_iter().for_each(|hard_state| observer.vowed(node, hard_state))
+            hard_state
+                .into_iter()
+                .for_each(|hard_state| observer.hard_state_synced(node, hard_state))
         });
         Write { batch, durability, on_written }
     }

@@ -191,7 +191,9 @@ fn id_of(record: &ConsumerRecord) -> Option<RecordId> {
 /// # Errors
 /// Such a producer failed to deliver a record.
 pub fn check_retries_succeed(sends: &Sends, longest_outage: Duration) -> Result<()> {
-    for (id, sent) in sends.iter().filter(|(_, sent)| sent.writer.patience > longest_outage) {
+    for (id, sent) in
+        sends.iter().filter(|(_, sent)| sent.writer.delivery_timeout() > longest_outage)
+    {
         ensure!(sent.acknowledged.is_some(), "{id} was never acknowledged");
     }
     Ok(())

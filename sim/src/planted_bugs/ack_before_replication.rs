@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, HIGH_WATERMARK_BOUNDS, MIN_ISR};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::AckBeforeReplication,
     title: "acks=all is acknowledged after the leader's own append",
     tier: Tier::Canary,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[HIGH_WATERMARK_BOUNDS, MIN_ISR, ACKED_DURABLE],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{CONTROLLER_ELECTED, ELECTION_SAFETY, METADATA_LINEARIZABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ActiveWithoutQuorumCheck,
     title: "A controller stays active without a quorum",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[ELECTION_SAFETY, CONTROLLER_ELECTED, METADATA_LINEARIZABLE],
 };

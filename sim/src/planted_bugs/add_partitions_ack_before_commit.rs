@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::WRITE_IN_TRANSACTION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::AddPartitionsAckBeforeCommit,
     title: "A partition counts as added before that is committed",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[WRITE_IN_TRANSACTION],
 };

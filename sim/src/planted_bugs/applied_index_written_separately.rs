@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{EPOCHS_INCREASE, ONE_SESSION_PER_PRODUCER_ID, STATE_MACHINE_SAFETY};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::AppliedIndexWrittenSeparately,
     title: "A snapshot's state and applied index are not written atomically",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[STATE_MACHINE_SAFETY, EPOCHS_INCREASE, ONE_SESSION_PER_PRODUCER_ID],
 };

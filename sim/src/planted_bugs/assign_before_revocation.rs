@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{COMMIT_FENCING, ONE_PARTITION_OWNER};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::AssignBeforeRevocation,
     title: "A partition is assigned before its owner has revoked it",
     tier: Tier::A,
-    hunting_ground: "partition_has_one_owner_across_rebalances",
+    scenario: "partition_has_one_owner_across_rebalances",
     properties: &[ONE_PARTITION_OWNER, COMMIT_FENCING],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::BALANCER_RESTRAINT;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::BalancerIgnoresOutage,
     title: "The balancer rebuilds replicas while a rack is down",
     tier: Tier::Canary,
-    hunting_ground: "balancer_pauses_while_a_rack_is_down",
+    scenario: "balancer_pauses_while_a_rack_is_down",
     properties: &[BALANCER_RESTRAINT],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::BALANCER_RESTRAINT;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::BalancerReactsToRestart,
     title: "The balancer rebuilds the replicas of a broker that only restarts",
     tier: Tier::Canary,
-    hunting_ground: "balancer_ignores_rolling_restart",
+    scenario: "balancer_ignores_rolling_restart",
     properties: &[BALANCER_RESTRAINT],
 };

@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::PUBLISHED_PREFIX;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::BrokerAcceptsOlderGeneration,
     title: "A broker follows the controllers of an older generation",
     tier: Tier::A,
-    hunting_ground: "old_controllers_return_and_stop",
+    scenario: "old_controllers_return_and_stop",
     properties: &[PUBLISHED_PREFIX],
 };

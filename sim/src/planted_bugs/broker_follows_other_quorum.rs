@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::PUBLISHED_PREFIX;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::BrokerFollowsOtherQuorum,
     title: "A broker follows a controller of another quorum",
     tier: Tier::A,
-    hunting_ground: "stranger_at_a_controllers_address_stops_no_node",
+    scenario: "stranger_at_a_controllers_address_stops_no_node",
     properties: &[PUBLISHED_PREFIX],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ISR_RULES;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::CancelDropsLastInSyncReplica,
     title: "A cancellation removes the adding replicas although only they are in sync",
     tier: Tier::Canary,
-    hunting_ground: "cancellation_waits_for_the_original_replicas",
+    scenario: "cancellation_waits_for_the_original_replicas",
     properties: &[ISR_RULES],
 };

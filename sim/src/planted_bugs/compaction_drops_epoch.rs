@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{SAFE_TRUNCATION};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::CompactionDropsEpoch,
     title: "Compaction leaves no batch of a leader epoch",
     tier: Tier::Canary,
-    hunting_ground: "compaction_keeps_leader_epoch_boundaries",
+    scenario: "compaction_keeps_leader_epoch_boundaries",
     properties: &[SAFE_TRUNCATION],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ACLS_ENFORCED;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ControllerServesStoredAcls,
     title: "A restarted controller authorizes with its stored ACLs",
     tier: Tier::Canary,
-    hunting_ground: "node_serves_only_super_users_until_acls_are_loaded",
+    scenario: "node_serves_only_super_users_until_acls_are_loaded",
     properties: &[ACLS_ENFORCED],
 };

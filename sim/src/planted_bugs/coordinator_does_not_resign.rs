@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ONE_COORDINATOR};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::CoordinatorDoesNotResign,
     title: "A deposed coordinator keeps serving its groups",
     tier: Tier::B,
-    hunting_ground: "deposed_coordinator_stops_serving_offsets",
+    scenario: "deposed_coordinator_stops_serving_offsets",
     properties: &[ONE_COORDINATOR],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ONE_COORDINATOR;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::CoordinatorLeaseLastsSession,
     title: "A coordinator's lease outlasts its early fencing",
     tier: Tier::Canary,
-    hunting_ground: "coordinator_lease_ends_before_early_fencing",
+    scenario: "coordinator_lease_ends_before_early_fencing",
     properties: &[ONE_COORDINATOR],
 };

@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::CoordinatorServesBeforeLoad,
     title: "A new coordinator serves requests before it has loaded its partition",
     tier: Tier::A,
-    hunting_ground: "new_coordinator_loads_before_serving",
+    scenario: "new_coordinator_loads_before_serving",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

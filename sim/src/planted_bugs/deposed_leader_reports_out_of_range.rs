@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::DeposedLeaderReportsOutOfRange,
     title: "A deposed leader reports its successor's offsets as out of range",
     tier: Tier::A,
-    hunting_ground: "deposed_leader_does_not_report_out_of_range",
+    scenario: "deposed_leader_does_not_report_out_of_range",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

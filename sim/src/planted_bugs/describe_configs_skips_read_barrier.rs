@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{METADATA_LINEARIZABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::DescribeConfigsSkipsReadBarrier,
     title: "DescribeConfigs skips the read barrier",
     tier: Tier::Canary,
-    hunting_ground: "config_change_is_visible_on_all_brokers",
+    scenario: "config_change_is_visible_on_all_brokers",
     properties: &[METADATA_LINEARIZABLE],
 };

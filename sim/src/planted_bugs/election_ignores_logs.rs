@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::BEST_COPY_LEADS;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ElectionIgnoresLogs,
     title: "An election without a complete replica ignores the logs",
     tier: Tier::A,
-    hunting_ground: "most_complete_log_leads_after_power_loss",
+    scenario: "most_complete_log_leads_after_power_loss",
     properties: &[BEST_COPY_LEADS],
 };

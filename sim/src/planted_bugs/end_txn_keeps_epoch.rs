@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::{TRANSACTION_ATOMICITY, READ_COMMITTED, MARKERS_MATCH_DECISION};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::EndTxnKeepsEpoch,
     title: "A protocol 2 transaction ends without an epoch bump",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[TRANSACTION_ATOMICITY, READ_COMMITTED, MARKERS_MATCH_DECISION],
 };

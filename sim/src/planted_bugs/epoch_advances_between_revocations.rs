@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{LIVE_MEMBER_NOT_FENCED};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::EpochAdvancesBetweenRevocations,
     title: "A member's epoch advances between two revocations",
     tier: Tier::A,
-    hunting_ground: "lost_heartbeat_responses_fence_no_member",
+    scenario: "lost_heartbeat_responses_fence_no_member",
     properties: &[LIVE_MEMBER_NOT_FENCED],
 };

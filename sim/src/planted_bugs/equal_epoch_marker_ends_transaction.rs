@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::MARKERS_MATCH_DECISION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::EqualEpochMarkerEndsTransaction,
     title: "A late protocol 2 marker ends the next transaction",
     tier: Tier::A,
-    hunting_ground: "late_marker_does_not_end_next_transaction_in_protocol_2",
+    scenario: "late_marker_does_not_end_next_transaction_in_protocol_2",
     properties: &[MARKERS_MATCH_DECISION],
 };

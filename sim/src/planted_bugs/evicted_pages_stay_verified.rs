@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::FETCH_RESPONSE_INTACT;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::EvictedPagesStayVerified,
     title: "Pages that return from the device still count as verified",
     tier: Tier::A,
-    hunting_ground: "read_ahead_does_not_bypass_verification",
+    scenario: "read_ahead_does_not_bypass_verification",
     properties: &[FETCH_RESPONSE_INTACT],
 };

@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS, REPLICATION_QUORUM_SUPERSET};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ExpandIsrBeforeEpochStart,
     title: "A follower joins the ISR before it reaches the epoch's start offset",
     tier: Tier::B,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[REPLICATION_QUORUM_SUPERSET, ACKED_DURABLE, LEADER_COMPLETENESS],
 };

@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::FailedSyncStaysInPageCache,
     title: "Data lost by a failed sync is recovered from the page cache",
     tier: Tier::Canary,
-    hunting_ground: "restart_after_failed_fsync_ignores_page_cache",
+    scenario: "restart_after_failed_fsync_ignores_page_cache",
     properties: &[SYNCED_DATA_DURABLE, RECOVERED_LOG_VALID],
 };

@@ -9,13 +9,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, HIGH_WATERMARK_BOUNDS, LEADER_COMPLETENESS, LOG_MATCHING};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::FetchSkipsEpochCheck,
     title: "A leader does not check the leader epoch of a fetch",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[LOG_MATCHING, LEADER_COMPLETENESS, HIGH_WATERMARK_BOUNDS, ACKED_DURABLE],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::NO_UNCOMMITTED_READ;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::FollowerServesBeyondHighWatermark,
     title: "A follower serves a consumer beyond its high watermark",
     tier: Tier::Canary,
-    hunting_ground: "follower_serves_only_committed_records",
+    scenario: "follower_serves_only_committed_records",
     properties: &[NO_UNCOMMITTED_READ],
 };

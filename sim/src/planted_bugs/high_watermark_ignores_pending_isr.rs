@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS, REPLICATION_QUORUM_SUPERSET};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::HighWatermarkIgnoresPendingIsr,
     title: "The high watermark ignores a pending ISR expansion",
     tier: Tier::B,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[LEADER_COMPLETENESS, REPLICATION_QUORUM_SUPERSET, ACKED_DURABLE],
 };

@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::TIMELY_FAILOVER;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::HungReplicaStaysInIsr,
     title: "A replica whose file system hangs stays in the ISR",
     tier: Tier::A,
-    hunting_ground: "hung_file_system_costs_its_isr_places_within_10_s",
+    scenario: "hung_file_system_costs_its_isr_places_within_10_s",
     properties: &[TIMELY_FAILOVER],
 };

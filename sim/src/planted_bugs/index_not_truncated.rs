@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{INDEX_MATCHES_LOG, NO_UNCOMMITTED_READ};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::IndexNotTruncated,
     title: "An index is not truncated with its log",
     tier: Tier::B,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[INDEX_MATCHES_LOG, NO_UNCOMMITTED_READ],
 };

@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, HIGH_WATERMARK_BOUNDS};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::LastReplicaCommitsAlone,
     title: "The last in-sync replica commits alone",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[HIGH_WATERMARK_BOUNDS, ACKED_DURABLE],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::CREDENTIALS_REVOKED;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::LeaderlessControllerAcceptsInitialUsers,
     title: "A controller without a leader accepts its initial users",
     tier: Tier::Canary,
-    hunting_ground: "revoked_credential_stays_revoked",
+    scenario: "revoked_credential_stays_revoked",
     properties: &[CREDENTIALS_REVOKED],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ELECTION_SAFETY;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::LeaseAssumesSoleVoterIsLeader,
     title: "A leader that is removing itself keeps its lease without the remaining voter",
     tier: Tier::A,
-    hunting_ground: "leader_cut_off_during_its_removal_loses_its_lease",
+    scenario: "leader_cut_off_during_its_removal_loses_its_lease",
     properties: &[ELECTION_SAFETY],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::TRANSACTIONS_COMPLETE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::LoadSkipsPreparedTransactions,
     title: "A new coordinator does not resume prepared transactions",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[TRANSACTIONS_COMPLETE],
 };

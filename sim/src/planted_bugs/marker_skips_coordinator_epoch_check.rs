@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::MARKERS_MATCH_DECISION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::MarkerSkipsCoordinatorEpochCheck,
     title: "A partition accepts a deposed coordinator's marker",
     tier: Tier::A,
-    hunting_ground: "marker_of_deposed_coordinator_is_refused",
+    scenario: "marker_of_deposed_coordinator_is_refused",
     properties: &[MARKERS_MATCH_DECISION],
 };

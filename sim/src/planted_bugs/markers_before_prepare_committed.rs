@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::MARKERS_MATCH_DECISION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::MarkersBeforePrepareCommitted,
     title: "Markers are sent before the outcome is committed",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[MARKERS_MATCH_DECISION],
 };

@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{HIGH_WATERMARK_BOUNDS, MIN_ISR};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::MinIsrCheckedOnlyOnAppend,
     title: "min.insync.replicas is checked only on append",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[HIGH_WATERMARK_BOUNDS, MIN_ISR],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::TRANSACTIONS_COMPLETE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::NextProducerIdNotStored,
     title: "The producer ids of an epoch overflow are not stored",
     tier: Tier::A,
-    hunting_ground: "epoch_overflow_survives_coordinator_failover",
+    scenario: "epoch_overflow_survives_coordinator_failover",
     properties: &[TRANSACTIONS_COMPLETE],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{GROUP_SWARM, PlantedBug, Tier};
+use super::{GROUP_SWARM, Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetCommitAckBeforeReplication,
     title: "An offset commit is acknowledged before it is replicated",
     tier: Tier::A,
-    hunting_ground: GROUP_SWARM,
+    scenario: GROUP_SWARM,
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

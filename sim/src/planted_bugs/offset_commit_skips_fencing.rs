@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{GROUP_SWARM, PlantedBug, Tier};
+use super::{GROUP_SWARM, Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE, COMMIT_FENCING};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetCommitSkipsFencing,
     title: "OffsetCommit does not fence a zombie member",
     tier: Tier::A,
-    hunting_ground: GROUP_SWARM,
+    scenario: GROUP_SWARM,
     properties: &[COMMIT_FENCING, COMMITTED_OFFSET_DURABLE],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PIPELINE_SWARM, PlantedBug, Tier};
+use super::{PIPELINE_SWARM, Definition, Tier};
 use crate::property::EXACTLY_ONCE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetFetchIgnoresPendingOffsets,
     title: "OffsetFetch with require_stable ignores pending offsets",
     tier: Tier::A,
-    hunting_ground: PIPELINE_SWARM,
+    scenario: PIPELINE_SWARM,
     properties: &[EXACTLY_ONCE],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::COMMITTED_OFFSET_DURABLE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetFetchReadsLaggingView,
     title: "OffsetFetch reads a view that lacks acknowledged commits",
     tier: Tier::Canary,
-    hunting_ground: "offset_fetch_returns_the_last_acknowledged_commit",
+    scenario: "offset_fetch_returns_the_last_acknowledged_commit",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::COMMITTED_OFFSET_DURABLE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetFetchTrustsLease,
     title: "A coordinator that was moved serves offsets until its lease ends",
     tier: Tier::Canary,
-    hunting_ground: "moved_coordinator_serves_no_stale_offsets",
+    scenario: "moved_coordinator_serves_no_stale_offsets",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

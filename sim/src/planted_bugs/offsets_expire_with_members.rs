@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OffsetsExpireWithMembers,
     title: "Offsets expire while the group has members",
     tier: Tier::B,
-    hunting_ground: "offsets_of_active_group_do_not_expire",
+    scenario: "offsets_of_active_group_do_not_expire",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

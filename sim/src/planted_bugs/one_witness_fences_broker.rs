@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::NO_FALSE_FAILOVER;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OneWitnessFencesBroker,
     title: "One follower's report fences a responsive broker",
     tier: Tier::Canary,
-    hunting_ground: "one_broken_link_deposes_no_leader",
+    scenario: "one_broken_link_deposes_no_leader",
     properties: &[NO_FALSE_FAILOVER],
 };

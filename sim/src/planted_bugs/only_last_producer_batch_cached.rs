@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{CONTIGUOUS_SEQUENCES, NO_DUPLICATE_BATCHES, RETRIES_SUCCEED};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::OnlyLastProducerBatchCached,
     title: "Only a producer's last batch is cached for duplicate detection",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[RETRIES_SUCCEED, NO_DUPLICATE_BATCHES, CONTIGUOUS_SEQUENCES],
 };

@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{REPLICAS_CONVERGE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ParkedFetchMissesHighWatermark,
     title: "A parked fetch is not completed when the high watermark advances",
     tier: Tier::Canary,
-    hunting_ground: "last_follower_serves_recently_acked_records",
+    scenario: "last_follower_serves_recently_acked_records",
     properties: &[REPLICAS_CONVERGE],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::READ_COMMITTED;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ParkedFetchOmitsAbortedList,
     title: "A fetch that waited has no aborted list",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[READ_COMMITTED],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::COMMITTED_OFFSET_DURABLE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::PendingOffsetOverwritesLaterCommit,
     title: "A pending offset overwrites a later plain commit",
     tier: Tier::A,
-    hunting_ground: "pending_offset_waits_for_its_marker",
+    scenario: "pending_offset_waits_for_its_marker",
     properties: &[COMMITTED_OFFSET_DURABLE],
 };

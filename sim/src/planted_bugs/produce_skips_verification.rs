@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::WRITE_IN_TRANSACTION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ProduceSkipsVerification,
     title: "A transactional batch is appended without verification",
     tier: Tier::A,
-    hunting_ground: "late_produce_opens_no_transaction",
+    scenario: "late_produce_opens_no_transaction",
     properties: &[WRITE_IN_TRANSACTION],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{CONTIGUOUS_SEQUENCES, LOG_ORDER, NO_DUPLICATE_BATCHES};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ProducerStateNotRebuilt,
     title: "Producer state is not rebuilt from the log",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[LOG_ORDER, NO_DUPLICATE_BATCHES, CONTIGUOUS_SEQUENCES],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_CHANGE_DURABLE, METADATA_LINEARIZABLE, ONE_LEADER_PER_EPOCH, PUBLISHED_PREFIX, REPLICATION_QUORUM_SUPERSET};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::PublishUncommittedMetadata,
     title: "A controller publishes uncommitted metadata",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[ACKED_CHANGE_DURABLE, METADATA_LINEARIZABLE, REPLICATION_QUORUM_SUPERSET, ONE_LEADER_PER_EPOCH, PUBLISHED_PREFIX],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{COMMITTED_OFFSET_DURABLE, ONE_COORDINATOR};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::QueuedFetchesConfirmLeadership,
     title: "Fetches that were queued during a pause renew a coordinator's lease",
     tier: Tier::Canary,
-    hunting_ground: "queued_fetches_do_not_renew_a_paused_coordinators_lease",
+    scenario: "queued_fetches_do_not_renew_a_paused_coordinators_lease",
     properties: &[ONE_COORDINATOR, COMMITTED_OFFSET_DURABLE],
 };

@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::CONTROLLER_ELECTED;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RaftKeepsWrongPeer,
     title: "A controller keeps its connection to the wrong voter",
     tier: Tier::A,
-    hunting_ground: "nodes_recover_from_swapped_addresses",
+    scenario: "nodes_recover_from_swapped_addresses",
     properties: &[CONTROLLER_ELECTED],
 };

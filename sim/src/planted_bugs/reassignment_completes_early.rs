@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ISR_RULES;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ReassignmentCompletesEarly,
     title: "A reassignment completes before its adding replicas are in the ISR",
     tier: Tier::Canary,
-    hunting_ground: "reassignment_survives_a_crash_at_any_stage",
+    scenario: "reassignment_survives_a_crash_at_any_stage",
     properties: &[ISR_RULES],
 };

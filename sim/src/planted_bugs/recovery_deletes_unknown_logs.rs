@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::ACKED_RECORDS_PRESENT;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RecoveryDeletesUnknownLogs,
     title: "A broker deletes the logs that recovered metadata lacks",
     tier: Tier::A,
-    hunting_ground: "old_backup_is_restored_and_loses_no_log",
+    scenario: "old_backup_is_restored_and_loses_no_log",
     properties: &[ACKED_RECORDS_PRESENT],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::EPOCHS_INCREASE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RecoveryKeepsProducerIds,
     title: "A recovery does not advance the producer ids",
     tier: Tier::A,
-    hunting_ground: "old_backup_is_restored_and_loses_no_log",
+    scenario: "old_backup_is_restored_and_loses_no_log",
     properties: &[EPOCHS_INCREASE],
 };

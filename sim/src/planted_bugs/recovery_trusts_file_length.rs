@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, NO_CORRUPTION_REPLICATED, RECOVERED_LOG_VALID, REPLICAS_CONVERGE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RecoveryTrustsFileLength,
     title: "Recovery trusts the length of a segment file",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[RECOVERED_LOG_VALID, REPLICAS_CONVERGE, ACKED_DURABLE, NO_CORRUPTION_REPLICATED],
 };

@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RecoveryTrustsStaleIsr,
     title: "A recovery elects leaders from its stale ISR",
     tier: Tier::A,
-    hunting_ground: "stale_survivor_elects_the_most_complete_log",
+    scenario: "stale_survivor_elects_the_most_complete_log",
     properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::CONTROLLER_ELECTED;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RemovedLeaderStaysActive,
     title: "A removed voter stays the active controller",
     tier: Tier::A,
-    hunting_ground: "removed_leader_hands_over",
+    scenario: "removed_leader_hands_over",
     properties: &[CONTROLLER_ELECTED],
 };

@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::DELETION_COMPLETES;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RemovedReplicaKeepsLog,
     title: "A broker keeps the log of a replica that a reassignment removed",
     tier: Tier::Canary,
-    hunting_ground: "removed_replica_is_deleted_and_can_return",
+    scenario: "removed_replica_is_deleted_and_can_return",
     properties: &[DELETION_COMPLETES],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{TRANSACTION_SWARM, PlantedBug, Tier};
+use super::{TRANSACTION_SWARM, Definition, Tier};
 use crate::property::TRANSACTIONS_COMPLETE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RepeatedMarkerRejected,
     title: "A repeated protocol 2 marker is rejected",
     tier: Tier::A,
-    hunting_ground: TRANSACTION_SWARM,
+    scenario: TRANSACTION_SWARM,
     properties: &[TRANSACTIONS_COMPLETE],
 };

@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, EPOCHS_INCREASE, LEADER_COMPLETENESS, REPLICAS_CONVERGE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::RestartedBrokerKeepsRegistration,
     title: "A restarted broker keeps its registration",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[EPOCHS_INCREASE, REPLICAS_CONVERGE, ACKED_DURABLE, LEADER_COMPLETENESS],
 };

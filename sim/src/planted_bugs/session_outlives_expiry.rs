@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::SESSIONS_EXPIRE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::SessionOutlivesExpiry,
     title: "A SASL session serves requests after its expiry",
     tier: Tier::Canary,
-    hunting_ground: "session_is_renewed_with_requests_in_flight_or_expires",
+    scenario: "session_is_renewed_with_requests_in_flight_or_expires",
     properties: &[SESSIONS_EXPIRE],
 };

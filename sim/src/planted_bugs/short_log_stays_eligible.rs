@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ShortLogStaysEligible,
     title: "A log that ends below its recovery point stays eligible",
     tier: Tier::A,
-    hunting_ground: "shortened_log_does_not_lead_after_a_clean_stop",
+    scenario: "shortened_log_does_not_lead_after_a_clean_stop",
     properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
 };

@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, HIGH_WATERMARK_BOUNDS, LEADER_COMPLETENESS, LOG_MATCHING, REPLICATION_QUORUM_SUPERSET};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ShrinkIsrBeforeCommit,
     title: "A leader shrinks its ISR before the controller commits the change",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[REPLICATION_QUORUM_SUPERSET, ACKED_DURABLE, HIGH_WATERMARK_BOUNDS, LEADER_COMPLETENESS, LOG_MATCHING],
 };

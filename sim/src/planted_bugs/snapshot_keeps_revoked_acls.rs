@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ACLS_ENFORCED, PUBLISHED_PREFIX};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::SnapshotKeepsRevokedAcls,
     title: "A broker keeps revoked ACLs across a snapshot",
     tier: Tier::Canary,
-    hunting_ground: "revoked_acl_stays_revoked",
+    scenario: "revoked_acl_stays_revoked",
     properties: &[PUBLISHED_PREFIX, ACLS_ENFORCED],
 };

@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::StaleAlterPartitionExpandsIsr,
     title: "A delayed AlterPartition request adds a rejected replica",
     tier: Tier::A,
-    hunting_ground: "replayed_alter_partition_does_not_expand_isr",
+    scenario: "replayed_alter_partition_does_not_expand_isr",
     properties: &[ACKED_DURABLE, LEADER_COMPLETENESS],
 };

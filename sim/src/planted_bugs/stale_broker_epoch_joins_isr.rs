@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, ISR_RULES, LEADER_COMPLETENESS};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::StaleBrokerEpochJoinsIsr,
     title: "A replica with a stale broker epoch joins the ISR",
     tier: Tier::B,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[ISR_RULES, LEADER_COMPLETENESS, ACKED_DURABLE],
 };

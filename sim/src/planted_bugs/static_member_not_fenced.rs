@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{GROUP_SWARM, PlantedBug, Tier};
+use super::{GROUP_SWARM, Definition, Tier};
 use crate::property::{COMMIT_FENCING, ONE_PARTITION_OWNER};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::StaticMemberNotFenced,
     title: "A static member's old process is not fenced",
     tier: Tier::A,
-    hunting_ground: GROUP_SWARM,
+    scenario: GROUP_SWARM,
     properties: &[COMMIT_FENCING, ONE_PARTITION_OWNER],
 };

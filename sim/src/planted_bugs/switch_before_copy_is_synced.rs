@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::SYNCED_DATA_DURABLE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::SwitchBeforeCopyIsSynced,
     title: "A moved log switches to its copy before the copy is synced",
     tier: Tier::Canary,
-    hunting_ground: "moved_logs_survive_cluster_power_loss",
+    scenario: "moved_logs_survive_cluster_power_loss",
     properties: &[SYNCED_DATA_DURABLE],
 };

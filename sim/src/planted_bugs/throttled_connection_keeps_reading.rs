@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::QUOTA_RATE;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::ThrottledConnectionKeepsReading,
     title: "A throttled connection is not muted",
     tier: Tier::Canary,
-    hunting_ground: "producer_without_acks_is_held_to_its_quota",
+    scenario: "producer_without_acks_is_held_to_its_quota",
     properties: &[QUOTA_RATE],
 };

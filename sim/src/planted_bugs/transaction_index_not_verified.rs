@@ -4,13 +4,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::TRANSACTION_ATOMICITY;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::TransactionIndexNotVerified,
     title: "A transaction index is trusted without its checksum",
     tier: Tier::A,
-    hunting_ground: "damaged_transaction_index_reveals_no_aborted_record",
+    scenario: "damaged_transaction_index_reveals_no_aborted_record",
     properties: &[TRANSACTION_ATOMICITY],
 };

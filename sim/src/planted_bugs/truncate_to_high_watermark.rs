@@ -9,13 +9,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, LEADER_COMPLETENESS, SAFE_TRUNCATION};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::TruncateToHighWatermark,
     title: "A follower truncates to its own high watermark",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[SAFE_TRUNCATION, ACKED_DURABLE, LEADER_COMPLETENESS],
 };

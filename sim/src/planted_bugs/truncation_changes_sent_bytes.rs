@@ -5,13 +5,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::FETCH_RESPONSE_INTACT;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::TruncationChangesSentBytes,
     title: "A truncation changes bytes that a socket refers to",
     tier: Tier::A,
-    hunting_ground: "stalled_fetch_survives_truncation",
+    scenario: "stalled_fetch_survives_truncation",
     properties: &[FETCH_RESPONSE_INTACT],
 };

@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_DURABLE, UNCLEAN_ONLY_IF_ALLOWED};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::UncleanElectionWhileDisabled,
     title: "An unclean election happens although it is disabled",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[UNCLEAN_ONLY_IF_ALLOWED, ACKED_DURABLE],
 };

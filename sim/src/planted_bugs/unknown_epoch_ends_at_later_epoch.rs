@@ -8,13 +8,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{LOG_MATCHING, ONE_LEADER_PER_EPOCH};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::UnknownEpochEndsAtLaterEpoch,
     title: "An unknown leader epoch ends where a later epoch starts",
     tier: Tier::B,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[ONE_LEADER_PER_EPOCH, LOG_MATCHING],
 };

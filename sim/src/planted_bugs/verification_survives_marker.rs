@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::WRITE_IN_TRANSACTION;
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::VerificationSurvivesMarker,
     title: "A verification from before a marker admits a batch after it",
     tier: Tier::A,
-    hunting_ground: "verification_does_not_survive_a_marker",
+    scenario: "verification_does_not_survive_a_marker",
     properties: &[WRITE_IN_TRANSACTION],
 };

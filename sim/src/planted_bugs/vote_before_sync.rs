@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, PlantedBug, Tier};
+use super::{CLUSTER_SWARM, Definition, Tier};
 use crate::property::{ACKED_CHANGE_DURABLE, ELECTION_SAFETY};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::VoteBeforeSync,
     title: "A vote is granted before it is synced",
     tier: Tier::A,
-    hunting_ground: CLUSTER_SWARM,
+    scenario: CLUSTER_SWARM,
     properties: &[ELECTION_SAFETY, ACKED_CHANGE_DURABLE],
 };

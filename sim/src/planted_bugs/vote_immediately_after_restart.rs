@@ -7,13 +7,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ELECTION_SAFETY, METADATA_LINEARIZABLE};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::VoteImmediatelyAfterRestart,
     title: "A restarted controller votes immediately",
     tier: Tier::A,
-    hunting_ground: "restarted_voter_respects_leader_lease",
+    scenario: "restarted_voter_respects_leader_lease",
     properties: &[ELECTION_SAFETY, METADATA_LINEARIZABLE],
 };

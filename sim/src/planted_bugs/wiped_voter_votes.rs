@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{PlantedBug, Tier};
+use super::{Definition, Tier};
 use crate::property::{ACKED_CHANGE_DURABLE, METADATA_LOG_DURABLE, STATE_MACHINE_SAFETY};
 
-pub(super) const BUG: PlantedBug = PlantedBug {
+pub(super) const BUG: Definition = Definition {
     bug: Bug::WipedVoterVotes,
     title: "A controller that lost its disk votes immediately",
     tier: Tier::A,
-    hunting_ground: "wiped_voter_does_not_elect_stale_controller",
+    scenario: "wiped_voter_does_not_elect_stale_controller",
     properties: &[METADATA_LOG_DURABLE, STATE_MACHINE_SAFETY, ACKED_CHANGE_DURABLE],
 };

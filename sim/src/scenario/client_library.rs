@@ -52,8 +52,7 @@ const WRITERS: &[Writer] = &[
         number: 4,
         addressing: Addressing::Keyed,
         compression: Compression::Gzip,
-        patience: Duration::from_secs(2),
-        ..Writer::SAFE
+        ..Writer::SAFE.with_delivery_timeout(Duration::from_secs(2))
     },
 ];
 

@@ -52,7 +52,7 @@ const WRITERS: &[Writer] = &[
 const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
 
 /// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
-const LONG_TIMEOUT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
+const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
 
 /// Committed records survive any faults that affect fewer than `min.insync.replicas` replicas.
 pub(super) async fn cluster_swarm_all_faults(world: World) -> Result<()> {

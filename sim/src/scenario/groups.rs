@@ -51,7 +51,7 @@ const WRITERS: &[Writer] =
     &[LONG_TIMEOUT, Writer { number: 2, addressing: Addressing::Keyed, ..LONG_TIMEOUT }];
 
 /// A writer whose delivery timeout outlasts any outage.
-const LONG_TIMEOUT: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
+const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
 
 /// Each seed runs two of these groups.
 const GROUPS: [Group; 4] = [

@@ -207,7 +207,7 @@ pub(super) async fn recovery_swarm(world: World) -> Result<()> {
     let (cluster, stop) = (world.client().await?, StopSignal::default());
     let topic = small_topic("orders", task_rng().gen_range(1..5), flush);
     let partitions = create(&cluster, topic).await?;
-    let writers = [Writer { patience: Duration::from_secs(600), ..Writer::SAFE }];
+    let writers = [Writer::SAFE.with_delivery_timeout(Duration::from_secs(600))];
     let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
     let id_requester = ProducerIdWorkload::start(&world, &stop);
 

@@ -38,7 +38,7 @@ const STEADY_TIME: Duration = Duration::from_secs(10);
 const FAULT_TIME: Duration = Duration::from_secs(10);
 
 /// A writer whose delivery timeout outlasts any outage.
-const WRITER: Writer = Writer { patience: Duration::from_secs(600), ..Writer::SAFE };
+const WRITER: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
 
 /// Three controllers and brokers in three racks, with automatic balancing, and with the default
 /// heartbeat interval instead of the simulator's shorter one.

@@ -35,12 +35,12 @@ pub(super) fn three_controllers() -> ClusterSpec {
 
 /// The cluster swarm, while addresses lead to other nodes and to two other clusters.
 pub(super) async fn address_swarm(world: World) -> Result<()> {
-    let faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
-    // A broker with an empty disk cannot tell two quorums of one cluster id apart.
-    let replaces_disks = |fault: &FaultKind| {
-        matches!(fault, FaultKind::Wipe | FaultKind::BitRot | FaultKind::IoError)
-    };
-    let keeps_disks = !faults.repertoire.iter().any(replaces_disks);
+    let mut faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
+    // A broker with an empty disk, or a controller with an empty store, cannot tell two quorums of one
+    // cluster id apart. So a run has either such faults or the second quorum.
+    let keeps_disks = task_rng().gen_bool(0.5);
+    let emptying = [FaultKind::Wipe, FaultKind::BitRot, FaultKind::IoError, FaultKind::StoreError];
+    faults.repertoire.retain(|fault| !keeps_disks || !emptying.contains(fault));
     let mut strangers = Vec::new();
     for stranger in Stranger::ALL {
         let id = world.machines().choose(&mut task_rng()).context("no node")?.id();

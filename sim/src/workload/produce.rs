@@ -52,9 +52,11 @@ pub struct Writer {
     /// The producer's `linger.ms`.
     pub linger: Duration,
     /// The producer's `delivery.timeout.ms`.
+    #[deprecated(note = "use `delivery_timeout()` and `with_delivery_timeout()`")]
     pub patience: Duration,
 }
 
+#[allow(deprecated)] // A released field can have no alias.
 impl Writer {
     /// An idempotent acks=all writer with a long delivery timeout and explicit partitions.
     pub const SAFE: Self = Self {
@@ -66,6 +68,18 @@ impl Writer {
         linger: Duration::from_millis(5),
         patience: Duration::from_secs(120),
     };
+
+    /// The producer's `delivery.timeout.ms`.
+    #[must_use]
+    pub const fn delivery_timeout(&self) -> Duration {
+        self.patience
+    }
+
+    /// The same writer with another `delivery.timeout.ms`.
+    #[must_use]
+    pub const fn with_delivery_timeout(self, timeout: Duration) -> Self {
+        Self { patience: timeout, ..self }
+    }
 }
 
 /// How a writer chooses the partition of a record.
@@ -213,7 +227,7 @@ impl WriterTask {
             idempotence: self.writer.is_idempotent,
             compression: self.writer.compression,
             linger: self.writer.linger,
-            delivery_timeout: self.writer.patience,
+            delivery_timeout: self.writer.delivery_timeout(),
             ack_timeout: Duration::from_secs(3),
             batch_bytes: 4 << 10,
             ..ProducerOptions::default()

@@ -87,7 +87,7 @@ struct RegisterClient {
     /// The start of this group's range of offsets.
     first: Offset,
     attempts: Arc<Mutex<Vec<Attempt>>>,
-    curtain: StopSignal,
+    stop: StopSignal,
 }
 
 impl Registers {
@@ -110,7 +110,7 @@ impl Registers {
                     partition: partition.clone(),
                     first,
                     attempts: Arc::clone(&attempts),
-                    curtain: stop.clone(),
+                    stop: stop.clone(),
                 };
                 tasks.push(match commits {
                     true => entity::spawn_as("committer", client.commit_loop()),
@@ -153,7 +153,7 @@ impl RegisterClient {
     async fn commit_loop(self) {
         let mut offset = self.first;
         let deadline = now() + Duration::from_secs(task_rng().gen_range(5..200));
-        while !self.curtain.is_stopped() && now() < deadline {
+        while !self.stop.is_stopped() && now() < deadline {
             // Each offset is sent once, so a fetched offset identifies its commit.
             offset = offset.plus(1);
             let offsets = Offsets::from([(self.partition.clone(), offset.into())]);
@@ -170,7 +170,7 @@ impl RegisterClient {
     }
 
     async fn fetch_loop(self) {
-        while !self.curtain.is_stopped() {
+        while !self.stop.is_stopped() {
             let started_at = now();
             if let Ok(found) = fetch_offset(&self.cluster, &self.group, &self.partition).await {
                 self.record(started_at, Outcome::Found(found));
