@@ -1,7 +1,7 @@
 //! A node's configuration, read from Kafka's `server.properties` with Kafka's keys.
 //!
 //! One typed table (`keys`) drives parsing, defaults, validation, DescribeConfigs and
-//! `docs/configuration.md`. The environment overrides the file, and the command line overrides
+//! `docs/reference/configuration.md`. The environment overrides the file, and the command line overrides
 //! both. The result is a fully parsed and validated [`BrokerConfig`]. The caller supplies the
 //! file's text and the environment in [`Sources`], so loading calls the operating system only for
 //! config providers, for the JAAS file and for host names in `max.connections.per.ip.overrides`.

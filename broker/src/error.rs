@@ -50,7 +50,10 @@ pub enum Error {
         path: PathBuf,
     },
     /// A directory is not formatted, and this node may not format it automatically.
-    #[error("{path} is not formatted: run `ottla format --cluster-id ID --config FILE` first")]
+    #[error(
+        "{path} is not formatted: run `ottla format --cluster-id ID --config FILE` first. If this node \
+         has lost its disks, see docs/operate/disks.md#replacing-a-disk instead"
+    )]
     Unformatted {
         /// The directory.
         path: PathBuf,

@@ -1,4 +1,4 @@
-# Adds TLS, logins and ACLs to compose.yaml. See docs/containers.md.
+# Adds TLS, logins and ACLs to compose.yaml. See docs/start/containers.md.
 #
 #   xtask/deploy/issue-certificate.sh xtask/deploy/secrets/node.pem node \
 #     ottla-1 ottla-2 ottla-3 localhost 127.0.0.1

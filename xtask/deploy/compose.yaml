@@ -1,4 +1,4 @@
-# Three nodes that are both brokers and controllers. See docs/containers.md.
+# Three nodes that are both brokers and controllers. See docs/start/containers.md.
 #
 #   docker compose -f xtask/deploy/compose.yaml up --detach --wait
 #
@@ -12,7 +12,7 @@ x-environment: &environment
   # A node with an empty volume formats it with this id. `ottla random-uuid` prints another.
   OTTLA_CLUSTER_ID: ${OTTLA_CLUSTER_ID:-b3R0bGEtY29tcG9zZS0wMQ}
   OTTLA_PROCESS_ROLES: broker,controller
-  # The initial voters. Editing this list later changes no voter: see docs/quorum.md.
+  # The initial voters. Editing this list later changes no voter: see docs/operate/controllers.md.
   OTTLA_CONTROLLER_QUORUM_VOTERS: 1@ottla-1:9093,2@ottla-2:9093,3@ottla-3:9093
   OTTLA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   OTTLA_INTER_BROKER_LISTENER_NAME: INTERNAL

@@ -3,7 +3,7 @@
 # key store. A node needs every HOST or address at which it is reached; a client needs none.
 #
 # The authority is ca.crt and ca.key in the directory of FILE, and is created by the first call.
-# ca.key can issue a super user's certificate: keep it off the nodes. See security.md in the manual.
+# ca.key can issue a super user's certificate: keep it off the nodes. See docs/secure/setup.md.
 set -eu
 
 DAYS=${DAYS:-365}

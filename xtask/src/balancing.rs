@@ -1,4 +1,4 @@
-//! Follows the runbooks of `docs/balancing.md` on real processes, under `ottla verify`.
+//! Follows the runbooks of `docs/operate/scale.md` on real processes, under `ottla verify`.
 
 use crate::clients;
 use crate::step::{Outcome, StepContext};

@@ -8,6 +8,7 @@ mod broker_loggers;
 mod cli;
 mod java;
 mod kill;
+pub(crate) mod manual;
 mod metadata_quorum;
 mod mirror_maker;
 mod reassign_partitions;

@@ -99,7 +99,7 @@ impl Test {
         self.kafka.tool(&mut context.log, &program.to_string_lossy(), &[command, bootstrap])
     }
 
-    /// Saves the output of Kafka's tools, as docs/migration.md tells an operator to.
+    /// Saves the output of Kafka's tools, as docs/start/migrate.md tells an operator to.
     fn describe(&self, context: &mut StepContext<'_>, bootstrap: &str) -> Result<()> {
         for (file, tool, arguments) in [
             ("all.txt", "ConfigCommand", &["--entity-type", "topics", "--all"][..]),

@@ -1,5 +1,5 @@
 //! `cargo xtask jepsen`: runs `ottla verify` against a real cluster of Ottla or Apache Kafka while a
-//! nemesis injects faults. docs/jepsen.md describes the faults.
+//! nemesis injects faults. docs/internals/jepsen.md describes the faults.
 //!
 //! `launch` prepares a run and starts `run` as another process, in namespaces of its own. There
 //! `schedule` chooses the faults, and `nemesis` injects them into the `cluster`.

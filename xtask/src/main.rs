@@ -25,6 +25,7 @@ mod kafka;
 mod layers;
 mod libclang;
 mod lint;
+mod manual;
 mod maven;
 mod namespace;
 mod npm;

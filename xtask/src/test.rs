@@ -35,6 +35,7 @@ use std::{
 const STEPS: &[Step] = &[
     Step { name: "format", level: Quick, run: format },
     Step { name: "tidy", level: Quick, run: tidy::check },
+    Step { name: "links", level: Quick, run: crate::manual::check_links },
     Step { name: "layers", level: Quick, run: layers::check },
     Step { name: "purity", level: Quick, run: purity::check_crates },
     Step { name: "lint", level: Standard, run: lint::check },
@@ -63,6 +64,7 @@ const STEPS: &[Step] = &[
     Step { name: "client: kcat", level: Standard, run: clients::kcat },
     Step { name: "client: rdkafka", level: Full, run: clients::rdkafka },
     Step { name: "client: kafkajs", level: Full, run: clients::kafkajs },
+    Step { name: "client: the manual's programs", level: Full, run: clients::manual::programs },
     Step { name: "client: Java", level: Standard, run: clients::java },
     Step { name: "transactions: Java, confluent", level: Standard, run: transactions::check },
     Step { name: "transactions: kafka-python", level: Full, run: transactions::kafka_python },

@@ -1,6 +1,6 @@
 //! The table of all metrics: name, kind, labels and help text.
 //!
-//! A collector can only write a metric that is declared here, and `docs/metrics.md` is generated from
+//! A collector can only write a metric that is declared here, and `docs/reference/metrics.md` is generated from
 //! this table. To add a metric, add an entry and write its samples in a collector.
 //!
 //! A metric that Kafka also has takes the name that the JMX exporter gives it, so that existing
@@ -9,7 +9,7 @@
 use super::exposition::{Kind, Metric};
 
 /// Declares a constant for each metric, with the doc comment as its help text. The section titles
-/// are the headings of `docs/metrics.md`.
+/// are the headings of `docs/reference/metrics.md`.
 macro_rules! metrics {
     ($($title:literal {$(
         $(#[doc = $help:literal])+

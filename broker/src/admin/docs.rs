@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/metrics.md` from the catalog, and checks the catalog's entries.
+//! Generates the tables of `docs/reference/metrics.md` from the catalog, and checks the catalog's entries.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ fn metrics_page_is_up_to_date() {
         page.heading(2, title);
         page.table(["metric", "type", "labels", "description"], metrics.iter().map(row));
     }
-    page.check("docs/metrics.md");
+    page.check("docs/reference/metrics.md");
 }
 
 #[test]

@@ -209,6 +209,31 @@ impl Api {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::generated_page::GeneratedPage;
+
+    #[test]
+    fn api_page_is_up_to_date() {
+        let row = |api: &Api| {
+            let versions = match (api.versions.start(), api.versions.end()) {
+                (first, last) if first == last => first.to_string(),
+                (first, last) => format!("{first}-{last}"),
+            };
+            let listener = match api.listeners {
+                Listeners::Brokers => "broker",
+                Listeners::Controllers => "controller",
+                Listeners::Both if api.is_forwardable => "both; forwarded",
+                Listeners::Both => "both",
+            };
+            [(api.key as i16).to_string(), api.key.name().to_owned(), versions, listener.to_owned()]
+        };
+        let (kafka, own) = APIS.split_at(APIS.partition_point(|api| (api.key as i16) < 10_000));
+        let mut page = GeneratedPage::default();
+        for (title, apis) in [("Kafka's APIs", kafka), ("Ottla's extensions", own)] {
+            page.heading(2, title);
+            page.table(["key", "API", "versions", "listener"], apis.iter().map(row));
+        }
+        page.check("docs/reference/apis.md");
+    }
 
     #[test]
     fn every_api_key_has_one_entry_in_ascending_order() {

@@ -15,7 +15,7 @@ mod transaction;
 
 use metadata::config::ConfigDef;
 
-/// The tables of keys, each with its heading in `docs/configuration.md`.
+/// The tables of keys, each with its heading in `docs/reference/configuration.md`.
 pub(super) const TABLES: [(&str, &[ConfigDef]); 13] = [
     ("Node", server::SERVER),
     ("Network", network::NETWORK),

@@ -125,7 +125,8 @@ fn misdirected_produce(acks: i16) -> ProduceRequest {
 fn a_node_exports_every_documented_metric() {
     let scraped = Scraped::start(&[]);
     let page = scraped.page();
-    let rows = include_str!("../../../docs/metrics.md").split_once("<!-- Generated").unwrap().1;
+    let rows =
+        include_str!("../../../docs/reference/metrics.md").split_once("<!-- Generated").unwrap().1;
     for row in rows.lines().filter(|row| row.starts_with("| `")) {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
         assert!(page.contains(&format!("# TYPE {} {}\n", cells[1], cells[2])), "no {row}");

@@ -37,7 +37,7 @@ const UNLISTED: [&str; 3] = [
 const OTHER_DEFAULTS: [&str; 3] =
     ["controller.quorum.election.timeout.ms", "group.consumer.assignment.interval.ms", "log.dir"];
 
-/// Kafka changes these at run time. `docs/configuration.md` says why Ottla does not.
+/// Kafka changes these at run time. `docs/reference/differences.md` says why Ottla does not.
 fn needs_restart(key: &str) -> bool {
     ["listener", "principal.builder.", "sasl.", "ssl."].iter().any(|prefix| key.starts_with(prefix))
 }

@@ -1,6 +1,6 @@
 //! Data written at `metadata.version` 3 is read back in full, and its reassignment completes.
 //!
-//! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use std::{collections::BTreeMap, io, process::Command, sync::Arc};
 

@@ -1,6 +1,6 @@
 //! Data written at `metadata.version` 4 is read back in full, and its revocations stay in force.
 //!
-//! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use client::{Admin, Sasl, Scram, admin::NewScramCredential};
 use protocol::{

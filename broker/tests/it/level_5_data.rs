@@ -1,6 +1,6 @@
 //! Data written at `metadata.version` 5 is read back in full, and its damage is still known.
 //!
-//! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use protocol::{ErrorCode, Offset, api::discard_damage::DiscardDamageRequest};
 

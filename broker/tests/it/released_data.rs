@@ -1,6 +1,6 @@
 //! Data written by the released commit 69bfdfb is read back in full and accepts more writes.
 //!
-//! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use std::{ops::Range, process::Command, sync::Arc};
 

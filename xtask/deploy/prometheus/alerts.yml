@@ -25,7 +25,7 @@ groups:
           description: >-
             Its admin port does not respond. Read its log and start it again. `ottla cluster status` shows the
             effect on partitions.
-          runbook: docs/operations.md#a-crashed-broker
+          runbook: docs/operate/troubleshoot.md#a-crashed-broker
 
       - alert: OttlaNoActiveController
         expr: sum by (cluster) (kafka_controller_kafkacontroller_activecontrollercount{job="ottla"}) == 0
@@ -37,7 +37,7 @@ groups:
           description: >-
             No leader can be elected and no topic changed. Start a majority of the controllers, and check the links
             between them.
-          runbook: docs/operations.md#node-and-network-failures
+          runbook: docs/operate/troubleshoot.md#node-and-network-failures
 
       - alert: OttlaOfflinePartitions
         expr: sum by (cluster) (kafka_controller_kafkacontroller_offlinepartitionscount{job="ottla"}) > 0
@@ -48,7 +48,7 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} partitions without a leader"
           description: >-
             They can be neither read nor written. `ottla topic explain TOPIC` gives the cause and the repair.
-          runbook: docs/troubleshooting.md
+          runbook: docs/operate/troubleshoot.md
 
       - alert: OttlaUnderMinIsr
         expr: sum by (cluster) (kafka_server_replicamanager_underminisrpartitioncount{job="ottla"}) > 0
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} partitions under min.insync.replicas"
           description: "They refuse writes with acks=all. `ottla topic explain TOPIC` names the missing replicas."
-          runbook: docs/troubleshooting.md
+          runbook: docs/operate/troubleshoot.md
 
       - alert: OttlaUncleanLeaderElection
         expr: >-
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} had an unclean leader election"
           description: "Acknowledged records may be lost. `ottla cluster events` names the partitions."
-          runbook: docs/troubleshooting.md
+          runbook: docs/operate/troubleshoot.md
 
       - alert: OttlaUnderReplicatedPartitions
         expr: sum by (cluster) (kafka_server_replicamanager_underreplicatedpartitions{job="ottla"}) > 0
@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} under-replicated partitions"
           description: "A follower is down or too slow. `ottla topic explain TOPIC` names it."
-          runbook: docs/troubleshooting.md
+          runbook: docs/operate/troubleshoot.md
 
       - alert: OttlaBrokerFenced
         expr: sum by (cluster) (kafka_controller_kafkacontroller_fencedbrokercount{job="ottla"}) > 0
@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} fenced brokers"
           description: "`ottla cluster events` gives the cause. Decommission a broker that will not return."
-          runbook: docs/operations.md#node-and-network-failures
+          runbook: docs/operate/troubleshoot.md#node-and-network-failures
 
       - alert: OttlaBalancerStopped
         expr: max by (cluster, state) (ottla_balancer_state{job="ottla", state=~"paused|blocked"}) > 0
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "The balancer of cluster {{ $labels.cluster }} is {{ $labels.state }}"
           description: "It cannot rebuild or move replicas. `ottla cluster status` gives the reason."
-          runbook: docs/balancing.md#its-state
+          runbook: docs/operate/scale.md#automatic-balancing
 
       - alert: OttlaNodeRestarting
         expr: changes(process_start_time_seconds{job="ottla"}[30m]) > 3
@@ -108,7 +108,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
           description: "The end of its previous log gives the cause. Also check whether it ran out of memory."
-          runbook: docs/operations.md#node-and-network-failures
+          runbook: docs/operate/troubleshoot.md#node-and-network-failures
 
       - alert: OttlaQuorumUnstable
         expr: max by (cluster) (changes(kafka_server_raftmetrics_current_epoch{job="ottla"}[15m])) > 6
@@ -118,7 +118,7 @@ groups:
           summary: "The controllers of cluster {{ $labels.cluster }} keep electing leaders"
           description: >-
             Check their disks and the links between them. `ottla cluster quorum` shows the last contact of each.
-          runbook: docs/operations.md#slow-disks-dns-and-links
+          runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
       - alert: OttlaMetadataLag
         expr: >-
@@ -130,7 +130,7 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} does not apply new metadata"
           description: "It serves outdated leaders and topics. Read its log, and check its disks."
-          runbook: docs/operations.md#slow-disks-dns-and-links
+          runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
       - alert: OttlaNotScraped
         expr: absent(up{job="ottla"})
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "Prometheus has no target in the job ottla"
           description: "No other Ottla alert can fire. Check the scrape configuration and the name of its job."
-          runbook: docs/metrics.md#prometheus-and-grafana
+          runbook: docs/operate/monitor.md#prometheus-and-grafana
 
   - name: ottla-storage
     rules:
@@ -151,7 +151,7 @@ groups:
         annotations:
           summary: "A log directory of broker {{ $labels.instance }} has failed"
           description: "Its replicas stay offline until a restart. Repair or replace the disk first."
-          runbook: docs/operations.md#a-failed-log-directory
+          runbook: docs/operate/disks.md#a-failed-log-directory
 
       - alert: OttlaLogDirectoryFull
         expr: ottla_full_log_directories{job="ottla"} > 0
@@ -162,7 +162,7 @@ groups:
           summary: "A log directory of broker {{ $labels.instance }} is full"
           description: >-
             It refuses produce requests. Lower the retention of a topic, delete records or enlarge the disk.
-          runbook: docs/operations.md#a-full-disk
+          runbook: docs/operate/disks.md#a-full-disk
 
       - alert: OttlaUnreadableRecords
         expr: ottla_damaged_replicas{job="ottla", copy="none"} > 0
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} has damaged records of which no replica has a copy"
           description: "Consumers stop before them. `ottla cluster status` lists the offsets."
-          runbook: docs/damage.md#when-no-replica-has-a-copy
+          runbook: docs/operate/disks.md#when-no-replica-has-a-copy
 
       - alert: OttlaReplicaDamaged
         expr: >-
@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} has found damaged or missing records"
           description: "It repairs them from other replicas. Check its disk, and `ottla cluster events`."
-          runbook: docs/damage.md
+          runbook: docs/operate/disks.md#damaged-replicas
 
       - alert: OttlaDiskSpaceLow
         expr: >-
@@ -194,7 +194,7 @@ groups:
         annotations:
           summary: "{{ $labels.path }} on broker {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
           description: "Lower the retention of a topic, delete records or enlarge the disk."
-          runbook: docs/operations.md#a-full-disk
+          runbook: docs/operate/disks.md#a-full-disk
 
       - alert: OttlaOfflineReplicas
         expr: kafka_server_replicamanager_offlinereplicacount{job="ottla"} > 0
@@ -204,7 +204,7 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} has {{ $value }} offline replicas"
           description: "Its log gives the cause. Remove the cause and restart the broker."
-          runbook: docs/operations.md#disk-failures
+          runbook: docs/operate/disks.md
 
       - alert: OttlaCompactionFailed
         expr: kafka_log_logcleanermanager_uncleanable_partitions_count{job="ottla"} > 0
@@ -214,7 +214,7 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} cannot compact {{ $value }} logs"
           description: "They grow until a restart. Its log names them and gives the cause."
-          runbook: docs/operations.md#disk-failures
+          runbook: docs/operate/disks.md
 
       - alert: OttlaSlowFsync
         expr: >-
@@ -227,7 +227,7 @@ groups:
           summary: >-
             Syncs in {{ $labels.path }} on broker {{ $labels.instance }} take {{ $value | humanizeDuration }}
           description: "The disk is overloaded or failing. `ottla doctor` measures it."
-          runbook: docs/operations.md#slow-disks-dns-and-links
+          runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
       - alert: OttlaSlowRaftSync
         expr: >-
@@ -240,7 +240,7 @@ groups:
           summary: >-
             Syncs of the metadata log on controller {{ $labels.instance }} take {{ $value | humanizeDuration }}
           description: "They delay every failover. Give metadata.log.dir a disk of its own."
-          runbook: docs/operations.md#slow-disks-dns-and-links
+          runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
   - name: ottla-requests
     rules:
@@ -256,7 +256,7 @@ groups:
             The 99th percentile of Produce on broker {{ $labels.instance }} is {{ $value | humanizeDuration }}
           description: >-
             The phase that takes the time points to the cause: local to this disk, remote to the followers.
-          runbook: docs/metrics.md#request-latency
+          runbook: docs/operate/monitor.md#request-latency
 
       - alert: OttlaServerErrors
         expr: >-
@@ -270,7 +270,7 @@ groups:
           summary: "Node {{ $labels.instance }} keeps returning {{ $labels.error }} to {{ $labels.request }}"
           description: >-
             These errors have their cause in the cluster, and not in the client. Read the log of the node.
-          runbook: docs/troubleshooting.md
+          runbook: docs/operate/troubleshoot.md
 
       - alert: OttlaConnectionsNearLimit
         expr: >-
@@ -286,7 +286,7 @@ groups:
           description: >-
             At the limit, new connections wait. Raise max.connections or the open file limit, or find the client
             that leaks connections.
-          runbook: docs/operations.md#limits
+          runbook: docs/reference/limits.md
 
       - alert: OttlaOpenFilesNearLimit
         expr: process_open_fds{job="ottla"} / process_max_fds{job="ottla"} > 0.9
@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit"
           description: "Raise the limit (LimitNOFILE in systemd) and restart the node."
-          runbook: docs/operations.md#limits
+          runbook: docs/reference/limits.md
 
   - name: ottla-transactions
     rules:
@@ -309,7 +309,7 @@ groups:
           summary: "Broker {{ $labels.instance }} leads partitions with {{ $value }} hanging transactions"
           description: >-
             They block read_committed consumers. `ottla txn find-hanging` prints the command that aborts them.
-          runbook: docs/transactions.md#hanging-transactions
+          runbook: docs/develop/transactions.md#hanging-transactions
 
       - alert: OttlaTransactionStuck
         expr: ottla_transaction_oldest_age_seconds{job="ottla"} > 1200
@@ -322,7 +322,7 @@ groups:
           description: >-
             That is beyond the default of transaction.max.timeout.ms, so its markers probably wait for an
             unavailable partition. `ottla txn list` shows it.
-          runbook: docs/transactions.md
+          runbook: docs/develop/transactions.md
 
   - name: ottla-certificates
     rules:
@@ -336,7 +336,7 @@ groups:
             Certificate {{ $labels.subject }} of listener {{ $labels.listener }} on node {{ $labels.instance }} has
             less than 14 days left
           description: "Renew it, and replace the store's file. The node reloads it without a restart."
-          runbook: docs/tls.md#renewing-certificates
+          runbook: docs/secure/tls.md#renewing-certificates
 
       - alert: OttlaCertificateExpiring
         expr: ottla_tls_certificate_expiry_timestamp_seconds{job="ottla"} - time() < 2 * 86400
@@ -349,7 +349,7 @@ groups:
             less than 2 days left
           description: >-
             After its expiry, no client or node can open a connection. Renew it, and replace the store's file.
-          runbook: docs/tls.md#renewing-certificates
+          runbook: docs/secure/tls.md#renewing-certificates
 
       - alert: OttlaTlsReloadFailing
         expr: ottla_tls_reload_failing{job="ottla"} > 0
@@ -361,4 +361,4 @@ groups:
           description: >-
             The previous stores stay in use, and a restart may fail. The node's log gives the reason, in the line
             "TLS stores not reloaded".
-          runbook: docs/tls.md#renewing-certificates
+          runbook: docs/secure/tls.md#renewing-certificates

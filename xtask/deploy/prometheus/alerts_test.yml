@@ -50,7 +50,7 @@ tests:
               description: >-
                 Its admin port does not respond. Read its log and start it again. `ottla cluster status` shows
                 the effect on partitions.
-              runbook: docs/operations.md#a-crashed-broker
+              runbook: docs/operate/troubleshoot.md#a-crashed-broker
 
   - name: a pod without an address is down, unless its node was removed
     interval: 15s

@@ -1,5 +1,5 @@
 //! Migrates from Apache Kafka to a cluster with MirrorMaker 2, by the file and the steps of
-//! `docs/mirrormaker.md`.
+//! `docs/start/migrate.md`.
 
 use super::{ottla, with_cluster};
 use crate::kafka::Kafka;
@@ -27,7 +27,7 @@ pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
     let directory = context.project.target.join("mirror-maker");
     let pom = context.project.clients().join("mirror-maker/pom.xml");
     let class_path = maven::class_path(context, &pom, &directory.join("jars"))?;
-    let page = std::fs::read_to_string(context.project.root.join("docs/mirrormaker.md"))?;
+    let page = std::fs::read_to_string(context.project.root.join("docs/start/migrate.md"))?;
     let binary = ottla(context)?;
     let source = Cluster::launch(kafka.layout(&directory.join("source"), 1))?;
     let mut summary = String::new();
@@ -45,7 +45,8 @@ pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 /// The page's `mm2.properties`, with these addresses.
 fn properties(page: &str, kafka: &str, ottla: &str) -> Result<String> {
-    let (_, block) = page.split_once("```properties\n").context("the page has no properties")?;
+    let (_, section) = page.split_once("\n## MirrorMaker 2").context("the section is missing")?;
+    let (_, block) = section.split_once("```properties\n").context("the page has no properties")?;
     let lines = block.lines().take_while(|line| *line != "```");
     let with_address = |line: &str| match line.split_once(" = ") {
         Some((key @ "kafka.bootstrap.servers", _)) => format!("{key} = {kafka}\n"),

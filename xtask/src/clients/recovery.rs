@@ -1,4 +1,4 @@
-//! Follows the runbooks of docs/recovery.md on three combined nodes, under `ottla verify`.
+//! Follows the runbooks of docs/operate/disaster-recovery.md on three combined nodes, under `ottla verify`.
 
 use super::{clusters_directory, ottla};
 use crate::cluster::NODES;

@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/tour.md`, and compares their output with the page.
+//! Runs the commands of `docs/start/tour.md`, and compares their output with the page.
 //!
 //! Each `sh` block is a script for bash. A `text` block is the expected output of the `sh` block
 //! before it, and a line of `..` in it matches any lines. The broker address is replaced, because
@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const PAGE: &str = "docs/tour.md";
+const PAGE: &str = "docs/start/tour.md";
 const DOCUMENTED_ADDRESS: &str = "127.0.0.1:9092";
 /// A line of expected output that matches any number of lines.
 const WILDCARD: &str = "..";

@@ -1,13 +1,13 @@
 //! Nodes that format themselves restart with empty directories. Each check is a row of the table
-//! "Empty volumes" in `docs/containers.md`.
+//! "Empty volumes" in `docs/start/containers.md`.
 
-use super::site::{BOOTSTRAPS, CLUSTER_ID, REJOINED, RUNNING, Shape, Site, WAIT_MAX};
+use super::site::{BOOTSTRAPS, REJOINED, RUNNING, Shape, Site, WAIT_MAX};
 use crate::clients;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use testkit::Signal;
+use testkit::{Cli, Process, Signal};
 
 const WAITS_FOR_LEADER: &str = "does not vote yet";
 const REFUSES: &str = "refusing to bootstrap a new quorum";
@@ -30,7 +30,7 @@ const CHECKS: [(Shape, Check); 16] = [
     (COMBINED, wiped_voter_does_not_elect_a_voter_that_lacks_entries),
     (COMBINED, |site| two_wiped_voters_wait(site, |_| Ok(()), |_| Ok(()))),
     (COMBINED, two_wiped_voters_wait_for_a_silent_survivor),
-    (COMBINED, two_wiped_voters_wait_for_a_stopped_survivor_until_an_operator_restores_one),
+    (COMBINED, two_wiped_voters_wait_for_a_stopped_survivor_until_it_is_recovered),
     (COMBINED, own_logs_prevent_a_second_quorum_after_the_metadata_disks_are_lost),
     (dedicated(3, 2, true), awaited_brokers_prevent_a_second_quorum),
     (dedicated(1, 2, true), awaited_brokers_prevent_a_second_quorum),
@@ -132,41 +132,19 @@ fn two_wiped_voters_wait_for_a_silent_survivor(site: &mut Site) -> Result<()> {
     )
 }
 
-fn two_wiped_voters_wait_for_a_stopped_survivor_until_an_operator_restores_one(
+fn two_wiped_voters_wait_for_a_stopped_survivor_until_it_is_recovered(
     site: &mut Site,
 ) -> Result<()> {
     two_wiped_voters_wait(site, |site| site.kill(&[3]), |site| site.start(&[3]))?;
-    let known = std::fs::read_to_string(site.node(3).data_dir().join("quorum.properties"))?;
-    let known = known.lines().find_map(|line| line.strip_prefix("voters=")).context("no voters")?;
-    let directories = known.split(',').filter_map(|voter| voter.split(':').nth(1));
-    let initial =
-        (1..).zip(directories).map(|(id, it)| format!("{id}@{}:{it}", site.controller(id)));
-    let initial = format!("--initial-controllers={}", Vec::from_iter(initial).join(","));
-    site.kill(&[1, 2])?;
-    let temporary = [
-        "process.roles=controller".to_owned(),
-        "controller.listener.names=CONTROLLER".to_owned(),
-        format!("listeners=CONTROLLER://{}", site.controller(1)),
-        format!("log.dirs={}.temporary", site.node(1).data_dir().display()),
-        "controller.quorum.voters=".to_owned(),
-        format!(
-            "controller.quorum.bootstrap.servers={},{}",
-            site.controller(2),
-            site.controller(3)
-        ),
-    ];
-    let usual = site.node(1).properties.clone();
-    site.node(1).properties.extend(temporary);
-    site.node(1).format(CLUSTER_ID, &[initial])?;
-    site.start(&[1])?;
-    site.await_log(&[3], RUNNING)?;
-    site.await_isr_size(0)?;
-    site.start(&[2])?;
-    site.await_log(&[2], REJOINED)?;
-    site.kill(&[1])?;
-    site.node(1).properties = usual;
-    site.start(&[1])?;
-    site.await_log(&[1, 2], RUNNING)?;
+    site.kill(&[3])?;
+    let mut recover = Cli::binary(&site.cli.ottla);
+    recover.args(["recover", "--lost-brokers=1,2", "--execute", "--config"]);
+    Process::run(recover.arg(site.node(3).properties_file()), b"", WAIT_MAX)?;
+    site.start(&[3])?;
+    site.await_log(&[1, 2, 3], RUNNING)?;
+    for step in ["quorum add 1", "quorum add 2", "recovery finish"] {
+        site.cli.retry(&format!("cluster {step}"), WAIT_MAX)?;
+    }
     site.await_health()?;
     site.expect_acknowledged()
 }

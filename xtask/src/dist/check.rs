@@ -23,7 +23,7 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const EXPECTED_FILES: [&str; 8] = [
     "lib/systemd/system/ottla.service",
     "share/bash-completion/completions/ottla",
-    "share/doc/ottla/install.md",
+    "share/doc/ottla/start/install.md",
     "share/man/man1/ottla-topic-create.1.gz",
     "share/ottla/cluster.properties",
     "share/ottla/grafana/ottla.json",

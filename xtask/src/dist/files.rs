@@ -72,7 +72,9 @@ pub(super) fn install(
     output(Command::new("gzip").args(["-9", "--no-name", "--recursive"]).arg(&pages))?;
 
     let documents = prefix.join("share/doc/ottla");
-    copy(&project.root.join("docs"), &documents)?;
+    for (file, contents) in crate::manual::packaged(&project.root)? {
+        write(&documents.join(file), contents)?;
+    }
     write(&documents.join("third-party-notices.txt"), notices)?;
     match layout {
         Layout::Tarball => copy(&project.root.join("LICENSE"), &documents.join("LICENSE")),

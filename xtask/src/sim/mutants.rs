@@ -1,5 +1,5 @@
 //! `cargo xtask sim mutants`: mutates the rules, and reports which mutants the unit tests and the
-//! simulator kill. `docs/mutation-testing.md` describes the method.
+//! simulator kill. `docs/internals/simulation.md#mutation-testing` describes the method.
 
 mod build;
 mod sites;

@@ -1,4 +1,4 @@
-//! Follows `docs/testing-applications.md`: tests the example application as a crate outside the
+//! Follows `docs/develop/simulate.md`: tests the example application as a crate outside the
 //! checkout, which depends on the checkout's last commit through a git URL.
 
 use super::REPORTS_VARIABLE;
@@ -7,7 +7,7 @@ use crate::step::{Outcome, StepContext};
 use crate::toolchain::{BuildMode, SIMULATION_FLAGS};
 use anyhow::{Context, Result, ensure};
 
-const GUIDE: &str = "docs/testing-applications.md";
+const GUIDE: &str = "docs/develop/simulate.md";
 
 /// The guide's placeholder for the repository.
 const URL: &str = "https://example.com/ottla.git";

@@ -181,8 +181,8 @@ impl Directory {
         } else if self.lacks_store {
             about.failure(
                 format_args!("{has}, but the controller's store is missing"),
-                "check metadata.log.dir; if the store is lost, see \"A controller that lost its \
-                 disk\" in the manual",
+                "check metadata.log.dir; if the store is lost, see \
+                 docs/operate/disks.md#a-controller-that-lost-its-disk",
             )
         } else {
             about.ok(has)

@@ -10,7 +10,7 @@ pub(super) fn check(config: &BrokerConfig, sources: &Sources) -> Vec<Finding> {
         |subject: &str, text: String| findings.push(Finding::of("upgrade", subject).ok(text));
     if !config.tls.listeners.is_empty() {
         let text = "unlike 0.1.0, this build refuses a peer's certificate that Java refuses";
-        note("", format!("{text}: see \"Refused certificates\" in the manual"));
+        note("", format!("{text}: see docs/secure/tls.md#refused-certificates"));
     }
     if has_jvm_trust_store(&sources.environment) {
         let text = "replaces the system's roots, which 0.1.0 trusted instead";

@@ -1,4 +1,4 @@
-//! Generates the tables of `docs/configuration.md` from the tables of broker and topic keys.
+//! Generates the tables of `docs/reference/configuration.md` from the tables of broker and topic keys.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ fn configuration_page_is_up_to_date() {
     page.paragraph("These cause a warning, or an error with `--strict`.");
     page.table(["key", "reason"], keys::REMOVED.map(removed_row));
 
-    page.check("docs/configuration.md");
+    page.check("docs/reference/configuration.md");
 }
 
 /// The keys of a table that take effect, without the internal ones.

@@ -1,4 +1,4 @@
-//! Generates the table of `docs/permissions.md` from the rows.
+//! Generates the table of `docs/reference/permissions.md` from the rows.
 
 use std::{env, fmt::Write as _, fs, path::Path};
 
@@ -8,7 +8,7 @@ use super::{
     world::World,
 };
 
-const PAGE: &str = "docs/permissions.md";
+const PAGE: &str = "docs/reference/permissions.md";
 
 /// The generated table is the rest of the page.
 const MARKER: &str = "<!-- Generated from broker/tests/it/permissions/rows.rs. -->\n";

@@ -1,6 +1,6 @@
 //! Transactions that 0.1.0 wrote are read back, and its open ones can be continued or aborted.
 //!
-//! `docs/format-versions.md` describes the data set. Never regenerate it with a later build.
+//! `tests/fixtures/README.md` describes the data set. Never regenerate it with a later build.
 
 use protocol::{
     ErrorCode, TransactionProtocol,

@@ -109,7 +109,7 @@ fn report_does_not_grow_with_the_findings_or_the_faults() {
 
 #[test]
 fn every_anomaly_is_documented() {
-    let page = include_str!("../../../../docs/anomalies.md");
+    let page = include_str!("../../../../docs/reference/anomalies.md");
     for kind in AnomalyKind::ALL {
         assert!(page.contains(&format!("| `{kind}` |")), "{kind}");
     }

@@ -1,4 +1,4 @@
-//! Follows the procedures of `docs/security.md` on real processes, with that page's own code blocks.
+//! Follows the procedures of `docs/secure/setup.md` on real processes, with that page's own code blocks.
 
 use crate::clients;
 use crate::project::require;
@@ -131,7 +131,7 @@ impl Site {
     fn create(context: &StepContext<'_>, layout: Layout) -> Result<Self> {
         let (root, cluster) = (&context.project.root, Cluster::create(layout)?);
         let ports = cluster.nodes().map(|_| Port::reserve()).collect::<Result<_>>()?;
-        let page = std::fs::read_to_string(root.join("docs/security.md"))?;
+        let page = std::fs::read_to_string(root.join("docs/secure/setup.md"))?;
         let site = Self {
             cluster,
             secure_controller_ports: ports,
