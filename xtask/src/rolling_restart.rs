@@ -2,7 +2,8 @@
 //! console and by a real Prometheus with the shipped rules.
 //!
 //! Under `ottla verify`, each node is restarted with no other guidance than `ottla probe`. No write
-//! may fail or be lost, no warning may be logged, and no critical alert may fire. Then a node is killed, and one must fire.
+//! may fail or be lost, no warning may be logged, and no critical alert may fire.
+//! Then a node is killed, and one must fire.
 
 mod prometheus;
 

@@ -1,7 +1,7 @@
 //! The table of all metrics: name, kind, labels and help text.
 //!
-//! A collector can only write a metric that is declared here, and `docs/reference/metrics.md` is generated from
-//! this table. To add a metric, add an entry and write its samples in a collector.
+//! A collector can only write a metric that is declared here, and `docs/reference/metrics.md` is
+//! generated from this table. To add a metric, add an entry and write its samples in a collector.
 //!
 //! A metric that Kafka also has takes the name that the JMX exporter gives it, so that existing
 //! dashboards show it. The others start with `ottla_`.

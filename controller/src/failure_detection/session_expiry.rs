@@ -1,6 +1,6 @@
 //! Fences brokers whose heartbeat session has expired, and tracks whether this node is the active
-//! controller. [`super::connection_probe`] detects dead broker processes sooner, and [`crate::failure_detection`]
-//! frozen and unreachable ones.
+//! controller. [`super::connection_probe`] detects dead broker processes sooner, and
+//! `unresponsive` frozen and unreachable ones.
 
 use std::{
     sync::{Arc, Mutex},
