@@ -13,7 +13,7 @@ use crate::{
     health::wait_for_response,
     node::{Host, TestNode, files},
     operators::open_admin_port,
-    records::now,
+    records::{now, records},
 };
 
 /// Replaces `to` with a copy of `from`.
@@ -112,7 +112,9 @@ async fn restored_replica_that_missed_a_tombstone_is_rebuilt() {
     client.append(&topic, keyed("erased", None)).await;
     wait_for("compaction removes the tombstone", async || {
         client.append(&topic, keyed("other", Some("value"))).await;
-        (!contains(&nodes[1], "erased")).then_some(())
+        // A fetch, because the files lack a segment while the cleaner swaps it.
+        let fetched = records(client.fetch(&topic, 0).await.records.as_ref());
+        (fetched.get(1)?.key.as_deref() == Some(b"other")).then_some(())
     })
     .await;
     let follower = follower.kill().await;
@@ -120,6 +122,8 @@ async fn restored_replica_that_missed_a_tombstone_is_rebuilt() {
     let follower = follower.start().await;
     follower.log().wait_for_line(&["missed tombstones"]).await;
     wait_for_isr(&nodes[1], &topic, 0, &[11, 12]).await;
-    assert!(contains(&follower, "other") && !contains(&follower, "secret"));
+    wait_for("the follower has its copy", async || contains(&follower, "other").then_some(()))
+        .await;
+    assert!(!contains(&follower, "secret"));
     assert!(!read(&nodes[1], &topic, 0).await.contains(&"secret".to_owned()));
 }
