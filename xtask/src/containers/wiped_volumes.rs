@@ -1,7 +1,7 @@
 //! Nodes that format themselves restart with empty directories. Each check is a row of the table
 //! "Empty volumes" in `docs/start/containers.md`.
 
-use super::site::{BOOTSTRAPS, REJOINED, RUNNING, Shape, Site, WAIT_MAX};
+use super::site::{BOOTSTRAPS, CLUSTER_ID, REJOINED, RUNNING, Shape, Site, WAIT_MAX};
 use crate::clients;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
@@ -138,8 +138,10 @@ fn two_wiped_voters_wait_for_a_stopped_survivor_until_it_is_recovered(
     two_wiped_voters_wait(site, |site| site.kill(&[3]), |site| site.start(&[3]))?;
     site.kill(&[3])?;
     let mut recover = Cli::binary(&site.cli.ottla);
-    recover.args(["recover", "--lost-brokers=1,2", "--execute", "--config"]);
-    Process::run(recover.arg(site.node(3).properties_file()), b"", WAIT_MAX)?;
+    recover.args(["recover", "--lost-brokers=1,2", "--execute"]);
+    let settings = std::fs::read_to_string(site.node(3).properties_file())?;
+    recover.args(settings.lines().flat_map(|setting| ["--set", setting]));
+    Process::run(recover.env("CLUSTER_ID", CLUSTER_ID), b"", WAIT_MAX)?;
     site.start(&[3])?;
     site.await_log(&[1, 2, 3], RUNNING)?;
     for step in ["quorum add 1", "quorum add 2", "recovery finish"] {
