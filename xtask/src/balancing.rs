@@ -82,7 +82,7 @@ fn broker_is_added_and_another_removed(site: &mut Site) -> Result<()> {
     site.decommission("1 --throttle=10MB", "unregistered")?;
     expect(site.replicas()?, [(2, 12), (3, 12), (4, 12)])?;
     site.cli.retry("cluster status --check", WAIT_MAX)?;
-    site.cluster.ensure_quiet_logs(&[])
+    site.cluster.ensure_quiet_logs()
 }
 
 fn dead_broker_is_replaced_by_another_id(site: &mut Site) -> Result<()> {

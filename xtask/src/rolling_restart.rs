@@ -93,7 +93,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     wait::retry("Prometheus scrapes every node again", WAIT_MAX, all_are_up)?;
     let fired = prometheus.query(&format!("max_over_time({CRITICAL_ALERTS}[1h])"))?;
     ensure!(fired.is_empty(), "critical alerts fired during the rolling restart: {fired:?}");
-    nodes.ensure_quiet_logs(&[])?;
+    nodes.ensure_quiet_logs()?;
 
     nodes.kill(&[NODES])?;
     ensure!(probe(1, "can-stop").is_err(), "node 1 may stop while another is dead");

@@ -201,13 +201,11 @@ impl Cluster {
         Ok(statuses?.into_iter().flatten().filter(|status| status.code().is_none()).count())
     }
 
-    /// Fails if any node has logged a warning or an error, other than those with one of the `expected`
-    /// phrases.
-    pub fn ensure_quiet_logs(&self, expected: &[&str]) -> Result<()> {
+    /// Fails if any node has logged a warning or an error.
+    pub fn ensure_quiet_logs(&self) -> Result<()> {
         let logs: String = self.nodes().map(Node::log).collect();
         let is_problem = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-        let is_new = |line: &&str| !expected.iter().any(|phrase| line.contains(phrase));
-        let problems: Vec<_> = logs.lines().filter(is_problem).filter(is_new).collect();
+        let problems: Vec<_> = logs.lines().filter(is_problem).collect();
         ensure!(problems.is_empty(), "a healthy operation has logged:\n{}", problems.join("\n"));
         Ok(())
     }

@@ -55,7 +55,7 @@ fn new_cluster_serves_its_user(site: &mut Site, _: &StepContext<'_>) -> Result<(
         single.retry("topic describe orders", WAIT_MAX)?;
     }
     produce_and_consume_orders(&alice)?;
-    site.cluster.ensure_quiet_logs(&[])?;
+    site.cluster.ensure_quiet_logs()?;
     expect_denial(&alice, "produce payroll")?;
     expect_denial(&alice, "topic create payroll")
 }
