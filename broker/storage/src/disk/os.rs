@@ -138,7 +138,7 @@ impl Disk for OsDisk {
             .truncate(false)
             .open(path)?;
         rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
-        Ok(Box::new(OsLock { _file: file, _path: path.to_owned() }))
+        Ok(Box::new(OsLock { file, _path: path.to_owned() }))
     }
 
     fn space(&self, dir: &Path) -> io::Result<Space> {
@@ -289,11 +289,19 @@ impl Drop for OsPin {
     }
 }
 
-/// An `flock`, released when the file is closed or the process exits.
+/// An `flock`, released on drop or when the process exits.
 #[derive(Debug)]
 struct OsLock {
-    _file: fs::File,
+    file: fs::File,
     _path: PathBuf,
 }
 
 impl Lock for OsLock {}
+
+impl Drop for OsLock {
+    /// Closing the file is not enough: a child that another thread has forked shares the lock until
+    /// its `exec`.
+    fn drop(&mut self) {
+        let _closed_next = rustix::fs::flock(&self.file, FlockOperation::Unlock);
+    }
+}
