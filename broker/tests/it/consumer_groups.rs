@@ -8,7 +8,6 @@ use protocol::{
             ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
         },
         create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic},
-        list_groups::ListGroupsRequest,
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup},
         update_features::{FeatureUpdate, SAFE_DOWNGRADE, UPGRADE, UpdateFeaturesRequest},
     },
@@ -16,7 +15,7 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic},
-    groups::{SINGLE_NODE, wait_for_coordinator},
+    groups::{SINGLE_NODE, list_groups, wait_for_coordinator},
     node::TestNode,
 };
 
@@ -92,7 +91,7 @@ async fn heartbeats_reconcile_the_assignment() {
     let described = describe(&mut client).await;
     assert_eq!((described.group_state.as_str(), described.members.len()), ("Stable", 2));
     assert!(described.members.iter().all(|member| member.client_host == "/127.0.0.1"));
-    let listed = client.call(5, &ListGroupsRequest::default()).await.groups.remove(0);
+    let listed = list_groups(&mut client).await.remove(0);
     assert_eq!((&*listed.group_type, &*listed.group_state), ("consumer", "Stable"));
 }
 

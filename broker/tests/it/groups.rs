@@ -11,6 +11,7 @@ use protocol::{
         heartbeat::HeartbeatRequest,
         join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse},
         leave_group::{LeaveGroupRequest, MemberIdentity},
+        list_groups::{ListGroupsRequest, ListedGroup},
         metadata::MetadataRequest,
         offset_commit::{
             OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -46,6 +47,19 @@ pub(crate) async fn wait_for_coordinator(client: &mut Client, group: &str) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("no coordinator for group {group}");
+}
+
+/// Lists the groups. The response is an error until every partition of `__consumer_offsets` is loaded.
+pub(crate) async fn list_groups(client: &mut Client) -> Vec<ListedGroup> {
+    for _ in 0..1000 {
+        let response = client.call(5, &ListGroupsRequest::default()).await;
+        if response.error_code != ErrorCode::CoordinatorLoadInProgress {
+            assert_eq!(response.error_code, ErrorCode::None);
+            return response.groups;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("the group coordinator is still loading");
 }
 
 async fn commit(client: &mut Client, group: &str, topic: &Topic, offset: i64) -> ErrorCode {

@@ -10,14 +10,13 @@ use protocol::{
         describe_groups::{DescribeGroupsRequest, DescribedGroup},
         heartbeat::HeartbeatRequest,
         join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse},
-        list_groups::ListGroupsRequest,
         sync_group::{SyncGroupRequest, SyncGroupRequestAssignment},
     },
 };
 
 use crate::{
     client::Client,
-    groups::{SINGLE_NODE, wait_for_coordinator},
+    groups::{SINGLE_NODE, list_groups, wait_for_coordinator},
     node::TestNode,
 };
 
@@ -123,7 +122,7 @@ async fn workers_share_work_with_opaque_metadata() {
             (OPAQUE_METADATA, work)
         );
     }
-    let listed = one.call(5, &ListGroupsRequest::default()).await.groups.remove(0);
+    let listed = list_groups(&mut one).await.remove(0);
     assert_eq!((&*listed.protocol_type, &*listed.group_type), ("connect", "classic"));
 
     // A consumer cannot join a group with a different protocol type.
