@@ -1,7 +1,7 @@
 //! The records of `__consumer_offsets`: committed offsets and group metadata, in Kafka's key and
 //! value formats. The latest record of a key wins, and a null value is a tombstone.
 //!
-//! Each record type has one module. A key starts with its 16-bit type, and a value with its
+//! A key starts with its 16-bit type, and a value with its
 //! version.
 
 mod consumer_group_current_member_assignment;
@@ -13,6 +13,8 @@ mod consumer_group_target_assignment_member;
 mod consumer_group_target_assignment_metadata;
 mod group_metadata;
 mod offset_commit;
+mod share_group;
+mod streams_group;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,7 @@ pub use self::{
     consumer_group_metadata::*, consumer_group_partition_metadata::*,
     consumer_group_regular_expression::*, consumer_group_target_assignment_member::*,
     consumer_group_target_assignment_metadata::*, group_metadata::*, offset_commit::*,
+    share_group::*, streams_group::*,
 };
 use crate::{DecodeError, Reader, Timestamp, Versioned};
 
@@ -102,6 +105,66 @@ group_records! {
     ConsumerGroupRegularExpression(
         ConsumerGroupRegularExpressionKey,
         ConsumerGroupRegularExpressionValue
+    ),
+    /// A share group member's metadata and subscription.
+    ShareGroupMemberMetadata(
+        ShareGroupMemberMetadataKey,
+        ShareGroupMemberMetadataValue
+    ),
+    /// A share group's epoch.
+    ShareGroupMetadata(
+        ShareGroupMetadataKey,
+        ShareGroupMetadataValue
+    ),
+    /// The group epoch of a share group's target assignment.
+    ShareGroupTargetAssignmentMetadata(
+        ShareGroupTargetAssignmentMetadataKey,
+        ShareGroupTargetAssignmentMetadataValue
+    ),
+    /// A share group member's target assignment.
+    ShareGroupTargetAssignmentMember(
+        ShareGroupTargetAssignmentMemberKey,
+        ShareGroupTargetAssignmentMemberValue
+    ),
+    /// A share group member's current assignment.
+    ShareGroupCurrentMemberAssignment(
+        ShareGroupCurrentMemberAssignmentKey,
+        ShareGroupCurrentMemberAssignmentValue
+    ),
+    /// The partitions for which a share group has state at the share coordinator.
+    ShareGroupStatePartitionMetadata(
+        ShareGroupStatePartitionMetadataKey,
+        ShareGroupStatePartitionMetadataValue
+    ),
+    /// A Streams group's epoch.
+    StreamsGroupMetadata(
+        StreamsGroupMetadataKey,
+        StreamsGroupMetadataValue
+    ),
+    /// A Streams group member's metadata.
+    StreamsGroupMemberMetadata(
+        StreamsGroupMemberMetadataKey,
+        StreamsGroupMemberMetadataValue
+    ),
+    /// The group epoch of a Streams group's target assignment.
+    StreamsGroupTargetAssignmentMetadata(
+        StreamsGroupTargetAssignmentMetadataKey,
+        StreamsGroupTargetAssignmentMetadataValue
+    ),
+    /// A Streams group member's target tasks.
+    StreamsGroupTargetAssignmentMember(
+        StreamsGroupTargetAssignmentMemberKey,
+        StreamsGroupTargetAssignmentMemberValue
+    ),
+    /// A Streams group member's current tasks.
+    StreamsGroupCurrentMemberAssignment(
+        StreamsGroupCurrentMemberAssignmentKey,
+        StreamsGroupCurrentMemberAssignmentValue
+    ),
+    /// A Streams group's topology.
+    StreamsGroupTopology(
+        StreamsGroupTopologyKey,
+        StreamsGroupTopologyValue
     ),
 }
 

@@ -20,6 +20,7 @@ mod reader;
 pub mod records;
 mod scram_mechanism;
 mod secret;
+pub mod share_record;
 mod sink;
 #[cfg(test)]
 mod tests;

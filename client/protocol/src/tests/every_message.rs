@@ -110,8 +110,32 @@ every_message! {
     assign_replicas_to_dirs: AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;
     list_config_resources: ListConfigResourcesRequest, ListConfigResourcesResponse;
     describe_topic_partitions: DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse;
+    share_group_heartbeat:
+        ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
+    share_group_describe:
+        ShareGroupDescribeRequest, ShareGroupDescribeResponse;
+    share_fetch:
+        ShareFetchRequest, ShareFetchResponse;
+    share_acknowledge:
+        ShareAcknowledgeRequest, ShareAcknowledgeResponse;
     add_raft_voter: AddRaftVoterRequest, AddRaftVoterResponse;
     remove_raft_voter: RemoveRaftVoterRequest, RemoveRaftVoterResponse;
+    initialize_share_group_state:
+        InitializeShareGroupStateRequest, InitializeShareGroupStateResponse;
+    read_share_group_state:
+        ReadShareGroupStateRequest, ReadShareGroupStateResponse;
+    write_share_group_state:
+        WriteShareGroupStateRequest, WriteShareGroupStateResponse;
+    delete_share_group_state:
+        DeleteShareGroupStateRequest, DeleteShareGroupStateResponse;
+    read_share_group_state_summary:
+        ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse;
+    describe_share_group_offsets:
+        DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
+    alter_share_group_offsets:
+        AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse;
+    delete_share_group_offsets:
+        DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse;
 }
 
 #[test]
@@ -128,8 +152,10 @@ fn unsupported_version_is_rejected() {
 #[test]
 fn list_covers_every_kafka_api_key() {
     let listed: Vec<_> = VISITED.iter().map(|(key, ..)| *key).collect();
-    // The oracle predates UnregisterController, which Kafka's tools check in an xtask step.
-    let has_oracle = |key: &ApiKey| !key.is_extension() && *key != ApiKey::UnregisterController;
+    // The oracle predates these APIs, which Kafka's clients and tools check in xtask steps.
+    let is_newer =
+        |key: ApiKey| key == ApiKey::UnregisterController || key.name().starts_with("Streams");
+    let has_oracle = |key: &ApiKey| !key.is_extension() && !is_newer(*key);
     let kafka_keys: Vec<_> = ApiKey::ALL.iter().copied().filter(has_oracle).collect();
     assert_eq!(listed, kafka_keys);
     for (key, request, response) in VISITED {

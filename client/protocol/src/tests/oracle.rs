@@ -92,6 +92,16 @@ where
         ApiKey::ApiVersions => names.retain(|name| name != "cluster_id" && name != "node_id"),
         ApiKey::DeleteGroups => names.retain(|name| name != "error_message"),
         ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
+        ApiKey::ShareFetch => {
+            names.retain(|name| name != "share_acquire_mode" && name != "is_renew_ack")
+        }
+        ApiKey::ShareAcknowledge => {
+            names.retain(|name| name != "is_renew_ack" && name != "acquisition_lock_timeout_ms");
+        }
+        ApiKey::WriteShareGroupState | ApiKey::ReadShareGroupStateSummary => {
+            names.retain(|name| name != "delivery_complete_count");
+        }
+        ApiKey::DescribeShareGroupOffsets => names.retain(|name| name != "lag"),
         ApiKey::TxnOffsetCommit => {
             names.retain(|name| name != "topic_id");
             names.iter_mut().for_each(|name| *name = name.replace("_or_member_epoch", ""));
@@ -186,9 +196,21 @@ fn every_message_matches_the_oracle_byte_for_byte() {
         // Cordoned log directories.
         ("BrokerHeartbeatRequest", 2),
         ("BrokerHeartbeatResponse", 2),
+        // Acquire modes (KIP-1206) and lock renewal (KIP-1222).
+        ("ShareFetchRequest", 2),
+        ("ShareFetchResponse", 2),
+        ("ShareAcknowledgeRequest", 2),
+        ("ShareAcknowledgeResponse", 2),
         // `ack_when_committed` (KIP-1186).
         ("AddRaftVoterRequest", 1),
         ("AddRaftVoterResponse", 1),
+        // Lag (KIP-1226).
+        ("WriteShareGroupStateRequest", 1),
+        ("WriteShareGroupStateResponse", 1),
+        ("ReadShareGroupStateSummaryRequest", 1),
+        ("ReadShareGroupStateSummaryResponse", 1),
+        ("DescribeShareGroupOffsetsRequest", 1),
+        ("DescribeShareGroupOffsetsResponse", 1),
     ];
     assert_eq!(agree.unknown, unknown);
 }

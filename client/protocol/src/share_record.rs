@@ -1,0 +1,38 @@
+//! The records of `__share_group_state`: the whole state of one share-partition each, in the format
+//! of Kafka's ShareSnapshot. The latest record of a key wins, and a null value is a tombstone.
+//! Kafka's ShareUpdate records are not used, so the topic can be compacted.
+
+use crate::api::read_share_group_state::StateBatch;
+use crate::{GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+
+crate::versioned! {
+    versions 0..=0, flexible never;
+
+    message ShareSnapshotKey {
+        group_id: GroupId { 0.. },
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+    }
+}
+
+crate::versioned! {
+    versions 0..=0, flexible 0..;
+
+    message ShareSnapshotValue {
+        /// Unused without ShareUpdate records.
+        snapshot_epoch: i32 { 0.. },
+        /// Rises whenever the state is replaced.
+        state_epoch: i32 { 0.. },
+        /// The epoch of the last leader that read the state; -1 = none.
+        leader_epoch: LeaderEpoch { 0.. },
+        /// -1 = not known yet.
+        start_offset: Offset { 0.. },
+        /// The number of finished offsets above the start offset; -1 = unknown.
+        delivery_complete_count: i32 { 0.., tag 0, default -1 },
+        create_timestamp: Timestamp { 0.. },
+        write_timestamp: Timestamp { 0.. },
+        state_batches: Vec<StateBatch> { 0.. },
+        /// Ottla's extension: the `sequence` of the last InitializeShareGroupState request.
+        sequence: i64 { 0.., tag 10000, default -1 },
+    }
+}
