@@ -36,6 +36,7 @@ mod rules;
 mod sasl;
 mod scrub;
 mod security;
+mod share;
 mod sources;
 mod system;
 mod tls;
@@ -79,6 +80,7 @@ pub use quotas::{QuotaSettings, QuotaWindow};
 pub use replica_selector::ReplicaSelector;
 pub use roles::Roles;
 pub use scrub::ScrubConfig;
+pub use share::ShareSettings;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
@@ -236,6 +238,8 @@ pub struct BrokerConfig {
     pub offsets_topic: OffsetsTopic,
     /// How long an offset commit may wait for replication.
     pub offsets_commit_timeout: Duration,
+    /// The settings of share groups.
+    pub share: ShareSettings,
     /// The settings of transactions.
     pub transactions: TransactionSettings,
     /// The settings of delegation tokens.
@@ -441,6 +445,7 @@ impl BrokerConfig {
             serves_consumer_protocol: groups::serves_consumer_protocol(settings)?,
             offsets_topic: OffsetsTopic::from_settings(settings),
             offsets_commit_timeout: settings.millis("offsets.commit.timeout.ms")?,
+            share: ShareSettings::from_settings(settings)?,
             transactions: TransactionSettings::from_settings(settings)?,
             delegation_tokens: DelegationTokenSettings::from_settings(settings)?,
             initial_users: InitialUser::from_settings(settings)?,

@@ -17,6 +17,8 @@ mod replica_manager;
 
 mod coordinators;
 
+mod share_partitions;
+
 mod admin;
 mod api;
 

@@ -376,6 +376,7 @@ impl Node {
             // Pending JoinGroup and SyncGroup requests would keep their connections open.
             self.broker.groups.stop().await;
             self.broker.transactions.stop().await;
+            self.broker.share_coordinator.stop().await;
             join_acceptors(self.acceptors.broker_listeners).await;
         };
         tokio::join!(stop_controller, drain_clients);

@@ -30,6 +30,7 @@ const CRATES: &[Layering] = &[
             &["cluster"],
             &["replica_manager"],
             &["coordinators"],
+            &["share_partitions"],
             &["api", "admin"],
             &["node"],
             &["cli"],

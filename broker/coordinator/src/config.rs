@@ -29,12 +29,27 @@ pub struct GroupConfig {
     pub consumer_assignors: &'static [Assignor],
     /// `group.consumer.migration.policy`.
     pub consumer_migration_policy: MigrationPolicy,
+    /// The settings of share groups.
+    pub share: ShareGroupConfig,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_max: usize,
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
+}
+
+/// The settings of a share group's membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShareGroupConfig {
+    /// `group.share.session.timeout.ms`.
+    pub session_timeout: Duration,
+    /// `group.share.heartbeat.interval.ms`.
+    pub heartbeat_interval: Duration,
+    /// `group.share.assignment.interval.ms`.
+    pub assignment_interval: Duration,
+    /// `group.share.max.size`.
+    pub max_size: usize,
 }
 
 impl Default for GroupConfig {
@@ -51,6 +66,12 @@ impl Default for GroupConfig {
             consumer_max_size: i32::MAX as usize,
             consumer_assignors: Assignor::ALL,
             consumer_migration_policy: MigrationPolicy::Bidirectional,
+            share: ShareGroupConfig {
+                session_timeout: Duration::from_secs(45),
+                heartbeat_interval: Duration::from_secs(5),
+                assignment_interval: Duration::ZERO,
+                max_size: 200,
+            },
             offset_metadata_max: 4096,
             offsets_retention: Duration::from_hours(7 * 24),
             offsets_retention_check_interval: Duration::from_mins(10),

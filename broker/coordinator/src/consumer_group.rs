@@ -23,7 +23,7 @@ use protocol::{
 
 use crate::{classic_group::ClassicGroup, offset_expiry::OffsetExpiry};
 
-mod assignment;
+pub(crate) mod assignment;
 mod assignor;
 mod classic_member;
 mod current_assignment;

@@ -6,13 +6,13 @@ use protocol::{
         consumer_group_heartbeat::ConsumerGroupHeartbeatResponse,
         delete_groups::DeleteGroupsResponse, join_group::JoinGroupResponse,
         leave_group::LeaveGroupResponse, offset_commit::OffsetCommitResponse,
-        offset_delete::OffsetDeleteResponse, sync_group::SyncGroupResponse,
-        txn_offset_commit::TxnOffsetCommitResponse,
+        offset_delete::OffsetDeleteResponse, share_group_heartbeat::ShareGroupHeartbeatResponse,
+        sync_group::SyncGroupResponse, txn_offset_commit::TxnOffsetCommitResponse,
     },
     group_record::GroupRecord,
 };
 
-use crate::{GroupConfig, GroupEvent, Now, classic_group::PendingChange};
+use crate::{GroupConfig, GroupEvent, Now, ShareStateChanges, classic_group::PendingChange};
 
 /// Identifies a request. The caller allocates one per request and uses it to route the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,6 +35,8 @@ pub enum Response {
     SyncGroup(SyncGroupResponse),
     LeaveGroup(LeaveGroupResponse),
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
+    ShareGroupHeartbeat(ShareGroupHeartbeatResponse),
+    ShareState(Result<ShareStateChanges, ErrorCode>),
     OffsetCommit(OffsetCommitResponse),
     OffsetDelete(OffsetDeleteResponse),
     DeleteGroups(DeleteGroupsResponse),
@@ -56,6 +58,10 @@ impl Response {
                 *response =
                     ConsumerGroupHeartbeatResponse { error_code: error, ..Default::default() };
             }
+            Self::ShareGroupHeartbeat(response) => {
+                *response = ShareGroupHeartbeatResponse { error_code: error, ..Default::default() };
+            }
+            Self::ShareState(result) => *result = Err(error),
             Self::OffsetCommit(response) => {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
@@ -87,6 +93,9 @@ pub struct Effects {
     pub write: Option<Write>,
     /// Events to log.
     pub events: Vec<GroupEvent>,
+    /// A share group whose state changes are to be sent to the share coordinator, starting with
+    /// [`ShareStateStep::List`](crate::ShareStateStep::List). It is named again until they are complete.
+    pub share_state_due: Option<GroupId>,
 }
 
 /// Records to append, and the responses and state changes that wait for them.
@@ -99,7 +108,7 @@ pub struct Write {
     /// Appended atomically as one batch, unless [`Write::is_divisible`] is set.
     pub records: Vec<GroupRecord>,
     /// Whether the records may be split, in order, into several batches if they don't fit into one.
-    /// They are all tombstones, and a partial deletion is retried.
+    /// They all belong to a deletion, and a partial one is retried.
     pub is_divisible: bool,
     /// Responses to send once the records are committed.
     pub(crate) responses: Vec<AddressedResponse>,
@@ -117,6 +126,7 @@ pub(crate) struct EffectsBuilder {
     pub(crate) now: Now,
     pub(crate) config: GroupConfig,
     pub(crate) events: Vec<GroupEvent>,
+    pub(crate) share_state_due: Option<GroupId>,
     responses: Vec<AddressedResponse>,
     write: Write,
 }
@@ -135,7 +145,14 @@ impl EffectsBuilder {
 
     pub(crate) fn new(now: Now, config: GroupConfig) -> Self {
         let write = Write { created_at: now, ..Write::default() };
-        Self { now, config, events: Vec::new(), responses: Vec::new(), write }
+        Self {
+            now,
+            config,
+            events: Vec::new(),
+            share_state_due: None,
+            responses: Vec::new(),
+            write,
+        }
     }
 
     /// Responds immediately.
@@ -178,6 +195,7 @@ impl EffectsBuilder {
             responses: self.responses,
             write: has_write.then_some(self.write),
             events: self.events,
+            share_state_due: self.share_state_due,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The operations common to classic and consumer groups.
+//! The operations common to all types of group.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -13,14 +13,15 @@ use protocol::{
 
 use crate::{
     Topics, classic_group::ClassicGroup, consumer_group::ConsumerGroup, effects::EffectsBuilder,
-    offset_expiry::OffsetExpiry,
+    offset_expiry::OffsetExpiry, share_group::ShareGroup,
 };
 
-/// A group of either type.
+/// A group of any type.
 #[derive(Clone, Debug)]
 pub(crate) enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
+    Share(ShareGroup),
 }
 
 impl Group {
@@ -29,6 +30,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.is_empty(),
             Self::Consumer(group) => group.is_empty(),
+            Self::Share(group) => group.is_empty(),
         }
     }
 
@@ -37,6 +39,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.deadline(),
             Self::Consumer(group) => group.deadline(),
+            Self::Share(group) => group.deadline(),
         }
     }
 
@@ -44,6 +47,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.process_timeouts(effects),
             Self::Consumer(group) => group.process_timeouts(topics, effects),
+            Self::Share(group) => group.process_timeouts(topics, effects),
         }
     }
 
@@ -52,6 +56,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.on_loaded(effects),
             Self::Consumer(group) => group.on_loaded(effects),
+            Self::Share(group) => group.on_loaded(effects),
         }
     }
 
@@ -60,6 +65,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.reset_sessions(effects),
             Self::Consumer(group) => group.on_loaded(effects),
+            Self::Share(group) => group.on_loaded(effects),
         }
     }
 
@@ -67,7 +73,7 @@ impl Group {
     pub(crate) fn fail_pending_requests(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
         match self {
             Self::Classic(group) => group.fail_pending_requests(error, effects),
-            Self::Consumer(_) => {}
+            Self::Consumer(_) | Self::Share(_) => {}
         }
     }
 
@@ -88,6 +94,7 @@ impl Group {
                 Ok(())
             }
             Self::Consumer(group) => group.check_offset_commit(api_version, request),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -100,7 +107,7 @@ impl Group {
         let (epoch, member_id) = (request.generation_id_or_member_epoch, &request.member_id);
         let instance = request.group_instance_id.as_ref();
         let names_member = !member_id.as_str().is_empty() || instance.is_some();
-        if epoch < 0 && (self.is_empty() || !names_member) {
+        if epoch < 0 && (self.is_empty() || !names_member) && !matches!(self, Self::Share(_)) {
             return Ok(());
         }
         match self {
@@ -108,6 +115,7 @@ impl Group {
                 group.check_txn_offset_commit(GenerationId(epoch), member_id, instance)
             }
             Self::Consumer(group) => group.check_txn_offset_commit(request),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -117,6 +125,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.check_offset_delete(),
             Self::Consumer(group) => Ok(Some(group.subscribed_topics())),
+            Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -125,6 +134,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.list(),
             Self::Consumer(group) => group.list(),
+            Self::Share(group) => group.list(),
         }
     }
 
@@ -133,6 +143,7 @@ impl Group {
         match self {
             Self::Classic(group) => group.offset_expiry(),
             Self::Consumer(group) => group.offset_expiry(),
+            Self::Share(_) => OffsetExpiry::Never,
         }
     }
 
@@ -141,6 +152,7 @@ impl Group {
         match self {
             Self::Classic(group) => vec![group.tombstone()],
             Self::Consumer(group) => group.tombstones(),
+            Self::Share(group) => group.tombstones(),
         }
     }
 }

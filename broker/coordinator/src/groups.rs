@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, GroupId, Timestamp, group_record::GroupRecord};
+use protocol::{ErrorCode, GroupId, Offset, Timestamp, group_record::GroupRecord};
 
 use crate::{
     AddressedResponse, Effects, GroupConfig, GroupConfigs, Now, PendingOffsets, Topics, Write,
@@ -16,6 +16,7 @@ use crate::{
     consumer_group::{ConsumerGroup, consumer_group_of},
     effects::EffectsBuilder,
     group::Group,
+    share_group::share_group_of,
     topics::NoTopics,
 };
 
@@ -27,12 +28,14 @@ mod expiry;
 mod list_groups;
 mod offset_commit;
 mod offset_delete;
+mod share;
 #[cfg(test)]
 mod tests;
 mod txn_offset_commit;
 mod wakeups;
 
 use expiry::ExpiryRound;
+pub use share::{ShareStateChanges, ShareStateStep};
 use wakeups::Wakeups;
 
 /// All groups of one partition of `__consumer_offsets`, like Kafka's `GroupCoordinatorShard`. See
@@ -45,6 +48,8 @@ pub struct Groups {
     groups: BTreeMap<GroupId, Group>,
     wakeups: Wakeups,
     expiry_round: ExpiryRound,
+    /// The sequence of a share group's next state change.
+    log_end_offset: Offset,
 }
 
 impl Groups {
@@ -58,6 +63,7 @@ impl Groups {
             groups: BTreeMap::new(),
             wakeups: Wakeups::default(),
             expiry_round: ExpiryRound::default(),
+            log_end_offset: Offset(0),
         }
     }
 
@@ -103,8 +109,11 @@ impl Groups {
     /// Applies records that were appended but are not committed yet.
     pub fn appended(&mut self, write: &Write) {
         write.records.iter().for_each(|record| self.replay_appended(record, write.created_at));
-        let changed: BTreeSet<&GroupId> =
-            write.records.iter().filter_map(consumer_group_of).collect();
+        let changed: BTreeSet<&GroupId> = write
+            .records
+            .iter()
+            .filter_map(|it| consumer_group_of(it).or_else(|| share_group_of(it)))
+            .collect();
         changed.into_iter().for_each(|group_id| self.reschedule(group_id));
     }
 
@@ -133,6 +142,8 @@ impl Groups {
             _ => {
                 if let Some(group_id) = consumer_group_of(record) {
                     self.replay_consumer_group(group_id, record, now);
+                } else if let Some(group_id) = share_group_of(record) {
+                    self.replay_share_group(group_id, record, now);
                 }
             }
         }
@@ -271,8 +282,9 @@ impl Groups {
     }
 }
 
-/// Maps the error of an append to the error code for a group client.
-fn coordinator_error(error: ErrorCode) -> ErrorCode {
+/// Maps the error of an append to the error code for a coordinator's client.
+#[must_use]
+pub fn coordinator_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition
         | ErrorCode::NotEnoughReplicas

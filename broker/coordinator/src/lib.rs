@@ -14,16 +14,19 @@ mod pattern;
 mod pending_offsets;
 #[cfg(test)]
 mod scenario;
+pub mod share;
+mod share_group;
 mod topics;
 pub mod transaction;
 
 pub use classic_group::ClientContext;
 pub use committed_offsets::{CommittedOffsets, OffsetsPage};
-pub use config::{GroupConfig, GroupConfigs};
+pub use config::{GroupConfig, GroupConfigs, ShareGroupConfig};
 pub use consumer_group::{Assignor, MigrationPolicy};
 pub use effects::{AddressedResponse, Effects, RequestId, Response, Write};
 pub use events::{Cause, GroupEvent};
-pub use groups::Groups;
+pub use groups::{Groups, ShareStateChanges, ShareStateStep, coordinator_error};
 pub use now::Now;
 pub use pending_offsets::{PendingOffsets, ResolvedOffset};
+pub use share_group::StateChange;
 pub use topics::{Topic, TopicAccess, Topics};

@@ -64,13 +64,19 @@ impl Topics for NoTopics {
 /// It is stored in the log, so that the next coordinator detects changes. Kafka uses a different
 /// hash, so taking over a log written by Kafka causes one reassignment.
 pub(crate) fn metadata_hash(names: &BTreeSet<&TopicName>, topics: &dyn Topics) -> i64 {
-    let mut found = names.iter().filter_map(|name| topics.by_name(name)).peekable();
-    if found.peek().is_none() {
+    let found = names.iter().filter_map(|name| topics.by_name(name));
+    hash_partition_counts(found.map(|topic| (topic.id, topic.partitions)))
+}
+
+/// The hash of [`metadata_hash`], for topics with their partition counts.
+pub(crate) fn hash_partition_counts(topics: impl Iterator<Item = (TopicId, i32)>) -> i64 {
+    let mut topics = topics.peekable();
+    if topics.peek().is_none() {
         return 0;
     }
     // FNV-1a is enough: the cluster generates topic ids, so clients can't force collisions.
     let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     let bytes =
-        found.flat_map(|topic| topic.id.0.into_iter().chain(topic.partitions.to_be_bytes()));
+        topics.flat_map(|(id, partitions)| id.0.into_iter().chain(partitions.to_be_bytes()));
     bytes.fold(0xcbf2_9ce4_8422_2325, mix).cast_signed()
 }

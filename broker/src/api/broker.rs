@@ -11,14 +11,15 @@ use crate::{
     cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
     config::{BrokerConfig, dynamic::DynamicConfig},
     coordinators::{
-        group::GroupCoordinator, markers::MarkerWriter, transaction::TransactionCoordinator,
-        verification::TransactionVerifier,
+        group::GroupCoordinator, markers::MarkerWriter, share::ShareCoordinator,
+        transaction::TransactionCoordinator, verification::TransactionVerifier,
     },
     metrics::Metrics,
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
     security::{Audit, Authenticator, Authorizer, TokenSigner, quota::QuotaManager},
+    share_partitions::SharePartitionManager,
 };
 
 /// The components that request handlers use, by layer.
@@ -49,8 +50,10 @@ pub(crate) struct Broker {
     pub(crate) replicas: ReplicaManager,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) share_coordinator: Arc<ShareCoordinator>,
     pub(crate) verifier: TransactionVerifier,
     pub(crate) marker_writer: Arc<MarkerWriter>,
+    pub(crate) shares: Arc<SharePartitionManager>,
     /// The controller in this process, if the node has that role.
     pub(crate) controller: Option<Arc<Controller>>,
 }

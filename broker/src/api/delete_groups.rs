@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use coordinator::Response;
+use coordinator::{Response, ShareStateStep};
 use protocol::{
     ErrorCode, GroupId,
     api::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse},
@@ -41,7 +41,23 @@ fn explain(error: ErrorCode) -> Option<&'static str> {
     }
 }
 
+/// A share group is deleted once its state at the share coordinator is.
 async fn delete(
+    broker: &Broker,
+    context: &RequestContext,
+    group: GroupId,
+) -> Result<ErrorCode, ErrorCode> {
+    match submit(broker, context, group.clone()).await? {
+        ErrorCode::CoordinatorLoadInProgress => {
+            let coordinator = broker.groups.shard_for(&broker.image(), &group)?;
+            broker.groups.share_state.apply(&coordinator, &group, ShareStateStep::List).await?;
+            submit(broker, context, group).await
+        }
+        result => Ok(result),
+    }
+}
+
+async fn submit(
     broker: &Broker,
     context: &RequestContext,
     group: GroupId,

@@ -11,7 +11,7 @@ use std::{
     fmt::Display,
     future::{poll_fn, ready},
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -143,6 +143,9 @@ impl Handler for RequestHandler {
     }
 
     fn closed(&self) {
+        if self.state.has_share_session.load(Ordering::Relaxed) {
+            self.broker.shares.connection_closed(self.connection.sequence);
+        }
         let broker = *self.state.heartbeat_sender.lock().expect("no panic under this lock");
         if let (Some((id, epoch)), Ok(controller)) = (broker, self.broker.controller()) {
             controller.broker_disconnected(id, epoch);

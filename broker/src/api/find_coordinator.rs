@@ -1,15 +1,16 @@
-//! FindCoordinator: the broker that coordinates a group or a transactional id.
+//! FindCoordinator: the broker that coordinates a group, a transactional id or a share-partition.
 //!
-//! A key's coordinator is the leader of its partition of `__consumer_offsets` or
-//! `__transaction_state`. The first request creates that topic, with exactly the configured
-//! replication factor: with fewer brokers there is no coordinator.
+//! A key's coordinator is the leader of its partition of `__consumer_offsets`,
+//! `__transaction_state` or `__share_group_state`. The first request creates that topic, with exactly the
+//! configured replication factor: with fewer brokers there is no coordinator.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use protocol::{
     BrokerId, ErrorCode,
     api::find_coordinator::{
-        Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_GROUP, KEY_TRANSACTION,
+        Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, KEY_GROUP, KEY_SHARE,
+        KEY_TRANSACTION,
     },
 };
 use tokio::time::Instant;
@@ -20,18 +21,23 @@ use crate::{
     coordinators::{
         group::{self, OFFSETS_TOPIC},
         internal_topics::TRANSACTIONS_TOPIC,
+        share::{self, SHARE_STATE_TOPIC},
         transaction,
     },
-    security::Operation,
+    security::{Operation, Resource},
 };
 
 /// The first version that takes several keys (KIP-699).
 const KEYS_FROM: i16 = 4;
 
+/// The first version that takes share-partitions (KIP-932).
+const SHARE_FROM: i16 = 6;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyType {
     Group,
     Transaction,
+    Share,
 }
 
 impl KeyType {
@@ -39,6 +45,7 @@ impl KeyType {
         match self {
             Self::Group => OFFSETS_TOPIC,
             Self::Transaction => TRANSACTIONS_TOPIC,
+            Self::Share => SHARE_STATE_TOPIC,
         }
     }
 
@@ -46,6 +53,7 @@ impl KeyType {
         match self {
             Self::Group => "offsets.topic.replication.factor",
             Self::Transaction => "transaction.state.log.replication.factor",
+            Self::Share => "share.coordinator.state.topic.replication.factor",
         }
     }
 }
@@ -69,6 +77,11 @@ pub(super) async fn handle(
     let key_type = match request.key_type {
         KEY_GROUP => Ok(KeyType::Group),
         KEY_TRANSACTION => Ok(KeyType::Transaction),
+        KEY_SHARE
+            if context.api_version >= SHARE_FROM && share::share_version(&broker.image()) > 0 =>
+        {
+            Ok(KeyType::Share)
+        }
         _ => Err(refusal(ErrorCode::InvalidRequest)),
     };
     let (mut seen, mut coordinators) = (BTreeSet::new(), Vec::new());
@@ -125,6 +138,11 @@ fn authorize(
         KeyType::Transaction => {
             transaction_access::authorize(broker, context, Operation::Describe, key)
         }
+        KeyType::Share if !context.allows(broker, Operation::ClusterAction, Resource::Cluster) => {
+            Err(ErrorCode::ClusterAuthorizationFailed)
+        }
+        KeyType::Share if !share::is_coordinator_key(key) => Err(ErrorCode::InvalidRequest),
+        KeyType::Share => Ok(()),
     };
     authorized.map(|()| key_type).map_err(refusal)
 }
@@ -162,6 +180,7 @@ fn coordinator_of(
     let partition = match key_type {
         KeyType::Group => group::partition_for(&image, &key.into()),
         KeyType::Transaction => transaction::partition_for(&image, &key.into()),
+        KeyType::Share => share::partition_for(&image, key),
     };
     let partition = partition.ok_or_else(|| missing_topic(broker, key_type))?.partition;
     let found = image.topics().get(key_type.topic()).and_then(|topic| {
@@ -174,17 +193,9 @@ fn coordinator_of(
     found.ok_or_else(|| refusal(ErrorCode::CoordinatorNotAvailable))
 }
 
-/// Names the cause if the cluster has too few brokers for the coordinator's topic, since clients
-/// would otherwise retry forever without a clue.
 fn missing_topic(broker: &Broker, key_type: KeyType) -> Refusal {
-    let (topic, key) = (key_type.topic(), key_type.replication_factor_key());
-    let needed = auto_creation::topic_to_create(&topic.into(), &broker.config).replication_factor;
-    let unfenced = broker.image().brokers().unfenced().count();
-    if unfenced >= usize::from(needed.unsigned_abs()) {
-        return refusal(ErrorCode::CoordinatorNotAvailable);
-    }
-    let message = format!(
-        "{topic} needs {needed} brokers ({key}), but the number of unfenced brokers is {unfenced}"
-    );
-    (ErrorCode::CoordinatorNotAvailable, message)
+    let error = ErrorCode::CoordinatorNotAvailable;
+    let cause =
+        auto_creation::lack_of_brokers(broker, key_type.topic(), key_type.replication_factor_key());
+    cause.map_or_else(|| refusal(error), |message| (error, message))
 }

@@ -20,6 +20,8 @@ pub(super) struct ConnectionState {
     pub(super) heartbeat_sender: Mutex<Option<(BrokerId, BrokerEpoch)>>,
     pub(super) refused_batches: Mutex<RefusedBatches>,
     pub(super) mute: PendingMute,
+    /// Whether a share session has used the connection, and may end with it.
+    pub(super) has_share_session: AtomicBool,
     /// Reused by each waiting fetch.
     pub(super) fetch_timer: Mutex<Timer>,
     /// The name and version of the client's library, from its first ApiVersions request with them.

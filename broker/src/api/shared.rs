@@ -12,6 +12,7 @@ pub(super) mod group_access;
 pub(super) mod listing;
 pub(super) mod login;
 pub(super) mod refused_batches;
+pub(super) mod share_access;
 pub(super) mod stored_logins;
 pub(super) mod throttling;
 pub(super) mod tls_alteration;

@@ -46,6 +46,7 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
         consumer_max_size: settings.count("group.consumer.max.size")?,
         consumer_assignors: assignors(settings)?,
         consumer_migration_policy: migration_policy(settings),
+        share: super::share::share_group_config(settings)?,
     })
 }
 

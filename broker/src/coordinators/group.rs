@@ -8,6 +8,7 @@ mod known_topics;
 mod offsets_view;
 mod pending_view;
 mod shard;
+mod share_state;
 mod transactions;
 mod uncommitted;
 
@@ -17,10 +18,12 @@ use arc_swap::ArcSwap;
 use metadata::ClusterImage;
 use protocol::{ErrorCode, GroupId, TopicName, TopicPartition};
 
-use super::runtime::{CoordinatorRuntime, Shard, ShardContext};
+use super::{
+    runtime::{CoordinatorRuntime, Shard, ShardContext},
+    share::ShareCoordinator,
+};
 use crate::{
-    cluster::ActiveController, config::BrokerConfig, replica_manager::partition::Partition,
-    runtime::Env,
+    cluster::ClusterView, config::BrokerConfig, replica_manager::partition::Partition, runtime::Env,
 };
 pub(crate) use committed_offsets::AppendedOffsets;
 use group_configs::KnownGroupConfigs;
@@ -28,6 +31,7 @@ use known_topics::KnownTopics;
 pub(crate) use offsets_view::OffsetsView;
 pub(crate) use shard::GroupShard;
 use shard::GroupShardConfig;
+use share_state::ShareStateSender;
 
 /// The topic that holds committed offsets and group metadata.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -40,14 +44,18 @@ pub(crate) struct GroupCoordinator {
     runtime: CoordinatorRuntime<GroupShard>,
     topics: Arc<ArcSwap<KnownTopics>>,
     configs: Arc<ArcSwap<KnownGroupConfigs>>,
+    pub(crate) share_state: Arc<ShareStateSender>,
 }
 
 impl GroupCoordinator {
     pub(crate) fn new(
         config: &Arc<BrokerConfig>,
         env: &Env,
-        active_controller: Arc<ActiveController>,
+        cluster: Arc<ClusterView>,
+        share_coordinator: Arc<ShareCoordinator>,
     ) -> Self {
+        let active_controller = Arc::clone(&cluster.active_controller);
+        let share_state = Arc::new(ShareStateSender { cluster, coordinator: share_coordinator });
         let topics = Arc::default();
         let configs = KnownGroupConfigs { node: Arc::clone(config), image: Arc::default() };
         let configs = Arc::new(ArcSwap::from_pointee(configs));
@@ -55,6 +63,7 @@ impl GroupCoordinator {
             groups: config.groups,
             topics: Arc::clone(&topics),
             configs: Arc::clone(&configs),
+            share_state: Arc::clone(&share_state),
         };
         let context = ShardContext {
             clock: Arc::clone(&env.clock),
@@ -67,6 +76,7 @@ impl GroupCoordinator {
             runtime: CoordinatorRuntime::new(shard_config, context, Arc::clone(&env.stores)),
             topics,
             configs,
+            share_state,
         }
     }
 

@@ -30,6 +30,7 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use crate::{replica_manager::partition::Partition, runtime::blocking};
+pub(crate) use lease::Lease;
 pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;
 pub(super) use shard::ShardContext;

@@ -13,6 +13,7 @@ use crate::{
     coordinators::{
         group::GroupCoordinator,
         markers::{MarkerSender, MarkerWriter},
+        share::ShareCoordinator,
         transaction::TransactionCoordinator,
         verification::TransactionVerifier,
     },
@@ -22,6 +23,7 @@ use crate::{
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
     security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
+    share_partitions::SharePartitionManager,
 };
 
 /// Creates the broker's components, lowest layer first.
@@ -50,8 +52,14 @@ pub(super) fn assemble(
         log_dirs,
         supervisor,
     );
-    let groups =
-        Arc::new(GroupCoordinator::new(&config, &env, Arc::clone(&cluster.active_controller)));
+    let share_coordinator =
+        Arc::new(ShareCoordinator::new(&config, &inter_broker_env, Arc::clone(&cluster)));
+    let groups = Arc::new(GroupCoordinator::new(
+        &config,
+        &env,
+        Arc::clone(&cluster),
+        Arc::clone(&share_coordinator),
+    ));
     let marker_writer = Arc::new(MarkerWriter::new(
         Arc::clone(&cluster),
         Arc::clone(&replicas.partitions),
@@ -70,6 +78,14 @@ pub(super) fn assemble(
         Arc::clone(&cluster),
         Arc::clone(&producer_ids),
         Arc::new(marker_sender),
+    ));
+    let shares = Arc::new(SharePartitionManager::new(
+        Arc::clone(&config),
+        &inter_broker_env,
+        Arc::clone(&cluster),
+        Arc::clone(&replicas.partitions),
+        Arc::clone(&share_coordinator),
+        shutdown.draining.clone(),
     ));
     let dynamic_config = Arc::new(DynamicConfig::new(&config));
     let (authorizer, controller_authorizer) =
@@ -106,7 +122,9 @@ pub(super) fn assemble(
         replicas,
         groups,
         transactions,
+        share_coordinator,
         marker_writer,
+        shares,
         config,
         dynamic_config,
         env,

@@ -48,6 +48,7 @@ impl BrokerMetadataPublisher {
         for dir in self.broker.replicas.log_dirs.all().iter().filter(|dir| !dir.is_offline()) {
             self.broker.groups.destroy_store_if_unused(dir.path());
             self.broker.transactions.destroy_store_if_unused(dir.path());
+            self.broker.share_coordinator.destroy_store_if_unused(dir.path());
         }
     }
 
@@ -55,6 +56,7 @@ impl BrokerMetadataPublisher {
         let hosted = self.broker.replicas.partitions.all();
         self.broker.groups.update_partitions(&hosted);
         self.broker.transactions.update_partitions(&hosted);
+        self.broker.share_coordinator.update_partitions(&hosted);
     }
 }
 

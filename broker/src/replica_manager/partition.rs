@@ -39,7 +39,7 @@ pub(crate) use fetch::read::{FetchIsolation, LogReadInfo, ReadSpec};
 pub(crate) use fetch::records::{LocatedRecords, ReadShortcuts, Records};
 pub(crate) use fetch::session_watch::{PartitionWatch, Reader, SessionWatcher};
 pub(crate) use fetch::stored_batches::StoredBatches;
-pub(crate) use fetch::waiter::FetchWaiter;
+pub(crate) use fetch::waiter::{FetchWaiter, FetchWaiters};
 pub(crate) use follower::changed_partitions::ChangedPartitions;
 pub(crate) use follower::stall::Stall;
 use follower::validation::FetchedBatches;

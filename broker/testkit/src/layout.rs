@@ -185,6 +185,8 @@ impl Layout {
         properties.set("default.replication.factor", replicas);
         properties.set("min.insync.replicas", min_isr);
         properties.set("offsets.topic.replication.factor", replicas);
+        properties.set("share.coordinator.state.topic.replication.factor", replicas);
+        properties.set("share.coordinator.state.topic.min.isr", min_isr);
         properties.set("transaction.state.log.replication.factor", replicas);
         properties.set("transaction.state.log.min.isr", min_isr);
         properties.extend(self.settings.lines());

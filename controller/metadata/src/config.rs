@@ -12,6 +12,7 @@ mod def;
 mod group;
 mod layers;
 mod sasl_keys;
+mod share;
 mod tls_keys;
 mod topic;
 mod topic_keys;
@@ -29,6 +30,7 @@ pub use def::{BrokerSynonym, ConfigDef, ConfigType, Effect, Importance, Unit, Up
 pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
 pub use sasl_keys::is_sasl_key;
+pub use share::{ShareDelivery, ShareOffsetReset, ShareOverrides};
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};
 pub use topic::{

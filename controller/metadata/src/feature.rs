@@ -28,6 +28,10 @@ impl Feature {
     /// Gates the group protocols. Level 1 enables the consumer protocol (KIP-848).
     pub const GROUP_VERSION: Self = Self { name: "group.version", min_level: 0, max_level: 1 };
 
+    /// Gates share groups (KIP-932), whose records a broker without this feature would skip. Level 1
+    /// enables them, and level 2 also their dead-letter topics (KIP-1191).
+    pub const SHARE_VERSION: Self = Self { name: "share.version", min_level: 0, max_level: 2 };
+
     /// Gates transactions. Level 0 refuses them, because a broker without this feature cannot
     /// replicate their markers. Level 1 enables transaction protocol 1, and level 2 also protocol 2
     /// (KIP-890).
@@ -35,8 +39,12 @@ impl Feature {
         Self { name: "transaction.version", min_level: 0, max_level: 2 };
 
     /// All supported features, sorted by name.
-    pub const ALL: [Self; 3] =
-        [Self::GROUP_VERSION, Self::METADATA_VERSION, Self::TRANSACTION_VERSION];
+    pub const ALL: [Self; 4] = [
+        Self::GROUP_VERSION,
+        Self::METADATA_VERSION,
+        Self::SHARE_VERSION,
+        Self::TRANSACTION_VERSION,
+    ];
 
     /// The supported features, as listed in a BrokerRegistration request.
     #[must_use]

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::{PartitionIndex, TopicId, api::consumer_group_heartbeat, group_record};
 
 /// A partition, identified by topic id so that a recreated topic is distinct.
-pub(super) type Partition = (TopicId, PartitionIndex);
+pub(crate) type Partition = (TopicId, PartitionIndex);
 
 /// The partitions assigned to one member.
-pub(super) type Assignment = BTreeSet<Partition>;
+pub(crate) type Assignment = BTreeSet<Partition>;
 
 /// Groups the partitions by topic.
-pub(super) fn by_topic(assignment: &Assignment) -> BTreeMap<TopicId, Vec<PartitionIndex>> {
+pub(crate) fn by_topic(assignment: &Assignment) -> BTreeMap<TopicId, Vec<PartitionIndex>> {
     let mut topics: BTreeMap<TopicId, Vec<PartitionIndex>> = BTreeMap::new();
     for (topic_id, partition) in assignment {
         topics.entry(*topic_id).or_default().push(*partition);
@@ -26,7 +26,7 @@ fn topic_partitions_of(
     partitions.iter().map(move |partition| (id, *partition))
 }
 
-pub(super) fn to_record(assignment: &Assignment) -> Vec<group_record::TopicPartitions> {
+pub(crate) fn to_record(assignment: &Assignment) -> Vec<group_record::TopicPartitions> {
     let to_record = |(topic_id, partitions)| group_record::TopicPartitions {
         topic_id,
         partitions,
@@ -35,17 +35,17 @@ pub(super) fn to_record(assignment: &Assignment) -> Vec<group_record::TopicParti
     by_topic(assignment).into_iter().map(to_record).collect()
 }
 
-pub(super) fn from_record(topics: &[group_record::TopicPartitions]) -> Assignment {
+pub(crate) fn from_record(topics: &[group_record::TopicPartitions]) -> Assignment {
     topics.iter().flat_map(|topic| topic_partitions_of(topic.topic_id, &topic.partitions)).collect()
 }
 
-pub(super) fn to_response(assignment: &Assignment) -> consumer_group_heartbeat::Assignment {
+pub(crate) fn to_response(assignment: &Assignment) -> consumer_group_heartbeat::Assignment {
     let to_response =
         |(topic_id, partitions)| consumer_group_heartbeat::TopicPartitions { topic_id, partitions };
     let topic_partitions = by_topic(assignment).into_iter().map(to_response).collect();
     consumer_group_heartbeat::Assignment { topic_partitions }
 }
 
-pub(super) fn from_request(topics: &[consumer_group_heartbeat::TopicPartitions]) -> Assignment {
+pub(crate) fn from_request(topics: &[consumer_group_heartbeat::TopicPartitions]) -> Assignment {
     topics.iter().flat_map(|topic| topic_partitions_of(topic.topic_id, &topic.partitions)).collect()
 }

@@ -30,11 +30,9 @@ pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
         GroupRecord::ConsumerGroupTargetAssignmentMember(key, _) => Some(&key.group_id),
         GroupRecord::ConsumerGroupCurrentMemberAssignment(key, _) => Some(&key.group_id),
         GroupRecord::ConsumerGroupRegularExpression(key, _) => Some(&key.group_id),
-        // Kafka before 4.1 stored the topic metadata instead of its hash. The hash then doesn't
-        // match, so the topics are resolved again.
-        GroupRecord::ConsumerGroupPartitionMetadata(..)
-        | GroupRecord::GroupMetadata(..)
-        | GroupRecord::OffsetCommit(..) => None,
+        // This includes ConsumerGroupPartitionMetadata: Kafka before 4.1 stored the topic metadata
+        // instead of its hash. The hash then doesn't match, so the topics are resolved again.
+        _ => None,
     }
 }
 

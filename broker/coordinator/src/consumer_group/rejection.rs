@@ -18,6 +18,11 @@ impl Rejection {
         self.error_code
     }
 
+    /// The error code and message of a response.
+    pub(crate) fn into_fields(self) -> (ErrorCode, Option<String>) {
+        (self.error_code, Some(self.message))
+    }
+
     pub(crate) fn into_response(self) -> ConsumerGroupHeartbeatResponse {
         ConsumerGroupHeartbeatResponse {
             error_code: self.error_code,

@@ -62,6 +62,7 @@ impl Groups {
                 let group = ClassicGroup::replacing(&empty, group_id.clone(), now.timestamp);
                 (group, Some(Some(Group::Consumer(empty))))
             }
+            Some(Group::Share(_)) => unreachable!("check_join refuses the id of a share group"),
             None => (ClassicGroup::new(group_id.clone(), now.timestamp), Some(None)),
         };
         let created = replaced.map(|before| (before, group.to_record()));
@@ -88,6 +89,7 @@ impl Groups {
         let is_new_member = request.member_id.as_str().is_empty();
         match self.groups.get(&request.group_id) {
             Some(Group::Consumer(group)) if !group.is_empty() => Ok(()),
+            Some(Group::Share(_)) => Err(ErrorCode::InconsistentGroupProtocol),
             Some(Group::Consumer(_)) | None if !is_new_member => Err(ErrorCode::UnknownMemberId),
             _ => Ok(()),
         }
@@ -117,7 +119,9 @@ impl Groups {
                 }
                 self.reschedule(&group_id);
             }
-            (Ok(()), None) => effects.respond(request_id, sync_error(ErrorCode::UnknownMemberId)),
+            (Ok(()), Some(Group::Share(_)) | None) => {
+                effects.respond(request_id, sync_error(ErrorCode::UnknownMemberId))
+            }
         }
         effects.build()
     }
@@ -131,7 +135,7 @@ impl Groups {
                 Some(Group::Consumer(group)) => {
                     group.classic_heartbeat(request, &*self.topics, &effects.config, now)
                 }
-                None => Err(ErrorCode::UnknownMemberId),
+                Some(Group::Share(_)) | None => Err(ErrorCode::UnknownMemberId),
             }
         });
         let error_code = result.err().unwrap_or_default();
@@ -177,7 +181,9 @@ impl Groups {
                 records.into_iter().for_each(|record| effects.append(record));
                 members
             }
-            None => members.into_iter().map(unknown_member_response).collect(),
+            Some(Group::Share(_)) | None => {
+                members.into_iter().map(unknown_member_response).collect()
+            }
         };
         // Before version 3 the single member's error is the top-level error.
         let response = match members.first() {

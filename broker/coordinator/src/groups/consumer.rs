@@ -77,6 +77,10 @@ impl Groups {
                 records.iter().for_each(|record| new.replay(record, now, &effects.config));
                 &mut new
             }
+            Some(Group::Share(_)) if is_joining => {
+                let message = format!("Group {} is not a consumer group.", request.group_id);
+                return Err(Rejection::new(ErrorCode::GroupIdNotFound, message));
+            }
             _ => {
                 // Kafka returns GROUP_ID_NOT_FOUND. That is fatal to a Java consumer whose group
                 // was converted or expired while it was away, and librdkafka retries forever. With

@@ -10,10 +10,12 @@ use crate::{
     CommittedOffsets, Effects, Now, RequestId, Response,
     committed_offsets::{only_pending, tombstone},
     effects::EffectsBuilder,
+    group::Group,
 };
 
 impl Groups {
-    /// DeleteGroups.
+    /// DeleteGroups. A share group's state is deleted first. Until that is complete, the group gets
+    /// COORDINATOR_LOAD_IN_PROGRESS, and the request must be repeated.
     pub fn delete_groups(
         &mut self,
         request_id: RequestId,
@@ -29,6 +31,10 @@ impl Groups {
             let error_code = match self.groups.get(&group_id) {
                 None => ErrorCode::GroupIdNotFound,
                 Some(group) if !group.is_empty() => ErrorCode::NonEmptyGroup,
+                Some(Group::Share(group)) if group.has_state() => {
+                    group.delete_state(|_| true, self.log_end_offset.0, &mut effects);
+                    ErrorCode::CoordinatorLoadInProgress
+                }
                 Some(group) => {
                     for (partition, _) in offsets.group_offsets(&group_id) {
                         effects.append(tombstone(&group_id, partition));

@@ -13,6 +13,7 @@ use crate::{
     Now, Topics,
     committed_offsets::{CommittedOffsets, only_pending, tombstone},
     effects::EffectsBuilder,
+    group::Group,
 };
 
 /// The progress of an expiration round. Each step handles one page of one group's offsets, so that
@@ -78,6 +79,12 @@ impl Groups {
         let topics = topics.into_iter().map(|topic| (topic, now.timestamp));
         self.expiry_round.deleted_topics.extend(topics);
         self.expiry_round.schedule(now.elapsed);
+        for (group_id, group) in &mut self.groups {
+            if let Group::Share(group) = group {
+                group.topics_deleted(now.elapsed);
+                self.wakeups.set(group_id, group.deadline());
+            }
+        }
     }
 
     /// Expires one page of the next group's offsets, or ends the round.
@@ -136,7 +143,9 @@ impl Groups {
                 false => may_have_offsets_left = true,
             }
         }
-        if is_periodic && !may_have_offsets_left && group.is_empty() {
+        // A share group never expires: its position is at the share coordinator.
+        let may_expire = group.is_empty() && !matches!(group, Group::Share(_));
+        if is_periodic && !may_have_offsets_left && may_expire {
             group.tombstones().into_iter().for_each(|record| effects.append(record));
         }
         self.expiry_round.last = Some(group_id.clone());

@@ -24,7 +24,9 @@ use super::{
 };
 use crate::{
     config::topic_config,
-    coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
+    coordinators::{
+        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
+    },
     security::{Operation, Resource},
 };
 
@@ -56,7 +58,8 @@ impl<'a> TopicRow<'a> {
         Self {
             topic,
             name: topic.name.as_str(),
-            is_internal: [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic.name.as_str()),
+            is_internal: [OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC]
+                .contains(&topic.name.as_str()),
             partitions,
             replication_factor,
             has_configs: false,

@@ -19,7 +19,11 @@ use super::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
     config::BrokerConfig,
-    coordinators::{group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC},
+    coordinators::{
+        group::OFFSETS_TOPIC,
+        internal_topics::TRANSACTIONS_TOPIC,
+        share::{SHARE_STATE_TOPIC, share_version},
+    },
     security::{Operation, Resource},
 };
 
@@ -44,6 +48,7 @@ pub(crate) async fn create_missing(broker: &Broker, context: &RequestContext, na
             .filter(|name| {
                 name.as_str() != TRANSACTIONS_TOPIC || transaction_access::is_enabled(broker)
             })
+            .filter(|name| name.as_str() != SHARE_STATE_TOPIC || share_version(&image) > 0)
             .filter(is_allowed)
             .map(|name| topic_to_create(name, &broker.config))
             .collect()
@@ -85,10 +90,28 @@ pub(in crate::api) fn topic_to_create(name: &TopicName, config: &BrokerConfig) -
             configs.push(entry("unclean.leader.election.enable", false));
             (topic.partitions, topic.replication_factor, configs)
         }
+        SHARE_STATE_TOPIC => {
+            let share = &config.share;
+            let mut configs = coordinator_configs(share.topic_segment_bytes);
+            configs.push(entry("min.insync.replicas", share.topic_min_insync_replicas));
+            // Kafka's default, which the largest state fits, even if the broker's own is lower.
+            configs.push(entry("max.message.bytes", 1_048_588));
+            (share.topic_partitions, share.topic_replication_factor, configs)
+        }
         _ => (config.num_partitions, config.default_replication_factor, Vec::new()),
     };
     let name = name.clone();
     CreatableTopic { name, num_partitions, replication_factor, configs, ..Default::default() }
+}
+
+/// Names the cause if the cluster has too few brokers for a coordinator's topic, since clients would
+/// otherwise retry forever without a clue. `key` sets the topic's replication factor.
+pub(in crate::api) fn lack_of_brokers(broker: &Broker, topic: &str, key: &str) -> Option<String> {
+    let needed = topic_to_create(&topic.into(), &broker.config).replication_factor;
+    let unfenced = broker.image().brokers().unfenced().count();
+    (unfenced < usize::from(needed.unsigned_abs())).then(|| {
+        format!("{topic} needs {needed} brokers ({key}), but the number of unfenced brokers is {unfenced}")
+    })
 }
 
 fn coordinator_configs(segment_bytes: i64) -> Vec<CreatableTopicConfig> {

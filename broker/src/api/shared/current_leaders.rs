@@ -1,4 +1,4 @@
-//! Leader hints in Produce and Fetch responses (KIP-951). They save a client that reached the wrong
+//! Leader hints in the responses of partition leaders (KIP-951). They save a client that reached the wrong
 //! broker a Metadata request.
 
 use std::collections::BTreeMap;
@@ -6,12 +6,16 @@ use std::collections::BTreeMap;
 use ::metadata::{BrokerRegistration, ClusterImage, record::BrokerEndpoint};
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, TopicId, TopicName,
-    api::{fetch, produce},
+    api::{fetch, produce, share_acknowledge, share_fetch},
 };
 
-/// Produce and Fetch carry the same hints in different wire types.
+/// The responses carry the same hints in different wire types. `$topic` gives a topic's name and id, and
+/// a partition has a hint for any of its `$error` fields.
 macro_rules! add_to_response {
-    ($function:ident, $api:ident::$response:ident, $name:ident, $partitions:ident, $index:ident) => {
+    (
+        $function:ident, $api:ident::$response:ident, $hints:ident,
+        |$it:ident| $topic:expr, $partitions:ident.$index:ident, [$($error:ident),+]
+    ) => {
         /// Adds the current leader to each partition whose error redirects the client.
         pub(in crate::api) fn $function(
             image: &ClusterImage,
@@ -19,18 +23,18 @@ macro_rules! add_to_response {
             response: &mut $api::$response,
         ) {
             let mut leaders = CurrentLeaders::new(image, listener);
-            for topic in &mut response.responses {
-                for partition in &mut topic.$partitions {
-                    let topic = (&topic.$name, topic.topic_id);
-                    if let Some((leader_id, leader_epoch)) =
-                        leaders.leader_hint(partition.error_code, topic, partition.$index)
-                    {
+            for $it in &mut response.responses {
+                for partition in &mut $it.$partitions {
+                    let hint = [$(partition.$error),+]
+                        .into_iter()
+                        .find_map(|error| leaders.leader_hint(error, $topic, partition.$index));
+                    if let Some((leader_id, leader_epoch)) = hint {
                         partition.current_leader =
-                            $api::LeaderIdAndEpoch { leader_id, leader_epoch };
+                            $hints::LeaderIdAndEpoch { leader_id, leader_epoch };
                     }
                 }
             }
-            let nodes = leaders.nodes().map(|(broker, endpoint)| $api::NodeEndpoint {
+            let nodes = leaders.nodes().map(|(broker, endpoint)| $hints::NodeEndpoint {
                 node_id: broker.id,
                 host: endpoint.host.clone(),
                 port: i32::from(endpoint.port),
@@ -41,8 +45,23 @@ macro_rules! add_to_response {
     };
 }
 
-add_to_response!(add_to_produce, produce::ProduceResponse, name, partition_responses, index);
-add_to_response!(add_to_fetch, fetch::FetchResponse, topic, partitions, partition_index);
+add_to_response! {
+    add_to_produce, produce::ProduceResponse, produce,
+    |topic| (&topic.name, topic.topic_id), partition_responses.index, [error_code]
+}
+add_to_response! {
+    add_to_fetch, fetch::FetchResponse, fetch,
+    |topic| (&topic.topic, topic.topic_id), partitions.partition_index, [error_code]
+}
+add_to_response! {
+    add_to_share_fetch, share_fetch::ShareFetchResponse, share_fetch,
+    |topic| (&TopicName::default(), topic.topic_id), partitions.partition_index,
+    [error_code, acknowledge_error_code]
+}
+add_to_response! {
+    add_to_share_acknowledge, share_acknowledge::ShareAcknowledgeResponse, share_fetch,
+    |topic| (&TopicName::default(), topic.topic_id), partitions.partition_index, [error_code]
+}
 
 /// Collects the leaders that one response refers to.
 struct CurrentLeaders<'a> {

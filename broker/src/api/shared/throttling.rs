@@ -29,7 +29,7 @@ use crate::{
         quota::{Allowance, QuotaManager},
     },
 };
-pub(in crate::api) use fetch::limit_fetch;
+pub(in crate::api) use fetch::{limit_fetch, limit_fetch_bytes};
 
 /// The delay that a connection's last request has caused, until the connection takes it.
 #[derive(Debug, Default)]
@@ -117,7 +117,7 @@ impl Meter {
         if let Reply::Now(response) | Reply::WithAttachments(response, _) = &mut reply {
             delay = response.throttle_time_ms_mut().and_then(|millis| from_millis(*millis));
             // The next fetch is delayed for these bytes, and comes back empty: see `limit_fetch`.
-            if M::KEY == ApiKey::Fetch
+            if matches!(M::KEY, ApiKey::Fetch | ApiKey::ShareFetch)
                 && delay.is_none()
                 && let Some(quota) = quotas.for_client(&client, QuotaKey::ConsumerByteRate)
             {
@@ -145,7 +145,7 @@ impl Meter {
     /// principal with clients, as all do on a plaintext listener.
     fn is_exempt(&self, api: ApiKey) -> bool {
         let is_from_node = match api {
-            ApiKey::Produce | ApiKey::Fetch => false,
+            ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch => false,
             ApiKey::ProbeBroker | ApiKey::QuorumGeneration => true,
             _ => self.context.client_id.as_deref().is_some_and(is_node_client_id),
         };

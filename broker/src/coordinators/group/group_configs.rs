@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use coordinator::{GroupConfig, GroupConfigs};
-use metadata::{ClusterImage, config::GroupOverrides};
+use coordinator::{GroupConfig, GroupConfigs, ShareGroupConfig};
+use metadata::{
+    ClusterImage,
+    config::{GroupOverrides, ShareOverrides},
+};
 use protocol::GroupId;
 
 use crate::config::{BrokerConfig, group_layers};
@@ -17,8 +20,8 @@ pub(super) struct KnownGroupConfigs {
 
 impl GroupConfigs for KnownGroupConfigs {
     fn of(&self, group_id: &GroupId, broker: GroupConfig) -> GroupConfig {
-        let own =
-            GroupOverrides::resolve(&group_layers(&self.node, &self.image, group_id.as_str()));
+        let layers = group_layers(&self.node, &self.image, group_id.as_str());
+        let (own, share) = (GroupOverrides::resolve(&layers), ShareOverrides::resolve(&layers));
         GroupConfig {
             consumer_session_timeout: own
                 .session_timeout
@@ -29,6 +32,14 @@ impl GroupConfigs for KnownGroupConfigs {
             consumer_assignment_interval: own
                 .assignment_interval
                 .unwrap_or(broker.consumer_assignment_interval),
+            share: ShareGroupConfig {
+                session_timeout: share.session.0.unwrap_or(broker.share.session_timeout),
+                heartbeat_interval: share.session.1.unwrap_or(broker.share.heartbeat_interval),
+                assignment_interval: share
+                    .assignment_interval
+                    .unwrap_or(broker.share.assignment_interval),
+                ..broker.share
+            },
             ..broker
         }
     }

@@ -7,14 +7,14 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use coordinator::{GroupConfig, Groups, Now, RequestId, Response, Write};
+use coordinator::{GroupConfig, Groups, Now, RequestId, Response, ShareStateStep, Write};
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition, group_record::GroupRecord,
 };
 
 use super::{
     AppendedOffsets, KnownGroupConfigs, KnownTopics, OFFSETS_TOPIC, OffsetsView, STORE_DIRECTORY,
-    event_log, pending_view, uncommitted::UncommittedOffsets,
+    ShareStateSender, event_log, pending_view, uncommitted::UncommittedOffsets,
 };
 use crate::coordinators::runtime::{
     BatchKind, Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate,
@@ -25,6 +25,7 @@ pub(crate) struct GroupShardConfig {
     pub(super) groups: GroupConfig,
     pub(super) topics: Arc<ArcSwap<KnownTopics>>,
     pub(super) configs: Arc<ArcSwap<KnownGroupConfigs>>,
+    pub(super) share_state: Arc<ShareStateSender>,
 }
 
 /// A write of the groups, and the kind of batch that it is appended as.
@@ -42,6 +43,8 @@ pub(crate) struct GroupShard {
     uncommitted: UncommittedOffsets,
     topics: Arc<ArcSwap<KnownTopics>>,
     configs: Arc<ArcSwap<KnownGroupConfigs>>,
+    share_state: Arc<ShareStateSender>,
+    shard: Weak<Shard<Self>>,
 }
 
 impl GroupShard {
@@ -67,8 +70,14 @@ impl GroupShard {
         call: impl FnOnce(&mut Groups, &AppendedOffsets<'_>) -> coordinator::Effects,
     ) -> Result<Effects<Self>, store::Error> {
         let offsets = AppendedOffsets::new(&self.view, &self.uncommitted);
-        let effects = call(&mut self.groups, &offsets);
-        offsets.finish().map(|()| effects.into())
+        let mut effects = call(&mut self.groups, &offsets);
+        offsets.finish()?;
+        if let Some((group, shard)) = effects.share_state_due.take().zip(self.shard.upgrade()) {
+            let sender = Arc::clone(&self.share_state);
+            // After a failure, the group's timer starts another attempt.
+            tokio::spawn(async move { sender.apply(&shard, &group, ShareStateStep::List).await });
+        }
+        Ok(effects.into())
     }
 }
 
@@ -90,13 +99,15 @@ impl StateMachine for GroupShard {
         config: &GroupShardConfig,
         view: Arc<View>,
         _: LeaderEpoch,
-        _: Weak<Shard<Self>>,
+        shard: Weak<Shard<Self>>,
         now: Now,
     ) -> Result<Self, store::Error> {
         let pending = pending_view::load(&view)?;
+        let end_offset = view.end_offset()?;
         let view = OffsetsView(view);
         let mut groups = view.groups(config.groups)?;
         groups.replay_pending(&pending);
+        groups.set_log_end_offset(end_offset);
         groups.topics_changed(config.topics.load_full());
         groups.configs_changed(config.configs.load_full());
         groups.on_loaded(now);
@@ -106,6 +117,8 @@ impl StateMachine for GroupShard {
             uncommitted: UncommittedOffsets::new(pending),
             topics: Arc::clone(&config.topics),
             configs: Arc::clone(&config.configs),
+            share_state: Arc::clone(&config.share_state),
+            shard,
         })
     }
 
@@ -131,6 +144,7 @@ impl StateMachine for GroupShard {
     }
 
     fn batch_appended(&mut self, write: &GroupWrite, records: &[GroupRecord], end: Offset) {
+        self.groups.set_log_end_offset(end);
         match write.kind {
             BatchKind::Plain => self.uncommitted.appended(records, None, end),
             BatchKind::Transactional { producer_id, .. } => {

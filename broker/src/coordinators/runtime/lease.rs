@@ -10,6 +10,7 @@
 //!
 //! A preferred election or a reassignment moves a leadership without waiting for the lease. A read of
 //! committed offsets therefore needs a confirmation from after its arrival, like Raft's ReadIndex.
+//! So does the acquisition of a share group's records.
 //!
 //! While the voters refuse connections, no confirmation can come. The group coordinator then serves
 //! without one, as in Kafka, and its reads may be stale. Its writes still need the ISR.
@@ -38,7 +39,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub(super) struct Lease {
+pub(crate) struct Lease {
     partition: Arc<Partition>,
     active_controller: Arc<ActiveController>,
     session_timeout: Duration,
@@ -59,7 +60,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl Lease {
-    pub(super) fn new(
+    pub(crate) fn new(
         partition: Arc<Partition>,
         active_controller: Arc<ActiveController>,
         session_timeout: Duration,
@@ -106,7 +107,7 @@ impl Lease {
 
     /// Whether no other leader was elected before `arrived_at`. Waits outside the queue, so that a
     /// read does not delay the commits of other clients.
-    pub(super) async fn confirm_since(&self, arrived_at: Instant) -> bool {
+    pub(crate) async fn confirm_since(&self, arrived_at: Instant) -> bool {
         bug!(OffsetFetchTrustsLease) || self.wait_for_confirmation(arrived_at, Duration::ZERO).await
     }
 

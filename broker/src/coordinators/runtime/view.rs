@@ -126,6 +126,11 @@ impl View {
         self.upgrade(stamp)
     }
 
+    /// The offset below which the view holds all records.
+    pub(crate) fn end_offset(&self) -> Result<Offset, Error> {
+        self.stamp().map(|stamp| stamp.offset)
+    }
+
     /// Empties the view, to rebuild it from the start of the log.
     pub(super) fn reset(&self, log_start_offset: Offset) -> Result<Stamp, Error> {
         let mut batch = Batch::new();

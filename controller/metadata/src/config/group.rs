@@ -1,4 +1,4 @@
-//! The keys of a group, which override the broker's settings for the consumer protocol (KIP-848).
+//! The keys of a group, most of which override a setting of the broker.
 //!
 //! The controller checks a value against the bounds in its own configuration. A coordinator clamps
 //! it to the bounds in its own, since those may differ or may have changed since.
@@ -27,35 +27,83 @@ crate::config_keys! {
     /// Whether Kafka computes the group's assignments on a background thread.
     "consumer.assignor.offload.enable": Boolean = "true",
         ignored("Ottla's group coordinator has no such setting"), internal;
+    /// The session timeout of a share group's members, in milliseconds.
+    "share.session.timeout.ms": Int = "45000", at_least(1), from_broker(&[
+        BrokerSynonym("group.share.session.timeout.ms", Unit::Same, Some("45000")),
+    ]);
+    /// The heartbeat interval of a share group's members, in milliseconds.
+    "share.heartbeat.interval.ms": Int = "5000", at_least(1), from_broker(&[
+        BrokerSynonym("group.share.heartbeat.interval.ms", Unit::Same, Some("5000")),
+    ]);
+    /// The shortest time between two target assignments of a share group, in milliseconds.
+    "share.assignment.interval.ms": Int = "1000", at_least(0), from_broker(&[
+        BrokerSynonym("group.share.assignment.interval.ms", Unit::Same, Some("1000")),
+    ]);
+    /// How long a member may hold an acquired record without renewing it, in milliseconds.
+    "share.record.lock.duration.ms": Int = "30000", at_least(1000), from_broker(&[
+        BrokerSynonym("group.share.record.lock.duration.ms", Unit::Same, Some("30000")),
+    ]);
+    /// The number of deliveries after which a record is archived.
+    "share.delivery.count.limit": Int = "5", at_least(2), from_broker(&[
+        BrokerSynonym("group.share.delivery.count.limit", Unit::Same, Some("5")),
+    ]);
+    /// The limit on a partition's records that were delivered and are not finished.
+    "share.partition.max.record.locks": Int = "2000", at_least(100), from_broker(&[
+        BrokerSynonym("group.share.partition.max.record.locks", Unit::Same, Some("2000")),
+    ]);
+    /// The start offset of a partition for which a share group has none: `latest`, `earliest`, or
+    /// `by_duration:` with an ISO 8601 duration such as `PT1H`.
+    "share.auto.offset.reset": String = "latest";
+    /// Whether a share group gets the records of open and aborted transactions.
+    "share.isolation.level": String = "read_uncommitted", one_of(&["read_committed", "read_uncommitted"]);
+    /// Whether members may renew the locks of their records.
+    "share.renew.acknowledge.enable": Boolean = "true";
+    /// Whether Kafka computes a share group's assignments on a background thread.
+    "share.assignor.offload.enable": Boolean = "true",
+        ignored("Ottla's group coordinator has no such setting"), internal;
+    /// The topic for a share group's rejected and exhausted records. Empty = they are dropped.
+    "errors.deadletterqueue.topic.name": String = "";
+    /// Whether a dead letter has the record's key, value, headers and timestamp, besides its origin.
+    "errors.deadletterqueue.copy.record.enable": Boolean = "false";
+    /// The pause before a share group's record is delivered a second time, in milliseconds. It doubles
+    /// with each further delivery.
+    "ottla.share.redelivery.backoff.ms": Int = "0", at_least(0);
+    /// The longest pause before a record is delivered again, in milliseconds.
+    "ottla.share.redelivery.backoff.max.ms": Int = "300000", at_least(0);
 }
 
 /// The prefixes of Kafka's keys for the group types that Ottla lacks.
-const UNSUPPORTED_PREFIXES: [&str; 3] = ["share.", "streams.", "errors.deadletterqueue."];
+const UNSUPPORTED_PREFIXES: [&str; 1] = ["streams."];
 
-/// A group key, and the broker keys that bound it, each with its default.
-struct BoundedKey {
-    def: &'static ConfigDef,
-    min: (&'static str, i64),
-    max: (&'static str, i64),
+/// A key of [`GROUP_KEYS`].
+pub(super) fn group_key(name: &str) -> &'static ConfigDef {
+    GROUP_KEYS.iter().find(|def| def.name == name).expect("the key is in the table")
 }
 
-const SESSION_TIMEOUT: BoundedKey = BoundedKey {
-    def: &GROUP_KEYS[0],
-    min: ("group.consumer.min.session.timeout.ms", 45_000),
-    max: ("group.consumer.max.session.timeout.ms", 60_000),
-};
+/// A group key, and the broker keys that bound it, each with its default.
+pub(super) struct BoundedKey {
+    pub(super) name: &'static str,
+    pub(super) min: (&'static str, i64),
+    pub(super) max: (&'static str, i64),
+}
 
-const HEARTBEAT_INTERVAL: BoundedKey = BoundedKey {
-    def: &GROUP_KEYS[1],
-    min: ("group.consumer.min.heartbeat.interval.ms", 5000),
-    max: ("group.consumer.max.heartbeat.interval.ms", 15_000),
-};
+/// The key `TYPE.KEY`, between `group.TYPE.min.KEY` and `group.TYPE.max.KEY`.
+macro_rules! bounded_key {
+    ($type:literal, $key:literal, $min:literal, $max:literal) => {
+        BoundedKey {
+            name: concat!($type, ".", $key),
+            min: (concat!("group.", $type, ".min.", $key), $min),
+            max: (concat!("group.", $type, ".max.", $key), $max),
+        }
+    };
+}
+pub(super) use bounded_key;
 
-const ASSIGNMENT_INTERVAL: BoundedKey = BoundedKey {
-    def: &GROUP_KEYS[2],
-    min: ("group.consumer.min.assignment.interval.ms", 0),
-    max: ("group.consumer.max.assignment.interval.ms", 15_000),
-};
+const SESSION_TIMEOUT: BoundedKey = bounded_key!("consumer", "session.timeout.ms", 45_000, 60_000);
+const HEARTBEAT_INTERVAL: BoundedKey =
+    bounded_key!("consumer", "heartbeat.interval.ms", 5000, 15_000);
+const ASSIGNMENT_INTERVAL: BoundedKey =
+    bounded_key!("consumer", "assignment.interval.ms", 0, 15_000);
 
 impl BoundedKey {
     fn bounds(&self, layers: &Layers<'_>) -> (i64, i64) {
@@ -67,20 +115,67 @@ impl BoundedKey {
 
     /// The group's value, or else the broker's.
     fn value(&self, layers: &Layers<'_>) -> i64 {
-        layers.topic_value(self.def).expect("the key has a default").number()
+        layers.topic_value(group_key(self.name)).expect("the key has a default").number()
     }
 
-    fn clamped(&self, layers: &Layers<'_>) -> i64 {
+    /// The value, clamped unless it is the broker's static one.
+    pub(super) fn effective(&self, layers: &Layers<'_>) -> i64 {
+        if !self.is_overridden(layers) {
+            return self.value(layers);
+        }
         let (min, max) = self.bounds(layers);
         self.value(layers).max(min).min(max)
     }
 
     /// Whether the group or a dynamic broker key sets the value.
     fn is_overridden(&self, layers: &Layers<'_>) -> bool {
-        let broker_key = self.def.synonyms[0].0;
-        layers.topic.contains_key(self.def.name)
+        let broker_key = group_key(self.name).synonyms[0].0;
+        layers.topic.contains_key(self.name)
             || layers.dynamic_broker.contains_key(broker_key)
             || layers.dynamic_cluster.contains_key(broker_key)
+    }
+
+    pub(super) fn millis_override(&self, layers: &Layers<'_>) -> Option<Duration> {
+        let ms = self.is_overridden(layers).then(|| self.effective(layers))?;
+        u64::try_from(ms).ok().map(Duration::from_millis)
+    }
+
+    /// The overrides of a session timeout and its heartbeat interval. If the timeout would not exceed
+    /// the interval on this broker, neither is overridden.
+    pub(super) fn session_overrides(
+        timeout: &Self,
+        interval: &Self,
+        layers: &Layers<'_>,
+    ) -> (Option<Duration>, Option<Duration>) {
+        let is_consistent = |_: &Duration| timeout.effective(layers) > interval.effective(layers);
+        let value = |key: &Self| key.millis_override(layers).filter(is_consistent);
+        (value(timeout), value(interval))
+    }
+
+    /// Checks the `changed` keys of one type of group against their bounds, and its session timeout
+    /// against its heartbeat interval.
+    pub(super) fn validate(
+        timeout: &Self,
+        interval: &Self,
+        others: &[Self],
+        layers: &Layers<'_>,
+        changed: &[&str],
+    ) -> Result<(), InvalidConfig> {
+        let is_set = |key: &Self| layers.topic.contains_key(key.name);
+        for key in [timeout, interval].into_iter().chain(others) {
+            let (name, (min, max)) = (key.name, key.bounds(layers));
+            if changed.contains(&name) && is_set(key) && !(min..=max).contains(&key.value(layers)) {
+                return Err(InvalidConfig::OutOfBounds { name, min, max });
+            }
+        }
+        if (is_set(timeout) || is_set(interval)) && timeout.value(layers) <= interval.value(layers)
+        {
+            return Err(InvalidConfig::SessionTimeout {
+                timeout: timeout.name,
+                interval: interval.name,
+            });
+        }
+        Ok(())
     }
 }
 
@@ -97,21 +192,13 @@ pub struct GroupOverrides {
 }
 
 impl GroupOverrides {
-    /// Resolves the overrides of the group whose own values are in `layers.topic`. If the session
-    /// timeout would not exceed the heartbeat interval on this broker, neither is overridden.
+    /// Resolves the overrides of the group whose own values are in `layers.topic`.
     #[must_use]
     pub fn resolve(layers: &Layers<'_>) -> Self {
-        let value = |key: &BoundedKey| {
-            let ms = key.is_overridden(layers).then(|| key.clamped(layers))?;
-            u64::try_from(ms).ok().map(Duration::from_millis)
-        };
-        let is_consistent =
-            |_: &Duration| SESSION_TIMEOUT.clamped(layers) > HEARTBEAT_INTERVAL.clamped(layers);
-        Self {
-            session_timeout: value(&SESSION_TIMEOUT).filter(is_consistent),
-            heartbeat_interval: value(&HEARTBEAT_INTERVAL).filter(is_consistent),
-            assignment_interval: value(&ASSIGNMENT_INTERVAL),
-        }
+        let (session_timeout, heartbeat_interval) =
+            BoundedKey::session_overrides(&SESSION_TIMEOUT, &HEARTBEAT_INTERVAL, layers);
+        let assignment_interval = ASSIGNMENT_INTERVAL.millis_override(layers);
+        Self { session_timeout, heartbeat_interval, assignment_interval }
     }
 }
 
@@ -129,19 +216,9 @@ pub fn validate_group(layers: &Layers<'_>, changed: &[&str]) -> Result<(), Inval
             None => return Err(InvalidConfig::UnknownGroupConfig(name.clone())),
         }
     }
-    let is_set = |key: &BoundedKey| layers.topic.contains_key(key.def.name);
-    for key in [SESSION_TIMEOUT, HEARTBEAT_INTERVAL, ASSIGNMENT_INTERVAL] {
-        let (name, (min, max)) = (key.def.name, key.bounds(layers));
-        if changed.contains(&name) && is_set(&key) && !(min..=max).contains(&key.value(layers)) {
-            return Err(InvalidConfig::OutOfBounds { name, min, max });
-        }
-    }
-    if (is_set(&SESSION_TIMEOUT) || is_set(&HEARTBEAT_INTERVAL))
-        && SESSION_TIMEOUT.value(layers) <= HEARTBEAT_INTERVAL.value(layers)
-    {
-        return Err(InvalidConfig::SessionTimeout);
-    }
-    Ok(())
+    let others = [ASSIGNMENT_INTERVAL];
+    BoundedKey::validate(&SESSION_TIMEOUT, &HEARTBEAT_INTERVAL, &others, layers, changed)?;
+    super::share::validate(layers, changed)
 }
 
 /// Describes a group's configuration for DescribeConfigs, sorted by key.
@@ -175,11 +252,10 @@ mod tests {
             check(SESSION, "60001"),
             "consumer.session.timeout.ms must be in the range 1000 to 60000 inclusive."
         );
-        assert_eq!(check(SESSION, "5000"), InvalidConfig::SessionTimeout.to_string());
+        assert_eq!(check(SESSION, "5000"), format!("{SESSION} must be greater than {HEARTBEAT}"));
         assert!(check(HEARTBEAT, "4999").contains("5000 to 15000"));
         assert!(check(HEARTBEAT, "soon").contains("Not a number"));
         assert_eq!(check("colour", "red"), "Unknown group config name: colour");
-        assert!(check("share.isolation.level", "read_committed").contains("no share groups"));
     }
 
     #[test]

@@ -34,7 +34,7 @@ crate::config_keys! {
     "delete.retention.ms": Long = "86400000", at_least(0),
         from_broker(&[BrokerSynonym("log.cleaner.delete.retention.ms", Same, Some("86400000"))]);
     /// Whether share groups may use this topic as their dead-letter queue.
-    "errors.deadletterqueue.group.enable": Boolean = "false", ignored("share groups are not implemented");
+    "errors.deadletterqueue.group.enable": Boolean = "false";
     /// How long the files of a deleted segment stay on disk so that reads can finish, in
     /// milliseconds.
     "file.delete.delay.ms": Long = "60000", at_least(0),

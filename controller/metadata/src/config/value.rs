@@ -55,8 +55,13 @@ pub enum InvalidConfig {
         max: i64,
     },
     /// A member's session would expire between two of its heartbeats.
-    #[error("consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms")]
-    SessionTimeout,
+    #[error("{timeout} must be greater than {interval}")]
+    SessionTimeout {
+        /// The key of the session timeout.
+        timeout: &'static str,
+        /// The key of the heartbeat interval.
+        interval: &'static str,
+    },
     /// An item of `match` is not a known selector with a regular expression.
     #[error("Illegal client matching pattern: {0}")]
     MatchPattern(String),

@@ -25,7 +25,8 @@ use crate::{
 pub(crate) const ELECTIONS_PER_DECISION_MAX: usize = 5000;
 
 /// Kafka's internal topics. Clients cannot use their names, so their kept logs are always adopted.
-pub(super) const INTERNAL_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+pub(super) const INTERNAL_TOPICS: [&str; 3] =
+    ["__consumer_offsets", "__share_group_state", "__transaction_state"];
 
 protocol::wire_struct! {
     /// One log of a broker.

@@ -17,12 +17,26 @@ use crate::{
 const EPOCH_INITIAL: i32 = 0;
 const EPOCH_FINAL: i32 = -1;
 
-/// Lowers `max_bytes` to the rest of the consumer's budget. If the budget is exceeded, returns the
-/// `throttle_time_ms` of the response, which must have no partitions.
+/// [`limit_fetch_bytes`] for a Fetch, whose response must have no partitions if it is throttled.
 pub(in crate::api) fn limit_fetch(
     broker: &Broker,
     context: &RequestContext,
     request: &mut FetchRequest,
+) -> Option<i32> {
+    let throttle_time_ms = limit_fetch_bytes(broker, context, &mut request.max_bytes)?;
+    // Clients ignore the session of a full response that lacks partitions.
+    if request.session_epoch == EPOCH_INITIAL {
+        request.session_epoch = EPOCH_FINAL;
+    }
+    Some(throttle_time_ms)
+}
+
+/// Lowers `max_bytes` to the rest of the consumer's budget. If the budget is exceeded, returns the
+/// `throttle_time_ms` of the response, which must have no records.
+pub(in crate::api) fn limit_fetch_bytes(
+    broker: &Broker,
+    context: &RequestContext,
+    max_bytes: &mut i32,
 ) -> Option<i32> {
     if !broker.quotas.is_enabled() {
         return None;
@@ -32,16 +46,9 @@ pub(in crate::api) fn limit_fetch(
     match broker.quotas.check(key, &quota, Instant::now()) {
         Allowance::Left(bytes) => {
             // With a limit of 0, a fetch would not wait for records.
-            let bytes = i32::try_from(bytes).unwrap_or(i32::MAX).max(1);
-            request.max_bytes = request.max_bytes.min(bytes);
+            *max_bytes = i32::try_from(bytes).unwrap_or(i32::MAX).max(1).min(*max_bytes);
             None
         }
-        Allowance::Exceeded(delay) => {
-            // Clients ignore the session of a full response that lacks partitions.
-            if request.session_epoch == EPOCH_INITIAL {
-                request.session_epoch = EPOCH_FINAL;
-            }
-            Some(to_millis(delay))
-        }
+        Allowance::Exceeded(delay) => Some(to_millis(delay)),
     }
 }

@@ -1,6 +1,6 @@
 //! Reads from a partition for Fetch: its checks, its offsets, and the location of its records.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
@@ -223,6 +223,21 @@ impl Partition {
             return ErrorCode::OffsetOutOfRange;
         }
         self.handle_storage_error(&mut state, error)
+    }
+
+    /// The offsets that a consumer can read, if this broker is the leader in `leader_epoch`.
+    pub(crate) fn readable_offsets(
+        &self,
+        leader_epoch: LeaderEpoch,
+        isolation: FetchIsolation,
+    ) -> Result<Range<Offset>, ErrorCode> {
+        let state = self.state();
+        state.replica.leader()?;
+        let bounds = state.replica.read_bounds(isolation.up_to());
+        match bounds.leader_epoch == leader_epoch {
+            true => Ok(bounds.log_start_offset..bounds.up_to),
+            false => Err(ErrorCode::NotLeaderOrFollower),
+        }
     }
 
     /// The log start offset, if this broker is the leader.

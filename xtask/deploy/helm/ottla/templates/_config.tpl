@@ -35,6 +35,8 @@ the quorum would stop one of its voters, and the restart backoff would keep the 
   "default.replication.factor" $factor
   "min.insync.replicas" $minIsr
   "offsets.topic.replication.factor" $factor
+  "share.coordinator.state.topic.replication.factor" $factor
+  "share.coordinator.state.topic.min.isr" $minIsr
   "transaction.state.log.replication.factor" $factor
   "transaction.state.log.min.isr" $minIsr
   "initial.broker.registration.timeout.ms" "2147483647"

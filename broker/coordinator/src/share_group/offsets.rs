@@ -1,0 +1,94 @@
+//! The changes of a share group's state at the share coordinator, other than by a subscription.
+
+use protocol::{GroupEpoch, Offset, PartitionIndex, TopicId};
+
+use super::{
+    ShareGroup,
+    state_partitions::{StateChange, StatePartitions},
+};
+use crate::{Topic, Topics, consumer_group::assignment::Partition, effects::EffectsBuilder};
+
+impl ShareGroup {
+    pub(crate) fn epoch(&self) -> GroupEpoch {
+        self.epoch
+    }
+
+    /// Whether any partition has state, or a deletion that is not complete.
+    pub(crate) fn has_state(&self) -> bool {
+        !self.partitions.entries.is_empty()
+    }
+
+    /// The partitions that have state, or are about to.
+    pub(crate) fn state_partitions(&self) -> impl Iterator<Item = Partition> {
+        let topics = self.partitions.names.keys();
+        topics.flat_map(|topic_id| self.partitions.live(*topic_id).map(|(partition, _)| *partition))
+    }
+
+    pub(crate) fn state_changes(&self) -> impl Iterator<Item = (Partition, StateChange)> {
+        self.partitions.changes()
+    }
+
+    /// Whether the group has state for a topic that `topics` lacks.
+    pub(crate) fn has_deleted_topics(&self, topics: &dyn Topics) -> bool {
+        let is_deleted = |id: &TopicId| topics.by_id(*id).is_none();
+        self.partitions
+            .names
+            .keys()
+            .any(|id| is_deleted(id) && self.partitions.live(*id).next().is_some())
+    }
+
+    /// Replaces the state of partitions by start offsets. This creates the group if it is new.
+    pub(crate) fn alter_offsets(
+        &self,
+        offsets: &[(Topic, PartitionIndex, Offset)],
+        sequence: i64,
+        effects: &mut EffectsBuilder,
+    ) {
+        let epoch = GroupEpoch(self.epoch.0 + 1);
+        effects.append(self.epoch_record(epoch, self.metadata_hash));
+        effects.append(self.assignment_epoch_record(epoch));
+        self.change_partitions(effects, |partitions| {
+            for (topic, index, start_offset) in offsets.iter().cloned() {
+                let change = StateChange::Initialize { start_offset, sequence };
+                partitions.entries.insert((topic.id, index), Some(change));
+                partitions.names.insert(topic.id, topic.name);
+            }
+        });
+    }
+
+    /// Deletes the state of the topics for which `is_deleted` holds.
+    pub(crate) fn delete_state(
+        &self,
+        is_deleted: impl Fn(TopicId) -> bool,
+        sequence: i64,
+        effects: &mut EffectsBuilder,
+    ) {
+        self.change_partitions(effects, |partitions| partitions.delete(is_deleted, sequence));
+    }
+
+    /// Records the changes that the share coordinator has committed.
+    pub(crate) fn complete_state_changes(
+        &self,
+        changes: &[(Partition, StateChange)],
+        effects: &mut EffectsBuilder,
+    ) {
+        self.change_partitions(effects, |partitions| {
+            changes.iter().for_each(|(partition, change)| partitions.complete(*partition, *change));
+        });
+    }
+
+    /// Appends the partitions' record if `change` changes them. Returns whether it did.
+    pub(super) fn change_partitions(
+        &self,
+        effects: &mut EffectsBuilder,
+        change: impl FnOnce(&mut StatePartitions),
+    ) -> bool {
+        let mut next = self.partitions.clone();
+        change(&mut next);
+        let is_changed = next != self.partitions;
+        if is_changed {
+            effects.append(self.partitions_record(Some(next.to_record())));
+        }
+        is_changed
+    }
+}

@@ -1,0 +1,256 @@
+//! Copies rejected and exhausted records to their group's dead-letter topic (KIP-1191).
+//!
+//! A record is finished only once its copy is committed. While that fails, it counts as unfinished, and
+//! in the end stops its partition. Kafka drops it instead. A retry or a failover may copy it twice.
+
+use std::{collections::BTreeMap, convert::Infallible, pin::pin};
+
+use bytes::Bytes;
+use coordinator::share::DeadLetter;
+use metadata::ConfigResource;
+use protocol::{
+    ErrorCode, Offset, PartitionIndex, TopicName,
+    api::{
+        create_topics::{
+            CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+        },
+        produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
+    },
+    records::{Batch, BatchBuilder, BatchOptions, DECOMPRESSED_BYTES_MAX, Record},
+};
+use tracing::{debug, warn};
+
+use super::{
+    read::LogRead,
+    task::{ATTEMPTS_PER_WARNING, Task},
+};
+use crate::{metrics::count, replica_manager::partition::FetchIsolation, runtime::blocking};
+
+/// The limit on the records of one Produce request.
+const RECORDS_MAX: usize = 500;
+
+/// The size of one read, and the size at which a batch takes no further record.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The topic key with which a topic consents to dead letters. The broker produces as itself, so this key
+/// and the name's prefix stand in for an ACL.
+const TOPIC_KEY: &str = "errors.deadletterqueue.group.enable";
+const PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
+const AUTO_CREATE_KEY: &str = "errors.deadletterqueue.auto.create.topics.enable";
+
+/// Runs until the share-partition closes.
+pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
+    let Task { manager, handle } = task;
+    let (group, partition) = (&handle.key.group_id, handle.partition.name());
+    let (mut from, mut failures) = (Offset(0), 0_u32);
+    loop {
+        let mut stored = pin!(handle.stored.notified());
+        stored.as_mut().enable();
+        // After a failure the records are tried one by one, so that one that is too large for the topic
+        // holds back no other.
+        let records_max = if failures == 0 { RECORDS_MAX } else { 1 };
+        let next =
+            handle.inspect(|it| it.dead_letters(from).take(records_max).collect::<Vec<_>>())?;
+        let Some(mut letters) = next.filter(|letters| !letters.is_empty()) else {
+            if std::mem::replace(&mut from, Offset(0)) == Offset(0) {
+                stored.await;
+            }
+            continue;
+        };
+        let (index, settings) = (manager.cluster.metadata.index(), manager.settings(group));
+        let result = match &settings.all.dead_letter_topic {
+            Some(topic) => copy(task, topic, &mut letters, settings.all.copies_records).await,
+            // The operator has removed the group's dead-letter topic.
+            None => Ok(()),
+        };
+        let Err(cause) = result else {
+            handle.update(&settings.delivery, |it, _| it.dead_letters_written(&letters))?;
+            failures = 0;
+            continue;
+        };
+        let (topic, offset) = (settings.all.dead_letter_topic, letters[0].offset);
+        match failures % ATTEMPTS_PER_WARNING == 1 {
+            true => {
+                warn!(?group, %partition, %offset, topic, cause, "dead-letter write keeps failing")
+            }
+            false => debug!(?group, %partition, %offset, topic, cause, "dead-letter write failed"),
+        }
+        manager.counters.dead_letter_failures.increment();
+        from = offset.plus(i64::from(letters.len() == 1));
+        failures = failures.saturating_add(1);
+        task.back_off(failures, index).await;
+    }
+}
+
+/// Produces the first of `letters` as one batch, and removes the others from the list.
+async fn copy(
+    task: &Task<'_>,
+    topic: &str,
+    letters: &mut Vec<DeadLetter>,
+    copies_records: bool,
+) -> Result<(), String> {
+    let manager = task.manager;
+    prepare_topic(task, topic).await?;
+    let mut records =
+        if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
+    let (mut batch, now) = (BatchBuilder::new(), manager.clock.now());
+    letters.retain(|letter| {
+        let fits = batch.size_in_bytes() < BYTES_MAX;
+        if fits {
+            let missing = || Record {
+                offset: letter.offset,
+                timestamp: now,
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            };
+            let mut record = records.remove(&letter.offset).unwrap_or_else(missing);
+            record.headers.extend(error_headers(task, letter));
+            batch.append(
+                record.timestamp,
+                record.key.as_deref(),
+                record.value.as_deref(),
+                &record.headers,
+            );
+        }
+        fits
+    });
+    let image = manager.cluster.metadata.owned_image();
+    let topic = image.topics().get(topic).ok_or("the topic does not exist")?;
+    let count_of_topic = i32::try_from(topic.partition_count()).unwrap_or(i32::MAX).max(1);
+    let index = PartitionIndex(task.handle.key.partition.0 % count_of_topic);
+    let leader =
+        topic.partition(index).and_then(|it| it.leader).ok_or("the partition has no leader")?;
+    let data =
+        PartitionProduceData { index, records: Some(batch.finish(&BatchOptions::default())) };
+    let request = ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: manager.config.share.write_timeout.as_millis().try_into().unwrap_or(i32::MAX),
+        topic_data: vec![TopicProduceData {
+            name: topic.name.clone(),
+            topic_id: topic.id,
+            partition_data: vec![data],
+        }],
+    };
+    let mut response =
+        manager.channel.call(leader, &request).await.map_err(|error| error.to_string())?;
+    let result = response.responses.pop().and_then(|mut topic| topic.partition_responses.pop());
+    match result.map_or(ErrorCode::UnknownServerError, |result| result.error_code) {
+        ErrorCode::None => {
+            manager.counters.dead_letters.add(count(letters.len()));
+            Ok(())
+        }
+        error => Err(error.to_string()),
+    }
+}
+
+/// Checks that the topic accepts dead letters, and creates it if the broker may.
+async fn prepare_topic(task: &Task<'_>, name: &str) -> Result<(), String> {
+    let (manager, config) = (task.manager, &task.manager.config);
+    let image = manager.cluster.metadata.owned_image();
+    let dynamic = |key| image.configs().broker_value(config.node_id, key).map(str::trim);
+    let is_true = |text: &str| text.trim().eq_ignore_ascii_case("true");
+    let prefix = dynamic(PREFIX_KEY).unwrap_or(&config.share.dead_letter_prefix);
+    if !name.starts_with(prefix) {
+        return Err(format!("the topic's name does not start with {prefix:?} ({PREFIX_KEY})"));
+    }
+    if image.topics().get(name).is_some() {
+        let consent = image.configs().of(&ConfigResource::topic(name)).get(TOPIC_KEY);
+        let has_consent = consent.is_some_and(|text| is_true(text));
+        return if has_consent { Ok(()) } else { Err(format!("the topic lacks {TOPIC_KEY}=true")) };
+    }
+    if !dynamic(AUTO_CREATE_KEY).map_or(config.share.creates_dead_letter_topics, is_true) {
+        return Err(format!("the topic does not exist, and {AUTO_CREATE_KEY} is false"));
+    }
+    let topic = CreatableTopic {
+        name: TopicName::from(name),
+        num_partitions: config.num_partitions,
+        replication_factor: config.default_replication_factor,
+        configs: vec![CreatableTopicConfig {
+            name: TOPIC_KEY.to_owned(),
+            value: Some("true".to_owned()),
+        }],
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
+    let error_of =
+        |it: &CreateTopicsResponse| it.topics.first().map(|it| it.error_code).unwrap_or_default();
+    let response = manager.forwarder.send_as_node(&request, error_of).await;
+    // The next attempt finds the topic in the metadata, and checks it.
+    Err(match response.map_or_else(|error| error, |response| error_of(&response)) {
+        ErrorCode::None | ErrorCode::TopicAlreadyExists => "the topic is being created".to_owned(),
+        error => format!("the topic cannot be created: {error}"),
+    })
+}
+
+/// Reads the records of the first of `letters`, and removes the others from the list. A record that
+/// retention or compaction has deleted is missing from the result.
+async fn read_records(
+    task: &Task<'_>,
+    letters: &mut Vec<DeadLetter>,
+) -> Result<BTreeMap<Offset, Record>, String> {
+    let (handle, isolation, first) =
+        (task.handle, FetchIsolation::ReadUncommitted, letters[0].offset);
+    let read = handle.read(first, BYTES_MAX, isolation).await.map_err(|error| error.to_string())?;
+    let Some(end) = read.end_offset() else {
+        let readable = handle.partition.readable_offsets(handle.leader_epoch, isolation);
+        let log_start_offset = readable.map_err(|error| error.to_string())?.start;
+        if first >= log_start_offset {
+            return Err("the record is not below the high watermark yet".to_owned());
+        }
+        letters.retain(|letter| letter.offset < log_start_offset);
+        return Ok(BTreeMap::new());
+    };
+    let offsets: Vec<_> =
+        letters.iter().map(|letter| letter.offset).filter(|it| *it < end).collect();
+    let decoding = blocking::spawn(move || decode(&read, &offsets));
+    let (records, decoded_end) = decoding.await.expect("decoding does not panic")?;
+    letters.retain(|letter| letter.offset < decoded_end);
+    Ok(records)
+}
+
+/// The records at `offsets`, and the offset at which decoding has stopped.
+fn decode(
+    read: &LogRead,
+    offsets: &[Offset],
+) -> Result<(BTreeMap<Offset, Record>, Offset), String> {
+    let (mut records, mut end, mut bytes) = (BTreeMap::new(), Offset(0), 0);
+    for (batch, position) in read.batches.iter().zip(&read.positions) {
+        if bytes < BYTES_MAX && offsets.iter().any(|offset| batch.offsets.contains(offset)) {
+            let decoded =
+                Batch::decode(&read.bytes.slice(position.clone()), DECOMPRESSED_BYTES_MAX);
+            let decoded = decoded.map_err(|error| error.to_string())?;
+            bytes += decoded.bytes().len();
+            for record in decoded.owned_records() {
+                let record = record.map_err(|error| error.to_string())?;
+                if offsets.binary_search(&record.offset).is_ok() {
+                    records.insert(record.offset, record);
+                }
+            }
+        } else if bytes >= BYTES_MAX {
+            break;
+        }
+        end = batch.offsets.end;
+    }
+    Ok((records, end))
+}
+
+/// Kafka's headers, which name the record's origin and the reason.
+fn error_headers(task: &Task<'_>, letter: &DeadLetter) -> [(String, Option<Bytes>); 6] {
+    let message = match letter.is_rejected {
+        true => "Offset rejected by client.",
+        false => "Offset delivery count exceeded the threshold.",
+    };
+    let header =
+        |(name, value): (&str, String)| (format!("__dlq.errors.{name}"), Some(value.into()));
+    [
+        ("topic", task.handle.partition.topic().to_string()),
+        ("partition", task.handle.key.partition.to_string()),
+        ("offset", letter.offset.to_string()),
+        ("group", task.handle.key.group_id.to_string()),
+        ("delivery.count", letter.deliveries.to_string()),
+        ("message", message.to_owned()),
+    ]
+    .map(header)
+}

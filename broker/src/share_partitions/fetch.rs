@@ -1,0 +1,266 @@
+//! The fetch of a ShareFetch: acquires records in a session's partitions, and waits if there are none.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use coordinator::share::{AcquireLimits, SharePartition};
+use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    Attachment, GroupSettings, PartitionKey, SharePartitionHandle, SharePartitionManager,
+    ShareSession, read::LogRead,
+};
+use crate::{
+    network::{MemoryBudget, MemoryPermit},
+    replica_manager::{
+        partition::{FetchIsolation, FetchWaiter},
+        served_by::ServedBy,
+    },
+    runtime::YieldBudget,
+};
+
+/// A response may use at most the free response memory divided by this, as for Fetch.
+const FREE_MEMORY_DIVISOR: usize = 8;
+
+/// The limits of one fetch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FetchLimits {
+    pub(crate) acquire: AcquireLimits,
+    pub(crate) bytes_min: usize,
+    pub(crate) bytes_max: usize,
+    pub(crate) received_at: Instant,
+    pub(crate) deadline: Instant,
+}
+
+/// The records that a fetch has acquired in one partition.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    pub(crate) records: Bytes,
+    pub(crate) acquired: Vec<AcquiredRecords>,
+    pub(crate) permit: MemoryPermit,
+}
+
+/// The partitions with records or an error.
+type Results = Vec<(PartitionKey, Result<Fetched, ErrorCode>)>;
+
+/// Whether a partition has records for a fetch.
+enum Readiness {
+    /// The state is being loaded, or the session's first write is under way.
+    Loading,
+    Empty,
+    /// The offsets to read, and the end of the readable log.
+    Ready(Range<Offset>, Offset),
+}
+
+struct Fetch<'a> {
+    manager: &'a SharePartitionManager,
+    session: &'a ShareSession,
+    settings: &'a GroupSettings,
+    isolation: FetchIsolation,
+    memory: &'a MemoryBudget,
+    /// Lowered as records are acquired.
+    limits: FetchLimits,
+}
+
+impl SharePartitionManager {
+    /// Fetches from the session's partitions `keys`, in that order.
+    pub(crate) async fn fetch(
+        self: &Arc<Self>,
+        session: &ShareSession,
+        keys: &[PartitionKey],
+        limits: FetchLimits,
+        settings: &GroupSettings,
+        memory: &MemoryBudget,
+    ) -> Results {
+        let (mut results, mut attached) = (Results::new(), Vec::new());
+        for key in keys {
+            match session.attachment(self, *key) {
+                Ok(attachment) => attached.push(attachment),
+                Err(error) => results.push((*key, Err(error))),
+            }
+        }
+        let isolation = match settings.all.is_read_committed {
+            true => FetchIsolation::ReadCommitted,
+            false => FetchIsolation::ReadUncommitted,
+        };
+        let mut fetch = Fetch { manager: self, session, settings, isolation, memory, limits };
+        // An empty response tells the member that `latest` is resolved, so it waits for the load.
+        let loading_deadline =
+            limits.deadline.max(limits.received_at + self.config.share.write_timeout);
+        loop {
+            let waiter = FetchWaiter::new(1);
+            let is_loading = fetch.pass(&attached, &waiter, &mut results).await;
+            let deadline = if is_loading { loading_deadline } else { limits.deadline };
+            let now = Instant::now();
+            if !results.is_empty() || now >= deadline || session.has_ended() {
+                return results;
+            }
+            let _elapsed = timeout(deadline - now, waiter.woken()).await;
+        }
+    }
+}
+
+impl Fetch<'_> {
+    /// Tries each partition once. Returns whether any is loading.
+    async fn pass(
+        &mut self,
+        attached: &[Arc<Attachment>],
+        waiter: &Arc<FetchWaiter>,
+        results: &mut Results,
+    ) -> bool {
+        let (mut ready, mut is_loading, mut budget) = (Vec::new(), false, YieldBudget::start());
+        for attachment in attached {
+            budget.maybe_yield().await;
+            attachment.handle.watch(waiter);
+            match self.readiness(attachment, waiter) {
+                Ok(Readiness::Loading) => is_loading = true,
+                Ok(Readiness::Empty) => {}
+                Ok(Readiness::Ready(wanted, end)) => ready.push((attachment, wanted, end)),
+                Err(error) => results.push((attachment.handle.partition.key(), Err(error))),
+            }
+        }
+        if self.limits.bytes_min > 1 && Instant::now() < self.limits.deadline && results.is_empty()
+        {
+            let mut bytes = 0;
+            for (attachment, wanted, end) in &ready {
+                bytes += self.bytes_towards_min(&attachment.handle, wanted.start, *end).await;
+            }
+            if bytes < self.limits.bytes_min {
+                ready.iter().for_each(|(it, _, end)| self.watch_log(&it.handle, waiter, *end));
+                return is_loading;
+            }
+        }
+        for (attachment, ..) in ready {
+            if self.limits.acquire.records_max <= 0 {
+                break;
+            }
+            let result = self.acquire(attachment, waiter).await.transpose();
+            results.extend(result.map(|result| (attachment.handle.partition.key(), result)));
+        }
+        is_loading
+    }
+
+    /// If the partition is empty, `waiter` is woken by the next append that could change that.
+    fn readiness(
+        &self,
+        attachment: &Attachment,
+        waiter: &Arc<FetchWaiter>,
+    ) -> Result<Readiness, ErrorCode> {
+        let (handle, config) = (&attachment.handle, &self.settings.delivery);
+        let readable = handle.partition.readable_offsets(handle.leader_epoch, self.isolation)?;
+        let next_read = |it: &SharePartition| it.next_read(self.limits.acquire.records_max, config);
+        let status = |it: &SharePartition| {
+            (it.is_stored(attachment.version), it.start_offset(), next_read(it))
+        };
+        let Some((true, start_offset, mut wanted)) = handle.inspect(status)? else {
+            return Ok(Readiness::Loading);
+        };
+        if start_offset < readable.start {
+            // Retention and DeleteRecords do not wait for the group.
+            let skip = |it: &mut SharePartition, _| {
+                it.skip(start_offset..readable.start);
+                next_read(it)
+            };
+            wanted = handle.update(config, skip)?.flatten();
+        }
+        Ok(match wanted {
+            Some(wanted) if wanted.start < readable.end => Readiness::Ready(wanted, readable.end),
+            Some(_) => {
+                self.watch_log(handle, waiter, readable.end);
+                Readiness::Empty
+            }
+            None => Readiness::Empty,
+        })
+    }
+
+    fn watch_log(&self, handle: &SharePartitionHandle, waiter: &Arc<FetchWaiter>, end: Offset) {
+        if handle.partition.register_waiter(waiter, self.isolation, ServedBy::Leader, end, end) {
+            waiter.progress(1);
+        }
+    }
+
+    /// The readable bytes from `offset` to `end`, counted no further than `min_bytes`.
+    async fn bytes_towards_min(
+        &self,
+        handle: &SharePartitionHandle,
+        offset: Offset,
+        end: Offset,
+    ) -> usize {
+        match handle.read(offset, self.limits.bytes_min, self.isolation).await {
+            Ok(read) if read.end_offset().is_none_or(|read_end| read_end >= end) => {
+                read.bytes.len()
+            }
+            _ => self.limits.bytes_min,
+        }
+    }
+
+    async fn acquire(
+        &mut self,
+        attachment: &Attachment,
+        waiter: &Arc<FetchWaiter>,
+    ) -> Result<Option<Fetched>, ErrorCode> {
+        let (handle, config) = (&attachment.handle, &self.settings.delivery);
+        // A deposed leader would deliver records whose accept its successor has confirmed.
+        if !handle.lease.confirm_since(self.limits.received_at).await {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let mut record_bytes = handle.reading.lock().await;
+        let Readiness::Ready(wanted, end) = self.readiness(attachment, waiter)? else {
+            return Ok(None);
+        };
+        let read = self.read(handle, wanted.start..wanted.end.min(end), &mut record_bytes).await?;
+        let acquire = |it: &mut SharePartition, now| match self.session.has_ended() {
+            true => Vec::new(),
+            false => {
+                let (member, limits) = (&self.session.member, self.limits.acquire);
+                it.acquire(member, wanted.start, &read.batches, limits, config, now)
+            }
+        };
+        let acquired = handle.update(config, acquire)?.unwrap_or_default();
+        let Some((first, last)) = acquired.first().zip(acquired.last()) else {
+            // After batches without deliverable records, the next pass reads on.
+            match read.batches.is_empty() {
+                true => self.watch_log(handle, waiter, end),
+                false => waiter.progress(1),
+            }
+            return Ok(None);
+        };
+        let records = read.slice(first.first_offset, last.last_offset);
+        let offsets: i64 = acquired.iter().map(|it| it.last_offset.0 - it.first_offset.0 + 1).sum();
+        self.manager.counters.acquired.add(offsets.unsigned_abs());
+        handle.partition.count_sent(records.len(), false);
+        self.limits.bytes_max = self.limits.bytes_max.saturating_sub(records.len());
+        self.limits.acquire.records_max =
+            if self.limits.bytes_max == 0 { 0 } else { self.limits.acquire.records_max - offsets };
+        Ok(Some(Fetched { records, acquired, permit: self.memory.acquire_up_to(read.bytes.len()) }))
+    }
+
+    /// Reads the batches of `offsets`, and few others. Only a read's size can be limited, so that is
+    /// estimated from the last read's bytes per record, and doubled if it falls short.
+    async fn read(
+        &self,
+        handle: &SharePartitionHandle,
+        offsets: Range<Offset>,
+        record_bytes: &mut usize,
+    ) -> Result<LogRead, ErrorCode> {
+        let span = |from: Offset, to: Offset| usize::try_from(to.0 - from.0).unwrap_or(0).max(1);
+        let bytes_max = self.limits.bytes_max.min(self.memory.free_bytes() / FREE_MEMORY_DIVISOR);
+        let estimate = record_bytes.saturating_mul(span(offsets.start, offsets.end));
+        let mut bytes = estimate.saturating_add(estimate / 2).min(bytes_max);
+        loop {
+            let _reserved = self.memory.acquire_up_to(bytes);
+            let read = handle.read(offsets.start, bytes, self.isolation).await?;
+            let Some((first, end)) = read.batches.first().zip(read.end_offset()) else {
+                return Ok(read);
+            };
+            *record_bytes = read.bytes.len().div_ceil(span(first.offsets.start, end));
+            // A read that is far below its limit has reached the end of a segment.
+            if end >= offsets.end || bytes >= bytes_max || bytes / 4 > read.bytes.len() {
+                return Ok(read);
+            }
+            let estimate = record_bytes.saturating_mul(span(first.offsets.start, offsets.end));
+            bytes = estimate.max(bytes).max(read.bytes.len()).saturating_mul(2).min(bytes_max);
+        }
+    }
+}

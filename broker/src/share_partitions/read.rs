@@ -1,0 +1,99 @@
+//! Reads a partition's log for a share-partition, and finds the batches that can be delivered.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use bytes::Bytes;
+use coordinator::share::LogBatch;
+use protocol::{ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, records::Batches};
+
+use super::SharePartitionHandle;
+use crate::replica_manager::{
+    partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches},
+    served_by::ServedBy,
+};
+
+/// Whole batches, from the one that contains the requested offset.
+#[derive(Debug, Default)]
+pub(super) struct LogRead {
+    pub(super) bytes: Bytes,
+    pub(super) batches: Vec<LogBatch>,
+    /// The position of each batch in `bytes`.
+    pub(super) positions: Vec<Range<usize>>,
+}
+
+impl LogRead {
+    /// A ShareFetch response has no list of aborted transactions, so the broker filters their batches,
+    /// as a consumer would.
+    fn new(bytes: Bytes, mut aborted: Vec<AbortedTransaction>) -> Self {
+        aborted.sort_unstable_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        let (mut batches, mut positions, mut position) = (Vec::new(), Vec::new(), 0);
+        let mut aborting = BTreeSet::new();
+        for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
+            while let Some(begun) = aborted.pop_if(|it| it.first_offset <= header.last_offset()) {
+                aborting.insert(begun.producer_id);
+            }
+            let is_control = header.attributes.is_control();
+            if is_control {
+                aborting.remove(&header.producer_id);
+            }
+            let is_aborted =
+                header.attributes.is_transactional() && aborting.contains(&header.producer_id);
+            batches.push(LogBatch {
+                offsets: header.base_offset..header.next_offset(),
+                is_deliverable: !is_control && !is_aborted && header.record_count > 0,
+            });
+            positions.push(position..position + batch.len());
+            position += batch.len();
+        }
+        Self { bytes, batches, positions }
+    }
+
+    /// The offset after the last batch.
+    pub(super) fn end_offset(&self) -> Option<Offset> {
+        self.batches.last().map(|batch| batch.offsets.end)
+    }
+
+    /// The batches from the one that contains `first` to the one that contains `last`.
+    pub(super) fn slice(&self, first: Offset, last: Offset) -> Bytes {
+        let position_of = |offset| {
+            &self.positions[self.batches.partition_point(|batch| batch.offsets.end <= offset)]
+        };
+        self.bytes.slice(position_of(first).start..position_of(last).end)
+    }
+}
+
+impl SharePartitionHandle {
+    /// Reads at least one batch, if there is any. An offset outside of the log gives none.
+    pub(super) async fn read(
+        &self,
+        offset: Offset,
+        bytes_max: usize,
+        isolation: FetchIsolation,
+    ) -> Result<LogRead, ErrorCode> {
+        let spec = ReadSpec {
+            offset,
+            bytes_max,
+            min_one_batch: true,
+            isolation,
+            served_by: ServedBy::Leader,
+            follower: None,
+            log_start_offset: Offset(-1),
+            current_leader_epoch: self.leader_epoch,
+            last_fetched_epoch: LeaderEpoch(-1),
+            // The batches' headers are needed, so the bytes cannot stay in their file.
+            shortcuts: ReadShortcuts::default(),
+        };
+        let records = match self.partition.read(&spec).map(|read| read.records) {
+            Ok(Some(located)) => self.partition.read_records(located).await,
+            other => other.map(|_| Records::default()),
+        };
+        match records {
+            Ok(Records { batches: StoredBatches::Buffer(bytes), aborted }) => {
+                Ok(LogRead::new(bytes, aborted))
+            }
+            Ok(_) => unreachable!("a read without shortcuts returns a buffer"),
+            Err(ErrorCode::OffsetOutOfRange) => Ok(LogRead::default()),
+            Err(error) => Err(error),
+        }
+    }
+}

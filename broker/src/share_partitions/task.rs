@@ -1,0 +1,224 @@
+//! The task of a loaded share-partition: it loads the state, stores each new version, ends locks, and
+//! copies dead letters. It ends with the leadership, when it is fenced, or when nothing needs it.
+
+use std::{sync::Arc, time::Duration};
+
+use client::backoff::Backoff;
+use coordinator::share::{SharePartition, StateRequest};
+use metadata::config::ShareOffsetReset;
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, share_record::ShareSnapshotValue};
+use tokio::time::{Instant, timeout};
+use tracing::{debug, warn};
+
+use super::{SharePartitionHandle, SharePartitionManager, dead_letters, lock};
+use crate::{
+    replica_manager::{
+        partition::{FetchIsolation, FetchWaiter, OffsetSpec},
+        served_by::ServedBy,
+    },
+    runtime::Timer,
+};
+
+/// The pause before a retry. New metadata ends it early.
+const RETRY_BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(10), max: Duration::from_secs(1) };
+
+/// A request that keeps failing is logged as a warning once in this many attempts.
+pub(super) const ATTEMPTS_PER_WARNING: u32 = 60;
+
+/// The client then refreshes its metadata, and its next fetch loads the share-partition again.
+const RELOAD: ErrorCode = ErrorCode::NotLeaderOrFollower;
+
+pub(super) async fn run(manager: Arc<SharePartitionManager>, handle: Arc<SharePartitionHandle>) {
+    let task = Task { manager: &manager, handle: &handle };
+    let _unload = Unload(&task);
+    let error = tokio::select! {
+        biased;
+        () = manager.shutdown.requested() => RELOAD,
+        () = task.leadership_ended() => RELOAD,
+        Err(error) = task.load_and_store() => error,
+        () = task.fire_timers_until_idle() => RELOAD,
+        Err(error) = dead_letters::copy_all(&task) => error,
+    };
+    handle.close(&mut lock(&handle.state), error);
+}
+
+pub(super) struct Task<'a> {
+    pub(super) manager: &'a SharePartitionManager,
+    pub(super) handle: &'a Arc<SharePartitionHandle>,
+}
+
+/// Removes the share-partition, also after a panic of its task.
+struct Unload<'a>(&'a Task<'a>);
+
+impl Drop for Unload<'_> {
+    fn drop(&mut self) {
+        let Task { manager, handle } = self.0;
+        let key = (handle.key.group_id.clone(), handle.partition.key());
+        let mut loaded = lock(&manager.loaded);
+        handle.close(&mut lock(&handle.state), RELOAD);
+        if loaded.get(&key).is_some_and(|current| Arc::ptr_eq(current, handle)) {
+            loaded.remove(&key);
+        }
+    }
+}
+
+impl Task<'_> {
+    /// KAFKA-19567: the waiting fetches must learn of it.
+    async fn leadership_ended(&self) {
+        loop {
+            // No append wakes this waiter, but a change of the replica's role does.
+            let waiter = FetchWaiter::new(i64::MAX);
+            let log = self.handle.partition.commit_state(&waiter, (LeaderEpoch(-1), Offset(0)));
+            if log.leadership.is_none_or(|(epoch, _)| epoch != self.handle.leader_epoch) {
+                return;
+            }
+            waiter.woken().await;
+        }
+    }
+
+    async fn load_and_store(&self) -> Result<std::convert::Infallible, ErrorCode> {
+        let (handle, leader_epoch) = (self.handle, self.handle.leader_epoch);
+        let state_epoch = self.load().await?;
+        loop {
+            let mut version = 0;
+            let write = || {
+                let unstored = |it: &SharePartition| {
+                    (!it.is_stored(it.version())).then(|| (it.version(), it.to_stored()))
+                };
+                let (start_offset, batches);
+                (version, (start_offset, batches)) = handle.inspect(unstored).ok()???;
+                Some(StateRequest::Write { state_epoch, leader_epoch, start_offset, batches })
+            };
+            self.call(write).await?;
+            if version == 0 {
+                handle.version_raised.notified().await;
+            } else {
+                self.stored(version);
+            }
+        }
+    }
+
+    /// Returns the state epoch.
+    async fn load(&self) -> Result<i32, ErrorCode> {
+        let leader_epoch = self.handle.leader_epoch;
+        let stored =
+            self.call(|| Some(StateRequest::Read { leader_epoch })).await?.ok_or(RELOAD)?;
+        let settings = self.manager.settings(&self.handle.key.group_id);
+        let is_new = stored.start_offset < Offset(0);
+        let start_offset = match is_new {
+            true => self.first_start_offset(settings.all.offset_reset).await?,
+            false => stored.start_offset,
+        };
+        let mut machine =
+            SharePartition::load(start_offset, &stored.state_batches, &settings.delivery);
+        let version = machine.request_write();
+        lock(&self.handle.state).machine = Some(machine);
+        // A new start offset is stored before the first response. Kafka resolves `latest` again if an
+        // idle consumer reconnects, and skips the records in between.
+        if !is_new {
+            self.stored(version);
+        }
+        Ok(stored.state_epoch)
+    }
+
+    async fn first_start_offset(&self, reset: ShareOffsetReset) -> Result<Offset, ErrorCode> {
+        let SharePartitionHandle { partition, leader_epoch, first_high_watermark, .. } =
+            &**self.handle;
+        let spec = match reset {
+            ShareOffsetReset::Latest => return Ok(*first_high_watermark),
+            ShareOffsetReset::Earliest => OffsetSpec::Earliest,
+            ShareOffsetReset::ByDuration(age) => {
+                let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+                OffsetSpec::Time(Timestamp(self.manager.clock.now().0.saturating_sub(age).max(0)))
+            }
+        };
+        let (isolation, served_by) = (FetchIsolation::ReadUncommitted, ServedBy::Leader);
+        let found =
+            partition.find_offset(spec, isolation, served_by, *leader_epoch, Instant::now());
+        Ok(found.await.map_err(|_| RELOAD)?.map_or(*first_high_watermark, |found| found.offset))
+    }
+
+    fn stored(&self, version: u64) {
+        let mut state = lock(&self.handle.state);
+        let awaited = state.awaited_version;
+        let Some(machine) = &mut state.machine else { return };
+        let was_awaited = !machine.is_stored(awaited);
+        machine.stored(version);
+        if was_awaited {
+            state.waiters.wake_all();
+        }
+        if state.attachments == 0 {
+            self.handle.timers_changed.notify_one();
+        }
+        self.handle.stored.notify_waiters();
+    }
+
+    /// Sends the current `request` to the share coordinator, until it succeeds or there is none.
+    async fn call(
+        &self,
+        mut request: impl FnMut() -> Option<StateRequest>,
+    ) -> Result<Option<ShareSnapshotValue>, ErrorCode> {
+        let (group, partition) = (&self.handle.key.group_id, self.handle.partition.name());
+        let mut attempts = 0_u32;
+        loop {
+            let index = self.manager.cluster.metadata.index();
+            let Some(request) = request() else { return Ok(None) };
+            let is_read = matches!(request, StateRequest::Read { .. });
+            let error = match self.manager.coordinator.call(&self.handle.key, request).await {
+                Ok(value) => return Ok(value),
+                Err(refusal) => refusal.error_code,
+            };
+            attempts = attempts.saturating_add(1);
+            match attempts.is_multiple_of(ATTEMPTS_PER_WARNING) {
+                true => {
+                    warn!(?group, %partition, %error, attempts, "share coordinator keeps failing")
+                }
+                false => debug!(?group, %partition, %error, attempts, "share state request failed"),
+            }
+            match error {
+                // The share-partition is not initialized.
+                ErrorCode::InvalidRequest if is_read => return Err(ErrorCode::UnknownServerError),
+                ErrorCode::InvalidRequest
+                | ErrorCode::FencedStateEpoch
+                | ErrorCode::FencedLeaderEpoch => {
+                    return Err(RELOAD);
+                }
+                _ => self.back_off(attempts, index).await,
+            }
+        }
+    }
+
+    /// Pauses after a failed attempt that used the metadata of `index`.
+    pub(super) async fn back_off(&self, attempts: u32, index: i64) {
+        let pause = RETRY_BACKOFF.after(attempts, &*self.manager.entropy);
+        let _elapsed = timeout(pause, self.manager.cluster.metadata.wait_beyond(index)).await;
+    }
+
+    async fn fire_timers_until_idle(&self) {
+        let (handle, mut timer) = (self.handle, Timer::default());
+        loop {
+            let wake_at = {
+                let mut state = lock(&handle.state);
+                if state.attachments == 0
+                    && state.machine.as_ref().is_none_or(SharePartition::is_idle)
+                {
+                    // Under the same lock, so that no session attaches in between.
+                    return handle.close(&mut state, RELOAD);
+                }
+                state.wake_at = state.machine.as_ref().and_then(SharePartition::deadline);
+                state.wake_at.map(|at| handle.started_at + at)
+            };
+            tokio::select! {
+                biased;
+                () = timer.sleep_until(wake_at.unwrap_or(handle.started_at)), if wake_at.is_some() => {
+                    let config = self.manager.settings(&handle.key.group_id).delivery;
+                    let expired = handle.update(&config, |it, now| it.process_timeouts(&config, now));
+                    let expired = expired.ok().flatten().unwrap_or(0);
+                    self.manager.counters.lock_timeouts.add(expired.unsigned_abs());
+                }
+                () = handle.timers_changed.notified() => {}
+            }
+        }
+    }
+}
