@@ -6,8 +6,8 @@ use crate::edn::Edn;
 use crate::facts::Facts;
 use crate::history::History;
 use crate::op::Process;
-use crate::register;
 use crate::report::{AnomalyKind, Findings, Report, printable};
+use crate::{register, share};
 
 mod consumption;
 mod logs;
@@ -67,6 +67,7 @@ pub fn check(history: &History, options: &CheckOptions) -> Report {
         logs::check(&facts, &workloads, &mut findings);
         consumption::check(&facts, &workloads, &mut findings);
         transactions::check(&facts, &mut findings);
+        share::check(&facts, &mut findings);
     }
     register::check(history, options.search_steps_max, &mut findings);
     findings.into_report(counts)

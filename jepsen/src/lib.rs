@@ -13,6 +13,7 @@ mod op;
 mod recorder;
 mod register;
 mod report;
+pub mod share;
 mod step;
 pub mod transactions;
 mod version_order;

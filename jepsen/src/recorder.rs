@@ -10,6 +10,7 @@ use crate::check::{COMMIT_REQUEST, Guarantee, INCONCLUSIVE};
 use crate::edn::{Edn, Name};
 use crate::history::{History, HistoryError, growth};
 use crate::op::{Action, Key, Kind, Mop, Offset, Op, Polled, Process};
+use crate::share::{self, Delivery};
 
 /// A worker of the test, numbered from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,6 +91,20 @@ impl Pending {
             *value = result;
         } else {
             panic!("expected an operation on a register, got {}", self.op.action.name())
+        }
+    }
+
+    /// Records the result of a share group member's poll.
+    ///
+    /// # Panics
+    ///
+    /// If the operation is not an [`Action::share_poll`].
+    pub fn delivered(&mut self, deliveries: &[Delivery]) {
+        match &mut self.op.action {
+            Action::Other { f, value } if f.as_str() == share::POLL => {
+                *value = share::deliveries_to_edn(deliveries);
+            }
+            other => panic!("expected a share-poll operation, got {}", other.name()),
         }
     }
 
@@ -197,6 +212,13 @@ impl Recorder {
     pub fn guarantee(&mut self, time: i64, guarantee: Guarantee, keys: &[Key]) {
         let keys = keys.iter().map(|key| Edn::Int(key.0)).collect();
         self.nemesis(time, guarantee.name(), Edn::Vector(keys));
+    }
+
+    /// Declares that one share group consumes these keys from the earliest offset, and gives each
+    /// record at most `delivery_limit` attempts.
+    pub fn share_group(&mut self, time: i64, keys: &[Key], delivery_limit: u16) {
+        let group = share::Group { keys: keys.to_vec(), delivery_limit };
+        self.nemesis(time, share::DECLARATION, group.to_edn());
     }
 
     /// Records that an open transaction is about to request its commit. [`check`](crate::check)

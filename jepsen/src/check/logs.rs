@@ -20,6 +20,7 @@ pub(super) fn check(facts: &Facts<'_>, workloads: &Workloads, findings: &mut Fin
                 {
                     findings.add_allowed(kind, shown, describe);
                 }
+                Finding::Unseen(unseen) if workloads.is_shared(unseen.key) => {}
                 Finding::Unseen(unseen) => {
                     findings.add_many(kind, unseen.values.len(), shown, describe);
                 }

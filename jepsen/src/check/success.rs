@@ -7,6 +7,7 @@ use crate::history::History;
 use crate::op::{Action, Op};
 use crate::register::{Role, role_of};
 use crate::report::{Counts, Findings, WorkloadCounts, printable};
+use crate::share;
 
 pub(super) fn check(
     history: &History,
@@ -17,6 +18,7 @@ pub(super) fn check(
     let mut all: BTreeMap<_, _> =
         options.workloads.iter().map(|workload| (*workload, WorkloadCounts::default())).collect();
     let mut has_config_read = false;
+    let mut acknowledgements = Counts::default();
     let mut unchecked: Option<(&Op, usize)> = None;
     for op in history.outcomes() {
         let Some(workload) = workloads.of_op(op) else {
@@ -33,6 +35,9 @@ pub(super) fn check(
         if access.reads {
             counts.reads.add(op.kind);
         }
+        if op.action.name() == share::ACKNOWLEDGE {
+            acknowledgements.add(op.kind);
+        }
         has_config_read |=
             op.is_ok() && role_of(&op.action) == Some((Workload::Configs, Role::Read));
     }
@@ -46,6 +51,10 @@ pub(super) fn check(
         let lacks_config_read = *workload == Workload::Configs && !has_config_read;
         let problem = shortfall("writes", counts.writes, options)
             .or_else(|| shortfall("reads", counts.reads, options))
+            .or_else(|| {
+                shortfall("acknowledgements", acknowledgements, options)
+                    .filter(|_| *workload == Workload::Share)
+            })
             .or_else(|| lacks_config_read.then(|| NO_CONFIG_READ.to_owned()));
         if let Some(problem) = problem {
             findings.inconclusive(format!("{workload}: {problem}"));

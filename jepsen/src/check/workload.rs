@@ -6,6 +6,7 @@ use std::fmt;
 use crate::history::History;
 use crate::op::{Action, Key, Mop, Op, Process};
 use crate::register::{Role, role_of};
+use crate::share;
 
 /// A kind of test. A history may contain several, on different keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,6 +26,8 @@ pub enum Workload {
     Topics,
     /// Jepsen's registers, with `:read`, `:write` and `:cas`.
     Registers,
+    /// Sends, and polls and acknowledgements by a share group.
+    Share,
 }
 
 impl Workload {
@@ -38,6 +41,7 @@ impl Workload {
             Self::Configs => "configs",
             Self::Topics => "topics",
             Self::Registers => "registers",
+            Self::Share => "share",
         }
     }
 }
@@ -48,7 +52,8 @@ impl fmt::Display for Workload {
     }
 }
 
-/// Whether an operation tries to write and to read. Assignments and crashes do neither.
+/// Whether an operation tries to write and to read. Assignments, crashes and
+/// acknowledgements do neither.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Access {
     pub writes: bool,
@@ -62,6 +67,7 @@ impl Access {
             Some((_, Role::Read | Role::CachedRead)) => (false, true),
             Some((_, Role::Write)) => (true, false),
             Some((_, Role::Swap | Role::Create | Role::Delete)) => (true, true),
+            None if op.action.name() == share::POLL => (false, true),
             None => (op.sends().next().is_some(), mops.iter().any(|m| matches!(m, Mop::Poll(_)))),
         };
         Self { writes, reads }
@@ -72,11 +78,13 @@ impl Access {
 ///
 /// A process belongs to the transactions if it runs one, and else to the subscribers if it
 /// subscribes. A key has the last workload, in that order, of the processes that send or subscribe
-/// to it. The remaining operations, such as plain sends and final reads, follow their keys.
+/// to it, unless a share group is declared for it. The remaining operations, such as plain sends and
+/// final reads, follow their keys.
 pub(crate) struct Workloads {
     /// By the index of the outcome.
     by_index: Vec<Option<Workload>>,
     subscribers: BTreeSet<Process>,
+    share_keys: BTreeSet<Key>,
 }
 
 impl Workloads {
@@ -94,7 +102,10 @@ impl Workloads {
             _ if subscribers.contains(&process) => Workload::Subscribe,
             _ => Workload::Assign,
         };
-        let mut of_key = BTreeMap::<Key, Workload>::new();
+        let groups = history.ops().iter().filter_map(share::declared).flatten();
+        let share_keys: BTreeSet<Key> = groups.flat_map(|group| group.keys).collect();
+        let mut of_key: BTreeMap<_, _> =
+            share_keys.iter().map(|key| (*key, Workload::Share)).collect();
         for op in history.outcomes().filter(|op| !matches!(op.action, Action::Assign { .. })) {
             let workload = of_process(op.process);
             for key in keys(op) {
@@ -119,6 +130,9 @@ impl Workloads {
                     let polled = polled.filter_map(|(key, _)| of_key.get(key).copied()).max();
                     own().max(polled.or_else(|| assigned.get(&op.process).copied().flatten()))
                 }
+                _ if matches!(op.action.name(), share::POLL | share::ACKNOWLEDGE) => {
+                    Some(Workload::Share)
+                }
                 _ => role_of(&op.action).map(|(workload, _)| workload),
             };
         }
@@ -127,12 +141,17 @@ impl Workloads {
         for op in history.outcomes().filter(|op| op.action.is_transactional()) {
             by_index[op.index].get_or_insert(first);
         }
-        Self { by_index, subscribers }
+        Self { by_index, subscribers, share_keys }
     }
 
     /// The workload of an outcome that writes or reads.
     pub(crate) fn of_op(&self, op: &Op) -> Option<Workload> {
         self.by_index[op.index]
+    }
+
+    /// Whether a share group consumes the key, so that no ordinary poll has to.
+    pub(super) fn is_shared(&self, key: Key) -> bool {
+        self.share_keys.contains(&key)
     }
 
     /// Whether a group may move the process's position between two operations.

@@ -9,7 +9,7 @@ use super::{History, HistoryError, growth, utf16};
 use crate::check::declared;
 use crate::edn::Edn;
 use crate::op::{Op, Process};
-use crate::register;
+use crate::{register, share};
 
 /// The limit on invocations, completions and nemesis entries. They take about 10 GiB.
 const ENTRIES_MAX: usize = 1 << 25;
@@ -87,6 +87,7 @@ impl Entries {
         }
         if op.process == Process::Nemesis {
             declared(&op).transpose().map_err(|error| error.to_string())?;
+            share::declared(&op).transpose().map_err(|error| error.to_string())?;
         }
         if self.ops.len() >= ENTRIES_MAX || self.ops.try_reserve(growth(&self.ops)).is_err() {
             return Err(format!(
@@ -105,7 +106,8 @@ impl Entries {
         let Self { ops, lines, .. } = self;
         let mut history = History::new(ops).map_err(|error| locate(&error, &lines))?;
         for op in history.outcomes() {
-            if let Some(Err((index, error))) = register::decode(&history, op) {
+            let malformed = register::decode(&history, op).and_then(Result::err);
+            if let Some((index, error)) = malformed.or_else(|| share::decode(&history, op)?.err()) {
                 return Err(ReadError::at(lines[index], error));
             }
         }

@@ -3,6 +3,7 @@
 use super::{Evidence, printable};
 use crate::history::History;
 use crate::op::{Key, Kind, Mop, Offset, Op, Polled, Record};
+use crate::share;
 
 /// The number of records shown of one key of a poll.
 const RECORDS_MAX: usize = 6;
@@ -23,6 +24,8 @@ impl Evidence {
             let mops = op.action.mops();
             let shown = mops.iter().take(MOPS_MAX).map(|mop| self::mop(mop, focus));
             format!("[{}]", join(false, shown, mops.len() > MOPS_MAX))
+        } else if let Some(entry) = focus.and_then(|(key, at)| share::entry_at(op, key, at)) {
+            format!("[{}]", join(true, [entry.to_string()], true))
         } else {
             op.action.value().to_string()
         };

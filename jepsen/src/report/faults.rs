@@ -11,6 +11,7 @@ use crate::check::{COMMIT_REQUEST, INCONCLUSIVE, declared};
 use crate::edn::Edn;
 use crate::history::History;
 use crate::op::{Op, Process};
+use crate::share;
 
 /// The limit on the faults that a report shows.
 const FAULTS_MAX: usize = 1000;
@@ -88,7 +89,8 @@ impl Faults {
 fn entries(history: &History) -> impl Iterator<Item = &Op> {
     let nemesis = history.ops().iter().filter(|op| op.process == Process::Nemesis);
     nemesis.filter(|op| {
-        ![INCONCLUSIVE, COMMIT_REQUEST].contains(&op.action.name()) && declared(op).is_none()
+        ![INCONCLUSIVE, COMMIT_REQUEST, share::DECLARATION].contains(&op.action.name())
+            && declared(op).is_none()
     })
 }
 

@@ -69,6 +69,9 @@ kinds! {
     StaleConfigRead, "stale-config-read", "A broker described a config that had been replaced.";
     UnfencedWrite, "G0-transactional-id",
         "The records of two transactions with one transactional id are interleaved.";
+    LostDelivery, "lost-delivery",
+        "A share group stopped delivering a record before an accept and below the delivery limit.";
+    Redelivered, "redelivered", "A share group delivered a record again after a confirmed accept.";
 }
 
 impl AnomalyKind {
@@ -101,7 +104,7 @@ impl AnomalyKind {
 
     /// Whether the evidence is that no poll returned a value, which only final reads establish.
     pub(super) fn needs_final_reads(self) -> bool {
-        matches!(self, Self::LostWrite | Self::Unseen | Self::TornTransaction)
+        matches!(self, Self::LostWrite | Self::Unseen | Self::TornTransaction | Self::LostDelivery)
     }
 }
 

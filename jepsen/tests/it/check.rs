@@ -6,6 +6,7 @@ mod model;
 mod oracle;
 mod registers;
 mod reports;
+mod share;
 mod verdicts;
 
 use jepsen::{CheckOptions, Report, Validity};
