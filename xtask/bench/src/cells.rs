@@ -97,6 +97,7 @@ mod tests {
         assert!(select(&["END TO END", "10 GB"]).len() > 1);
         assert_eq!(select(&["cluster", "kill -9"]).len(), 5);
         assert_eq!(select(&["cluster", "transaction"]).len(), 6);
+        assert_eq!(select(&["compare", "share"]).len(), 5);
         assert!(select(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
     }
 }

@@ -3,14 +3,15 @@
 use crate::comparison::meter::{Generator, Usage, metered};
 use crate::comparison::target::{Target, Topic};
 use anyhow::{Context, Result, ensure};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::str::FromStr;
 use std::time::Duration;
 use testkit::DIE_WITH_PARENT;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Load {
+pub(crate) enum Load<'a> {
     Produce {
         records: u64,
         batch_bytes: usize,
@@ -25,9 +26,23 @@ pub(crate) enum Load {
         producers: u32,
         duration: Duration,
     },
+    /// Accepts each of the topic's `records`. A `fetch_records` of 1 selects `record_limit`.
+    Share {
+        group: &'a str,
+        records: u64,
+        consumers: u32,
+        fetch_records: u32,
+    },
+    /// Accepts them one by one, and kills the leader halfway. It prints the seconds until the next
+    /// delivery and until the next confirmed accept.
+    ShareFailover {
+        group: &'a str,
+        records: u64,
+        leader_pid: u32,
+    },
 }
 
-impl Load {
+impl Load<'_> {
     fn arguments(self) -> String {
         match self {
             Self::Produce { records, batch_bytes } => {
@@ -39,7 +54,34 @@ impl Load {
             Self::Transact { producers, duration } => {
                 format!("-producers {producers} -duration {}ms transact", duration.as_millis())
             }
+            Self::Share { group, records, consumers, fetch_records } => format!(
+                "-group {group} -records {records} -consumers {consumers} \
+                 -max-records {fetch_records} share"
+            ),
+            Self::ShareFailover { group, records, leader_pid } => {
+                format!("-group {group} -records {records} -leader-pid {leader_pid} share-failover")
+            }
         }
+    }
+}
+
+/// A running client, which has connected.
+#[derive(Debug)]
+pub(crate) struct Client {
+    pid: u32,
+    input: ChildStdin,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+impl Client {
+    pub(crate) fn start_load(&mut self) -> Result<()> {
+        writeln!(self.input).context("starting the load")
+    }
+
+    /// Waits for the next line of output.
+    pub(crate) fn read<T: FromStr>(&mut self) -> Result<T> {
+        let line = self.output.next().context("the franz-go client failed")??;
+        line.parse().ok().with_context(|| format!("the franz-go client printed {line:?}"))
     }
 }
 
@@ -48,29 +90,42 @@ pub(crate) fn run(
     program: &Path,
     target: &Target,
     topic: &Topic,
-    load: Load,
+    load: Load<'_>,
 ) -> Result<(u64, Usage)> {
+    with_client(program, target, topic, load, |client| {
+        metered(&target.cluster, Generator { pid: client.pid, threads: u32::MAX }, || {
+            client.start_load()?;
+            client.read()
+        })
+    })
+}
+
+/// Starts a client for `work`, which must start its load, and waits until the client has exited.
+pub(crate) fn with_client<T>(
+    program: &Path,
+    target: &Target,
+    topic: &Topic,
+    load: Load<'_>,
+    work: impl FnOnce(&mut Client) -> Result<T>,
+) -> Result<T> {
     let mut command = Command::new(DIE_WITH_PARENT[0]);
     command.args(&DIE_WITH_PARENT[1..]).arg(program);
     command.args(["-bootstrap", &target.address().to_string(), "-topic", topic.name.as_str()]);
     command.args(["-partitions", &topic.partitions.to_string()]).args(load.arguments().split(' '));
-    let client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-    let mut client = client.context("starting the franz-go client")?;
-    let result = measure(&mut client, target);
-    // It may have exited already.
-    let _ = client.kill();
-    client.wait().context("waiting for the franz-go client")?;
+    let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+    let mut process = process.context("starting the franz-go client")?;
+    let pipes = process.stdin.take().zip(process.stdout.take());
+    // The client leaves its group and exits when its stdin is dropped.
+    let result = pipes.context("the client has no pipes").and_then(|(input, output)| {
+        let mut client =
+            Client { pid: process.id(), input, output: BufReader::new(output).lines() };
+        ensure!(client.read::<String>()? == "ready", "unexpected output of the franz-go client");
+        work(&mut client)
+    });
+    if result.is_err() {
+        // It may have exited already.
+        let _ = process.kill();
+    }
+    process.wait().context("waiting for the franz-go client")?;
     result
-}
-
-fn measure(client: &mut Child, target: &Target) -> Result<(u64, Usage)> {
-    let generator = Generator { pid: client.id(), threads: u32::MAX };
-    let input = client.stdin.as_mut().context("the client has no stdin")?;
-    let mut lines = BufReader::new(client.stdout.as_mut().context("it has no stdout")?).lines();
-    let mut next_line = || anyhow::Ok(lines.next().context("the franz-go client failed")??);
-    ensure!(next_line()? == "ready", "unexpected output of the franz-go client");
-    metered(&target.cluster, generator, || {
-        writeln!(input).context("starting the load")?;
-        next_line()?.parse().context("parsing the franz-go client's count")
-    })
 }

@@ -60,11 +60,13 @@ impl Kafka {
         Self { class_path }
     }
 
-    pub(crate) fn layout(&self, directory: &Path, nodes: u16) -> Layout {
+    /// Nodes that are never frozen keep Kafka's default failure detection.
+    pub(crate) fn layout(&self, directory: &Path, nodes: u16, is_frozen: bool) -> Layout {
         let jvm_options =
             JVM_OPTIONS.into_iter().chain(MEASUREMENT_OPTIONS).map(str::to_owned).collect();
         let program = Program::Kafka { class_path: self.class_path.clone(), jvm_options };
-        let timeouts = TIMEOUTS.map(|key| format!("{key}={TIMEOUT_MS}"));
+        let timeouts =
+            TIMEOUTS.iter().filter(|_| is_frozen).map(|key| format!("{key}={TIMEOUT_MS}"));
         Layout::new(program, directory, nodes).with(SETTINGS).with(timeouts)
     }
 

@@ -28,6 +28,7 @@ mod report;
 mod schedule;
 mod secured_node;
 mod server;
+mod share_groups;
 mod socket;
 mod stub;
 mod topics;

@@ -2,7 +2,9 @@
 
 use crate::connection::Connection;
 use anyhow::{Context, Result, bail, ensure};
-use protocol::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use protocol::api::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
 use protocol::api::delete_topics::DeleteTopicsRequest;
 use protocol::api::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
@@ -11,12 +13,13 @@ use protocol::api::elect_leaders::{ELECTION_PREFERRED, ElectLeadersRequest};
 use protocol::api::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
 };
-use protocol::{BrokerId, ErrorCode, TopicName};
+use protocol::{BrokerId, ErrorCode, TopicId, TopicName};
 use std::net::SocketAddr;
 use std::time::Duration;
 use testkit::wait;
 
 const METADATA_VERSION: i16 = 9;
+const METADATA_WITH_IDS_VERSION: i16 = 12;
 const CREATE_TOPICS_VERSION: i16 = 5;
 const DELETE_TOPICS_VERSION: i16 = 5;
 const DESCRIBE_QUORUM_VERSION: i16 = 0;
@@ -69,8 +72,32 @@ pub(crate) fn create_topics(
         configs: configs.clone(),
         ..CreatableTopic::default()
     });
-    let request =
-        CreateTopicsRequest { topics: topics.collect(), ..CreateTopicsRequest::default() };
+    create(connection, topics.collect())
+}
+
+/// Creates a topic of one partition, and waits until it has a leader: the first of `replicas`.
+pub(crate) fn create_topic_on(
+    connection: &mut Connection,
+    topic: &TopicName,
+    replicas: Vec<BrokerId>,
+) -> Result<()> {
+    let layout = TopicLayout { partitions: 1, replicas: i16::try_from(replicas.len())? };
+    let assigned = CreatableTopic {
+        name: topic.clone(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![CreatableReplicaAssignment {
+            partition_index: 0.into(),
+            broker_ids: replicas,
+        }],
+        configs: Vec::new(),
+    };
+    create(connection, vec![assigned])?;
+    wait_for_leaders(connection, std::slice::from_ref(topic), layout)
+}
+
+fn create(connection: &mut Connection, topics: Vec<CreatableTopic>) -> Result<()> {
+    let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
     let response = connection.call(&request, CREATE_TOPICS_VERSION)?;
     for topic in response.topics {
         if topic.error_code != ErrorCode::None {
@@ -163,16 +190,26 @@ pub(crate) fn metadata(
     connection: &mut Connection,
     topics: &[TopicName],
 ) -> Result<MetadataResponse> {
+    connection.call(&metadata_request(topics), METADATA_VERSION)
+}
+
+pub(crate) fn topic_id(connection: &mut Connection, topic: &TopicName) -> Result<TopicId> {
+    let request = metadata_request(std::slice::from_ref(topic));
+    let topics = connection.call(&request, METADATA_WITH_IDS_VERSION)?.topics;
+    let found = topics.iter().find(|topic| topic.error_code.is_none());
+    Ok(found.with_context(|| format!("unknown topic {topic}"))?.topic_id)
+}
+
+fn metadata_request(topics: &[TopicName]) -> MetadataRequest {
     let topics = topics.iter().map(|name| MetadataRequestTopic {
         name: Some(name.clone()),
         ..MetadataRequestTopic::default()
     });
-    let request = MetadataRequest {
+    MetadataRequest {
         topics: Some(topics.collect()),
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
-    };
-    connection.call(&request, METADATA_VERSION)
+    }
 }
 
 /// Waits until every partition of the topics satisfies `predicate`.

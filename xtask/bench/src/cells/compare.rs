@@ -5,6 +5,7 @@ mod cold;
 mod consume;
 mod produce;
 pub(super) mod requests;
+mod share;
 
 use crate::bench::{Bench, Side};
 use crate::cell::{Cell, CellResults};
@@ -61,9 +62,14 @@ pub(super) fn cells() -> Vec<Cell> {
         with_go(plain("franz-go: produce, 16 KB batches", 10.0, FranzGo, SMALL_BATCH_BYTES)),
         with_go(plain("franz-go: produce, 1 MB batches", 4.0, FranzGo, LARGE_BATCH_BYTES)),
         with_go(consume("franz-go: consume from the page cache", cached(Cluster, 3.0), FranzGo)),
-        // These two come last, because each leaves an internal topic of 50 partitions behind.
+        // These come last, because they leave internal topics of 50 partitions behind.
         requests::commits_cell(),
         with_go(requests::transactions_cell()),
+        with_go(share::drain_cell(50, share::Mode::RecordByRecord)),
+        with_go(share::drain_cell(1, share::Mode::RecordByRecord)),
+        with_go(share::drain_cell(50, share::Mode::Batches)),
+        with_go(share::drain_cell(1, share::Mode::Batches)),
+        with_go(share::failover_cell()),
         consume("single node: consume from the page cache", cached(SingleNode, 1.5), BuiltIn),
         compressed("single node: produce, validated lz4 batches", Compression::Lz4),
         cold::cell(),

@@ -8,6 +8,7 @@ use crate::load::leaders::LeaderRequests;
 use crate::load::{Volume, retry};
 use crate::prepared::Shape;
 use crate::secured_node::client_configs;
+use crate::share_groups;
 use crate::socket::Socket;
 use crate::topics::{self, TopicLayout};
 use anyhow::{Context, Result, ensure};
@@ -40,6 +41,8 @@ const PARTITIONS_PER_REQUEST: usize = 500;
 pub(crate) enum Topology {
     /// Three nodes, with three replicas and `min.insync.replicas=2`.
     Cluster,
+    /// Like `Cluster`, but Kafka is never frozen, so that it can detect a failure.
+    FailoverCluster,
     SingleNode,
     /// A single node whose loads use TLS.
     TlsNode,
@@ -47,7 +50,11 @@ pub(crate) enum Topology {
 
 impl Topology {
     fn nodes(self) -> i16 {
-        if self == Self::Cluster { NODES } else { 1 }
+        if matches!(self, Self::Cluster | Self::FailoverCluster) { NODES } else { 1 }
+    }
+
+    fn freezes_kafka(self) -> bool {
+        self != Self::FailoverCluster
     }
 }
 
@@ -99,7 +106,7 @@ impl Target {
         let key_store = directory.join("key-store.pem");
         let tls = (topology == Topology::TlsNode).then(|| prepare_tls(&key_store)).transpose()?;
         let start = |layout: Layout| {
-            Cluster::start(layout.with([DELETION_SETTING]), |node| {
+            Cluster::start(layout.with([DELETION_SETTING]).with(share_groups::SETTINGS), |node| {
                 if node.program.is_kafka() {
                     node.wrapper = DIE_WITH_PARENT.map(Into::into).to_vec();
                 }
@@ -112,7 +119,8 @@ impl Target {
             Side::Ottla => start(of(&bench.ottla)),
             Side::Baseline => start(of(bench.baseline.as_ref().context("no baseline")?)),
             Side::Kafka => {
-                start(bench.kafka.as_ref().context("no Kafka")?.layout(&directory, nodes))
+                let kafka = bench.kafka.as_ref().context("no Kafka")?;
+                start(kafka.layout(&directory, nodes, topology.freezes_kafka()))
             }
             Side::Ceiling => stub_without_topic(&directory),
         }?;
@@ -144,7 +152,7 @@ impl Target {
     }
 
     fn signal_kafka(&self, signal: Signal) -> Result<()> {
-        if self.side != Side::Kafka {
+        if self.side != Side::Kafka || !self.topology.freezes_kafka() {
             return Ok(());
         }
         self.cluster.nodes().iter().try_for_each(|node| node.signal(signal))
