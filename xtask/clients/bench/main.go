@@ -37,6 +37,8 @@ var (
 
 	ctx   = context.Background()
 	value = make([]byte, recordBytes)
+	// Runs after stdin has closed, outside the measurement.
+	cleanUp = func() {}
 )
 
 // A load runs once, and returns the number of its records.
@@ -111,10 +113,10 @@ func commitOne(client *kgo.Client, number int) {
 	check("committing", client.EndTransaction(ctx, kgo.TryCommit))
 }
 
-// inParallel calls work with the number of each producer, and waits for all calls.
-func inParallel(work func(number int)) {
+// inParallel calls work with each number below count, and waits for all calls.
+func inParallel(count int, work func(number int)) {
 	var calls sync.WaitGroup
-	for number := range *producers {
+	for number := range count {
 		calls.Go(func() { work(number) })
 	}
 	calls.Wait()
@@ -123,7 +125,7 @@ func inParallel(work func(number int)) {
 // transact commits transactions of one record. Each producer has its own connections and partition.
 func transact() load {
 	clients := make([]*kgo.Client, *producers)
-	inParallel(func(number int) {
+	inParallel(*producers, func(number int) {
 		clients[number] = connect(
 			kgo.TransactionalID(fmt.Sprint("producer-", number)),
 			kgo.ProducerLinger(0),
@@ -135,7 +137,7 @@ func transact() load {
 	return func() int64 {
 		var committed atomic.Int64
 		deadline := time.Now().Add(*duration)
-		inParallel(func(number int) {
+		inParallel(*producers, func(number int) {
 			for time.Now().Before(deadline) {
 				commitOne(clients[number], number)
 				committed.Add(1)
@@ -147,9 +149,12 @@ func transact() load {
 
 func main() {
 	flag.Parse()
-	prepare := map[string]func() load{"produce": produce, "consume": consume, "transact": transact}[flag.Arg(0)]
+	prepare := map[string]func() load{
+		"produce": produce, "consume": consume, "transact": transact,
+		"share": share, "share-failover": shareFailover,
+	}[flag.Arg(0)]
 	if prepare == nil || *bootstrap == "" || *topic == "" || *partitions < 1 {
-		log.Fatal("usage: -bootstrap HOST:PORT -topic NAME [OPTION..] produce|consume|transact")
+		log.Fatal("usage: -bootstrap HOST:PORT -topic NAME [OPTION..] produce|consume|transact|share|share-failover")
 	}
 	time.AfterFunc(timeout, func() {
 		check("printing the goroutines", pprof.Lookup("goroutine").WriteTo(os.Stderr, 1))
@@ -165,4 +170,5 @@ func main() {
 	fmt.Println(run())
 	_, err = io.Copy(io.Discard, input)
 	check("waiting for stdin to close", err)
+	cleanUp()
 }
