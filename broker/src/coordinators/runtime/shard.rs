@@ -47,6 +47,9 @@ const COLLECTED_BYTES_MAX: i64 = 1 << 20;
 /// that is not active.
 const RETRY_BACKOFF: Duration = Duration::from_secs(5);
 
+/// The longest sleep of an active shard. One without timers has no deadline.
+const SLEEP_MAX: Duration = Duration::from_hours(24);
+
 /// How long requests wait for a new leader's shard to start, counted from the first of them.
 const START_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -488,7 +491,8 @@ impl<M: StateMachine> Shard<M> {
             coordinator.machine.requests_were_refused(now);
         }
         coordinator.fire_timers(now)?;
-        *wake_at = coordinator.deadline().min(reschedule(coordinator.awaits_view()));
+        let deadline = coordinator.deadline().min(reschedule(coordinator.awaits_view()));
+        *wake_at = deadline.min(now.elapsed + SLEEP_MAX);
         Ok(self.started_at + *wake_at)
     }
 
