@@ -33,7 +33,7 @@ use crate::{
     warnings::Warnings,
 };
 
-use detached::spawn_detached;
+pub(crate) use detached::spawn_detached;
 use fence_watch::FenceWatch;
 pub use pool::Pool;
 
@@ -407,7 +407,7 @@ impl Cluster {
     }
 
     /// Fetches the topics that are not cached, or were last updated no later than `updated_after`.
-    async fn refresh_missing(
+    pub(crate) async fn refresh_missing(
         &self,
         topics: &[TopicName],
         may_create: bool,

@@ -42,6 +42,7 @@ use crate::{
     offsets::{Isolation, ListedOffset, OffsetSpec},
 };
 
+pub(crate) use fetched::decode_batch;
 pub use options::{ConsumerOptions, OffsetReset};
 pub use record::ConsumerRecord;
 

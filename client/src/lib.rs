@@ -23,6 +23,7 @@ pub mod partitioner;
 pub mod producer;
 pub mod security;
 pub mod serialization;
+pub mod share;
 pub mod warnings;
 
 #[cfg(test)]
@@ -46,6 +47,10 @@ pub use producer::{
 pub use protocol;
 pub use security::{ClientCredentials, Sasl, Scram, Security, SecurityError, Tls};
 pub use serialization::{Deserialize, Json, Nullable, Raw, Serialize, Text};
+pub use share::{
+    Acknowledgement, AcknowledgementOutcome, AcknowledgementResult, AcquireMode, ShareConsumer,
+    ShareConsumerOptions, ShareRecord,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::{cluster::Doors, connection::Answer, group::Told, offsets::Place};

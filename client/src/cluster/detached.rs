@@ -4,7 +4,7 @@ use std::future::pending;
 
 /// Spawns `work` at once and returns a future for its result. Locks that `work` takes are released
 /// even if that future is polled rarely or never again.
-pub(super) fn spawn_detached<T: Send + 'static>(
+pub(crate) fn spawn_detached<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = T> + Send {
     let task = tokio::spawn(work);

@@ -142,6 +142,24 @@ impl CompletedFetch {
     }
 }
 
+/// The records of one whole batch, or none for a control batch. `bytes_max` limits its decompressed
+/// size.
+pub(crate) fn decode_batch(
+    of: &TopicPartition,
+    header: BatchHeader,
+    batch: &Bytes,
+    bytes_max: usize,
+) -> Result<Vec<ConsumerRecord>, BatchError> {
+    validate(batch)?;
+    let mut decoded = Vec::new();
+    if !header.attributes.is_control() {
+        let records = Batch::decode_validated(header, batch, bytes_max)?.bytes().clone();
+        let mut open = OpenBatch { header, records, left: header.record_count };
+        open.take(of, &mut FetchPosition::at(header.base_offset), usize::MAX, &mut decoded)?;
+    }
+    Ok(decoded)
+}
+
 fn end_of(header: &BatchHeader) -> FetchPosition {
     FetchPosition { offset: header.next_offset(), epoch: header.partition_leader_epoch }
 }
