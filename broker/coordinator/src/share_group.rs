@@ -20,6 +20,7 @@ use std::{
 use protocol::{
     GroupEpoch, GroupId, MemberEpoch, MemberId,
     api::{list_groups::ListedGroup, share_group_describe},
+    bug,
     group_record::ShareGroupMemberMetadataValue,
 };
 
@@ -91,7 +92,10 @@ impl ShareGroup {
         let now = effects.now.elapsed;
         (self.assigned_at, self.state_check_at) = (None, Some(now));
         for member in self.members.values_mut() {
-            member.session_deadline = now + effects.config.share.session_timeout;
+            member.session_deadline = match bug!(LoadedShareMemberNeverExpires) {
+                true => now + Duration::from_hours(24),
+                false => now + effects.config.share.session_timeout,
+            };
         }
     }
 

@@ -16,6 +16,7 @@ use protocol::{
         },
         produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     },
+    bug,
     records::{Batch, BatchBuilder, BatchOptions, DECOMPRESSED_BYTES_MAX, Record},
 };
 use tracing::{debug, warn};
@@ -63,7 +64,7 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
             // The operator has removed the group's dead-letter topic.
             None => Ok(()),
         };
-        let Err(cause) = result else {
+        let Some(cause) = result.err().filter(|_| !bug!(FailedDeadLetterDropped)) else {
             handle.update(&settings.delivery, |it, _| it.dead_letters_written(&letters))?;
             failures = 0;
             continue;

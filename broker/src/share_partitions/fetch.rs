@@ -4,7 +4,7 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use coordinator::share::{AcquireLimits, SharePartition};
-use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords};
+use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords, bug};
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -202,7 +202,9 @@ impl Fetch<'_> {
     ) -> Result<Option<Fetched>, ErrorCode> {
         let (handle, config) = (&attachment.handle, &self.settings.delivery);
         // A deposed leader would deliver records whose accept its successor has confirmed.
-        if !handle.lease.confirm_since(self.limits.received_at).await {
+        if !bug!(DeposedLeaderDelivers)
+            && !handle.lease.confirm_since(self.limits.received_at).await
+        {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let mut record_bytes = handle.reading.lock().await;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use coordinator::share::{DeliveryConfig, SharePartition};
-use protocol::{ErrorCode, GroupId, LeaderEpoch, Offset, share_record::ShareSnapshotKey};
+use protocol::{ErrorCode, GroupId, LeaderEpoch, Offset, bug, share_record::ShareSnapshotKey};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -122,7 +122,9 @@ impl SharePartitionHandle {
         let (version, next_before) = (machine.version(), next(machine));
         let result = change(machine, self.started_at.elapsed());
         // KAFKA-19227: a record is available again, or the limit admits new ones.
-        if next(machine).is_some_and(|next| next_before.is_none_or(|before| next < before)) {
+        if next(machine).is_some_and(|next| next_before.is_none_or(|before| next < before))
+            && !(next_before.is_none() && bug!(ShareFetchMissesFreedLimit))
+        {
             waiters.wake_all();
         }
         if machine.version() != version {
@@ -157,7 +159,8 @@ impl Attachment {
         }
         state.attachments += 1;
         // Version 1 is the first after the load.
-        let version = state.machine.as_mut().map_or(1, SharePartition::request_write);
+        let machine = state.machine.as_mut().filter(|_| !bug!(AlteredOffsetsKeepOldState));
+        let version = machine.map_or(1, SharePartition::request_write);
         state.awaited_version = version;
         handle.version_raised.notify_one();
         Some(Self { handle: Arc::clone(handle), version })
@@ -183,7 +186,9 @@ impl PendingWrite {
             {
                 let state = lock(&self.handle.state);
                 // The share-partition may have been unloaded since.
-                if state.machine.as_ref().is_some_and(|it| it.is_stored(self.version)) {
+                if state.machine.as_ref().is_some_and(|it| it.is_stored(self.version))
+                    || bug!(ShareAckBeforeStore)
+                {
                     return Ok(());
                 }
                 state.closed.map_or(Ok(()), Err)?;

@@ -13,6 +13,7 @@ use coordinator::share::Refusal;
 use protocol::{
     ErrorCode, GroupId, MemberId,
     api::share_fetch::{SESSION_EPOCH_FINAL, SESSION_EPOCH_INITIAL},
+    bug,
 };
 
 use super::{Attachment, PartitionKey, SharePartitionManager, lock};
@@ -93,6 +94,8 @@ impl ShareSessions {
         if self.partition_count + growth > PARTITIONS_MAX {
             return limit_reached("The broker's share sessions have too many partitions.");
         }
+        let stale = self.entries.get(&key).filter(|_| bug!(OldConnectionEndsShareSession));
+        let connection = stale.map_or(request.connection, |entry| entry.connection);
         if is_initial {
             self.remove(&key);
             let session = Arc::new(ShareSession {
@@ -110,7 +113,7 @@ impl ShareSessions {
             return Err(ErrorCode::InvalidShareSessionEpoch.into());
         }
         entry.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
-        entry.connection = request.connection;
+        entry.connection = connection;
         let mut partitions = lock(&entry.session.partitions);
         request.added.iter().for_each(|key| _ = partitions.entry(*key).or_default());
         request.forgotten.iter().for_each(|key| drop(partitions.remove(key)));

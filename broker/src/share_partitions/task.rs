@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use client::backoff::Backoff;
 use coordinator::share::{SharePartition, StateRequest};
 use metadata::config::ShareOffsetReset;
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, share_record::ShareSnapshotValue};
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
@@ -116,7 +116,7 @@ impl Task<'_> {
         lock(&self.handle.state).machine = Some(machine);
         // A new start offset is stored before the first response. Kafka resolves `latest` again if an
         // idle consumer reconnects, and skips the records in between.
-        if !is_new {
+        if !is_new || bug!(LatestStartOffsetNotStored) {
             self.stored(version);
         }
         Ok(stored.state_epoch)

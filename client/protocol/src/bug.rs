@@ -226,6 +226,34 @@ bugs! {
     BrokerFollowsOtherQuorum,
     /// A controller keeps its connection to an address that another node has taken.
     RaftKeepsWrongPeer,
+    /// A new leader treats the holes between stored ranges as finished.
+    ShareHolesFinishedOnLoad,
+    /// An acknowledgement is confirmed before the share coordinator has stored it.
+    ShareAckBeforeStore,
+    /// A record whose lock expires is delivered beyond the delivery limit.
+    LockExpiryIgnoresDeliveryLimit,
+    /// The end of a share session takes back the delivery counts of its records.
+    SessionCloseTakesBackDelivery,
+    /// The release at the end of a share session stops at another member's record.
+    ReleaseStopsAtOtherMember,
+    /// The close of a member's old connection ends its new share session.
+    OldConnectionEndsShareSession,
+    /// A waiting ShareFetch is not woken when the limit admits records again.
+    ShareFetchMissesFreedLimit,
+    /// The share coordinator stores the write of a deposed leader.
+    ShareWriteSkipsLeaderEpoch,
+    /// A share group starts a subscribed topic's new partition at `latest`.
+    NewSharePartitionStartsAtLatest,
+    /// A share group member that a new coordinator loads has no session timer.
+    LoadedShareMemberNeverExpires,
+    /// A leader serves new share sessions from the state before an offset change.
+    AlteredOffsetsKeepOldState,
+    /// The start offset that `latest` resolves to is not stored.
+    LatestStartOffsetNotStored,
+    /// A record is finished although its dead-letter write has failed.
+    FailedDeadLetterDropped,
+    /// A leader acquires records without confirming its leadership.
+    DeposedLeaderDelivers,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -13,7 +13,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use protocol::{MemberId, Offset, api::read_share_group_state::StateBatch};
+use protocol::{MemberId, Offset, api::read_share_group_state::StateBatch, bug};
 
 use super::{
     range_map::{RangeMap, len},
@@ -118,6 +118,9 @@ impl SharePartition {
         let mut records = RangeMap::empty_at(stored.start());
         for (range, record) in stored.iter() {
             let state = match *record {
+                StoredRecord::Available { deliveries: 0 } if bug!(ShareHolesFinishedOnLoad) => {
+                    RecordState::Finished
+                }
                 StoredRecord::Available { deliveries } => {
                     RecordState::Available { deliveries, backoff_until: None }
                 }
@@ -207,12 +210,28 @@ impl SharePartition {
             }
             _ => None,
         });
+        let unlimited = DeliveryConfig { delivery_count_limit: i16::MAX, ..*config };
+        let config = if bug!(LockExpiryIgnoresDeliveryLimit) { &unlimited } else { config };
         self.fail_attempts(|_, expires_at| expires_at <= now, config, now)
     }
 
     /// Releases the records of a member whose session has ended. The attempts count, or a record
     /// that crashes its consumer would come back forever (KAFKA-19972).
     pub fn release_all(&mut self, member: &MemberId, config: &DeliveryConfig, now: Duration) {
+        let held = |state: &RecordState| match state {
+            RecordState::Acquired { member: holder, deliveries, .. } if holder == member => {
+                Some(RecordState::Available { deliveries: deliveries - 1, backoff_until: None })
+            }
+            _ => None,
+        };
+        if bug!(SessionCloseTakesBackDelivery) {
+            self.change(self.span(), held);
+        }
+        if bug!(ReleaseStopsAtOtherMember)
+            && self.records.iter().next().is_some_and(|(_, first)| held(first).is_none())
+        {
+            return;
+        }
         self.fail_attempts(|holder, _| holder == member, config, now);
     }
 

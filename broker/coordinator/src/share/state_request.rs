@@ -2,7 +2,7 @@
 //! one, so the coordinator needs no state besides those values.
 
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, api::read_share_group_state::StateBatch,
+    ErrorCode, LeaderEpoch, Offset, Timestamp, api::read_share_group_state::StateBatch, bug,
     share_record::ShareSnapshotValue,
 };
 
@@ -98,7 +98,7 @@ impl StateRequest {
                 }
                 // A higher epoch is refused too. That leader has not read this state, so its ranges
                 // are those of a deleted group with the same id.
-                if *leader_epoch != current.leader_epoch {
+                if *leader_epoch != current.leader_epoch && !bug!(ShareWriteSkipsLeaderEpoch) {
                     return Err(ErrorCode::FencedLeaderEpoch.into());
                 }
                 let mut records = StoredRecords::new(current.start_offset, &current.state_batches);

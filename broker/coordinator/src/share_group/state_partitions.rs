@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use protocol::{
-    Offset, TopicId, TopicName,
+    Offset, TopicId, TopicName, bug,
     group_record::{DeletingTopic, ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo},
 };
 
@@ -58,7 +58,8 @@ impl StatePartitions {
     pub(super) fn initialize_missing(&mut self, topic: &Topic, sequence: i64) {
         let known: Assignment = self.live(topic.id).map(|(partition, _)| *partition).collect();
         // KAFKA-20742: under `latest`, a new partition of a known topic would lose its first records.
-        let start_offset = if known.is_empty() { NO_START_OFFSET } else { Offset(0) };
+        let is_reset = known.is_empty() || bug!(NewSharePartitionStartsAtLatest);
+        let start_offset = if is_reset { NO_START_OFFSET } else { Offset(0) };
         for partition in (0..topic.partitions).map(|index| (topic.id, index.into())) {
             if !known.contains(&partition) {
                 self.entries
