@@ -14,7 +14,12 @@ use std::{
 use jepsen::{History, Recorder};
 use tokio::{sync::Notify, time::Instant};
 
-use crate::{error::Error, names::Names, options::Options, session::Client};
+use crate::{
+    error::Error,
+    names::Names,
+    options::{Options, Workload},
+    session::{Client, Session},
+};
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -59,7 +64,9 @@ impl Flag {
 pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) names: Names,
-    pub(crate) client: Box<dyn Client>,
+    client: Box<dyn Client>,
+    /// The client of the share workload, if it differs: client programs have no share consumer.
+    pub(crate) share_client: Option<Box<dyn Client>>,
     /// The addresses of all brokers, so that new sessions survive the loss of the bootstrap broker.
     pub(crate) brokers: Vec<String>,
     /// Set when no further operation or fault may begin.
@@ -86,6 +93,7 @@ impl Context {
             options,
             names,
             client,
+            share_client: None,
             brokers,
             stopping: Flag::default(),
             cancelled: Flag::default(),
@@ -96,10 +104,21 @@ impl Context {
         }
     }
 
+    pub(crate) fn session(&self, workload: Workload) -> Box<dyn Session> {
+        let share_client = self.share_client.as_ref().filter(|_| workload == Workload::Share);
+        share_client.unwrap_or(&self.client).session()
+    }
+
+    /// An instant as a time of the history.
+    pub(crate) fn time_of(&self, instant: Instant) -> i64 {
+        let elapsed = instant.saturating_duration_since(self.started_at);
+        i64::try_from(elapsed.as_nanos()).unwrap_or(i64::MAX)
+    }
+
     /// Adds to the history. The time is read under the lock, so it never decreases in the history.
     pub(crate) fn record<T>(&self, add: impl FnOnce(&mut Recorder, i64) -> T) -> T {
         let mut recorder = lock(&self.recorder);
-        add(&mut recorder, i64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(i64::MAX))
+        add(&mut recorder, self.time_of(Instant::now()))
     }
 
     /// Writes a line to the run's log. A failed write does not end the run.

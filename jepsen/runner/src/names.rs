@@ -9,6 +9,9 @@ use crate::options::Workload;
 /// The partitions of a topic that holds records: two per broker of a small cluster.
 pub(crate) const PARTITIONS: i32 = 6;
 
+/// Fewer than the default number of members, so that two members compete for each partition.
+const SHARE_PARTITIONS: i32 = 3;
+
 /// The number of groups whose offsets are registers. Several groups have several coordinators.
 const OFFSET_REGISTERS: i32 = 3;
 
@@ -52,7 +55,9 @@ impl Names {
 
     pub(crate) fn groups(&self, workloads: &BTreeSet<Workload>) -> Vec<String> {
         let of_workload = |&workload: &Workload| match workload {
-            Workload::Subscribe | Workload::Transactions => vec![self.of(workload)],
+            Workload::Subscribe | Workload::Transactions | Workload::Share => {
+                vec![self.of(workload)]
+            }
             Workload::Offsets => self.registers(workload),
             Workload::Assign | Workload::Configs => Vec::new(),
         };
@@ -81,6 +86,7 @@ pub(crate) fn key_count(workload: Workload) -> i32 {
     match workload {
         Workload::Offsets => OFFSET_REGISTERS,
         Workload::Configs => CONFIG_REGISTERS,
+        Workload::Share => SHARE_PARTITIONS,
         _ => PARTITIONS,
     }
 }
@@ -110,7 +116,7 @@ mod tests {
         let mut all = names.groups(&Workload::ALL.into());
         all.extend(Workload::ALL.into_iter().flat_map(|workload| names.topics(workload)));
         all.push(names.transactional_id(Thread(3)));
-        assert_eq!(all.len(), 12);
+        assert_eq!(all.len(), 14);
         assert!(all.iter().all(|name| name.starts_with("team-00000000abcd-")), "{all:?}");
     }
 }

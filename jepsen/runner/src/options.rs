@@ -24,12 +24,21 @@ pub enum Workload {
     Offsets,
     /// Topic configurations as registers.
     Configs,
+    /// Sends, and polls and acknowledgements by the members of a share group. It runs only if it is
+    /// chosen, and always through the `client` crate.
+    Share,
 }
 
 impl Workload {
     /// Every workload.
-    pub const ALL: [Self; 5] =
-        [Self::Assign, Self::Subscribe, Self::Transactions, Self::Offsets, Self::Configs];
+    pub const ALL: [Self; 6] = [
+        Self::Assign,
+        Self::Subscribe,
+        Self::Transactions,
+        Self::Offsets,
+        Self::Configs,
+        Self::Share,
+    ];
 
     /// The name on the command line and in reports.
     #[must_use]
@@ -44,6 +53,7 @@ impl Workload {
             Self::Transactions => jepsen::Workload::Transactions,
             Self::Offsets => jepsen::Workload::Offsets,
             Self::Configs => jepsen::Workload::Configs,
+            Self::Share => jepsen::Workload::Share,
         }
     }
 }
@@ -121,7 +131,7 @@ pub struct Options {
     pub time: Duration,
     /// How long the final reads may take, including the cluster's recovery.
     pub recovery_time: Duration,
-    /// The workloads. If empty, all that the cluster supports.
+    /// The workloads. If empty, all that the cluster supports, except [`Workload::Share`].
     pub workloads: BTreeSet<Workload>,
     /// The limit on a workload's operations per second. At least 1.
     pub rate: u32,

@@ -1,6 +1,8 @@
 //! Creates the topics of a run, waits until the cluster can serve it, and removes its topics and
 //! groups. Nothing is listed or matched by name: only the names that the run chose are touched.
 
+mod share_group;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use client::{Admin, Cluster, NewTopic};
@@ -13,13 +15,13 @@ use tokio::time::{sleep, timeout};
 use crate::{
     context::Context,
     error::Error,
-    names::PARTITIONS,
+    names::key_count,
     options::{Options, Workload},
     session::find_coordinator,
     workload::{CONFIG_BASE, MARKER_KEY, REGISTER_KEY},
 };
 
-/// Longer than the session timeout of the consumer protocol, for which a lost member keeps its
+/// Longer than the session timeout of consumer and share groups, for which a lost member keeps its
 /// group from being deleted.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -35,6 +37,8 @@ pub(crate) struct Resources {
     cluster: Cluster,
     topics: BTreeSet<TopicName>,
     groups: BTreeSet<GroupId>,
+    /// The share group, while it may have a configuration.
+    configured_group: Option<String>,
 }
 
 /// Fills in the replication factor and the topic configurations that the user has not chosen.
@@ -61,7 +65,7 @@ pub(crate) fn new_topics(context: &Context) -> Vec<NewTopic> {
                     .config(MARKER_KEY, CONFIG_BASE.to_string()),
                 _ => {
                     topic.configs.clone_from(&options.topic_configs);
-                    topic.partitions(PARTITIONS)
+                    topic.partitions(key_count(workload))
                 }
             });
         }
@@ -71,7 +75,7 @@ pub(crate) fn new_topics(context: &Context) -> Vec<NewTopic> {
 
 impl Resources {
     pub(crate) fn new(cluster: Cluster) -> Self {
-        Self { cluster, topics: BTreeSet::new(), groups: BTreeSet::new() }
+        Self { cluster, topics: BTreeSet::new(), groups: BTreeSet::new(), configured_group: None }
     }
 
     /// Creates the topics. After an error, some may exist all the same.
@@ -92,6 +96,19 @@ impl Resources {
             }
         }
         outcome
+    }
+
+    pub(crate) async fn configure_share_group(&mut self, group: String) -> Result<(), Error> {
+        let result = share_group::configure(&Admin::new(self.cluster.clone()), &group).await;
+        let is_refused = result.as_ref().is_err_and(|error| {
+            is_final(error)
+                || matches!(
+                    error.code(),
+                    Some(ErrorCode::InvalidConfig | ErrorCode::InvalidRequest)
+                )
+        });
+        self.configured_group = (!is_refused).then_some(group);
+        result.map_err(|error| Error::Run(format!("can't configure the share group: {error}")))
     }
 
     /// Waits for the partition leaders and the coordinators, whose internal topics the first
@@ -128,6 +145,9 @@ impl Resources {
             let id = context.names.transactional_id(jepsen::Thread(0));
             find_coordinator(&self.cluster, KEY_TRANSACTION, &id).await?;
         }
+        if let Some(group) = &self.configured_group {
+            share_group::check_configured(&self.cluster, group).await?;
+        }
         Ok(())
     }
 
@@ -154,7 +174,9 @@ impl Resources {
         let _elapsed = timeout(WAIT_MAX, Box::pin(removing)).await;
         let topics = self.topics.iter().map(|name| format!("topic {name}"));
         let groups = self.groups.iter().map(|name| format!("group {name}"));
-        let left: Vec<_> = topics.chain(groups).collect();
+        let configs =
+            self.configured_group.iter().map(|name| format!("the configuration of {name}"));
+        let left: Vec<_> = topics.chain(groups).chain(configs).collect();
         if left.is_empty() {
             return Ok(());
         }
@@ -184,6 +206,12 @@ impl Resources {
                     errors.push(error)
                 }
                 _ => _ = self.groups.remove(&name),
+            }
+        }
+        if let Some(group) = &self.configured_group {
+            match share_group::remove_configs(&admin, group).await {
+                Ok(()) => self.configured_group = None,
+                Err(error) => errors.push(error),
             }
         }
         errors

@@ -4,7 +4,7 @@ use std::{future::pending, sync::Arc};
 
 use client::Cluster;
 use jepsen::Thread;
-use protocol::api::end_txn::EndTxnRequest;
+use protocol::api::{end_txn::EndTxnRequest, share_fetch::ShareFetchRequest};
 use serde_json::json;
 
 use crate::{
@@ -68,7 +68,14 @@ pub async fn run(
         }
     };
     let log = Box::new(directory.create_file(directory::RUN_LOG)?);
-    let context = Arc::new(Context::new(options, names, client, brokers, log));
+    let mut context = Context::new(options, names, client, brokers, log);
+    if context.options.client_program.is_some()
+        && context.options.workloads.contains(&Workload::Share)
+    {
+        context.share_client = Some(Box::new(NativeClient::like(&cluster)));
+        observer(Event::Note("the workload share uses Ottla's client".to_owned()));
+    }
+    let context = Arc::new(context);
 
     let interruption = async {
         stop.await;
@@ -130,6 +137,9 @@ async fn prepare(
     // Not cancelled: a creation that is under way could overtake the deletion.
     let topics = resources::new_topics(context);
     resources.create(&topics).await?;
+    if context.options.workloads.contains(&Workload::Share) {
+        resources.configure_share_group(context.names.of(Workload::Share)).await?;
+    }
     let ready = cancelled.unless_set(resources.wait_until_ready(context)).await;
     ready.ok_or(Error::Interrupted)??;
 
@@ -159,15 +169,19 @@ async fn clean_up(context: &Context, resources: Resources, observer: Observer<'_
     }
 }
 
-/// Without a choice by the user, selects the workloads that the cluster can serve.
+/// Without a choice by the user, selects the workloads that the cluster can serve. The share
+/// workload needs further permissions and a longer recovery, so it must be chosen.
 async fn choose_workloads(
     cluster: &Cluster,
     options: &mut Options,
     observer: Observer<'_>,
 ) -> Result<(), Error> {
-    let has_transactions = cluster.any().await?.version_of::<EndTxnRequest>().is_ok();
+    let connection = cluster.any().await?;
+    let has_transactions = connection.version_of::<EndTxnRequest>().is_ok();
+    let has_share_groups = connection.version_of::<ShareFetchRequest>().is_ok();
     if options.workloads.is_empty() {
         options.workloads = Workload::ALL.into();
+        options.workloads.remove(&Workload::Share);
         if !has_transactions {
             options.workloads.remove(&Workload::Transactions);
             let warning = "the cluster does not support transactions: skipping that workload";
@@ -175,6 +189,8 @@ async fn choose_workloads(
         }
     } else if options.workloads.contains(&Workload::Transactions) && !has_transactions {
         return Err(Error::Run("the cluster does not support transactions".to_owned()));
+    } else if options.workloads.contains(&Workload::Share) && !has_share_groups {
+        return Err(Error::Run("the cluster does not support share groups".to_owned()));
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::options::{Acks, GroupProtocol};
 
@@ -47,9 +48,15 @@ pub(crate) struct Settings {
     pub(crate) group: Option<String>,
     pub(crate) group_protocol: GroupProtocol,
     pub(crate) transactional_id: Option<String>,
+    /// The share group through which the consumer subscribes. No client program gets one.
+    #[serde(skip)]
+    pub(crate) share_group: Option<String>,
 }
 
-/// A request to a session. The README describes each.
+/// A request to a session. The README describes those of client programs.
+///
+/// `Acknowledge` is for a member of a share group. It accepts (`true`) or releases offsets of the
+/// last poll, and waits for the broker's confirmation.
 #[derive(Clone, Debug, Serialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub(crate) enum Request {
@@ -58,6 +65,7 @@ pub(crate) enum Request {
     Assign { partitions: Vec<Assignment> },
     Send { partition: i32, value: String },
     Poll { wait_ms: u64 },
+    Acknowledge { partition: i32, accepts: BTreeMap<i64, bool> },
     CommitPositions,
     Begin,
     Commit,
@@ -76,6 +84,7 @@ impl Request {
             Self::Assign { .. } => "assign",
             Self::Send { .. } => "send",
             Self::Poll { .. } => "poll",
+            Self::Acknowledge { .. } => "acknowledge",
             Self::CommitPositions => "commit_positions",
             Self::Begin => "begin",
             Self::Commit => "commit",
@@ -103,6 +112,18 @@ pub(crate) struct Reply {
     pub(crate) offset: Option<i64>,
     pub(crate) records: Vec<Consumed>,
     pub(crate) configs: BTreeMap<String, String>,
+    /// The records of a share group member's poll.
+    #[serde(skip)]
+    pub(crate) deliveries: Vec<Delivered>,
+}
+
+/// A record that a share group has delivered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Delivered {
+    pub(crate) record: Consumed,
+    pub(crate) count: u16,
+    /// Not after the moment at which the record's fetch was sent.
+    pub(crate) fetched_at: Instant,
 }
 
 /// A polled record.

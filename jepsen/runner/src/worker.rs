@@ -105,7 +105,7 @@ impl Worker {
         if std::mem::take(&mut self.has_process) {
             self.context.record(|recorder, time| recorder.crash(self.thread, time));
         }
-        self.session = Some(self.context.client.session());
+        self.session = Some(self.context.session(self.workload));
         self.is_usable = true;
         let opened = self.call(Request::Open(settings)).await;
         (self.is_usable, self.has_process) = (opened.is_ok(), opened.is_ok());

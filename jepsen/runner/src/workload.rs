@@ -3,6 +3,7 @@
 mod final_read;
 mod queue;
 mod registers;
+mod share;
 mod topic;
 mod transactions;
 
@@ -19,7 +20,7 @@ use jepsen::{Guarantee, Thread};
 use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::{registers::Registers, topic::Topic};
+use self::{registers::Registers, share::Share, topic::Topic};
 use crate::{
     context::{Context, lock},
     event::{Event, Observer},
@@ -30,6 +31,7 @@ use crate::{
 };
 
 pub(crate) use registers::{CONFIG_BASE, MARKER_KEY, REGISTER_KEY};
+pub(crate) use share::{DELIVERY_LIMIT, LOCK_DURATION};
 
 /// The pause of a thread after a failure.
 const BACKOFF: Duration = Duration::from_millis(200);
@@ -88,7 +90,7 @@ async fn report_progress<T>(drivers: &[Driver], observer: Observer<'_>) -> T {
         let (mut acknowledged, mut gap) = (0, Duration::ZERO);
         for driver in drivers {
             match &driver.target {
-                Target::Queue(topic) => {
+                Target::Queue(topic) | Target::Share(Share { topic, .. }) => {
                     acknowledged += topic.acknowledged();
                     gap = gap.max(if driver.is_at_limit() { Duration::ZERO } else { topic.gap() });
                 }
@@ -105,6 +107,7 @@ enum Target {
     Queue(Topic),
     Transactions(Topic),
     Registers(Registers),
+    Share(Share),
 }
 
 /// One running workload.
@@ -129,6 +132,11 @@ impl Driver {
             }
             Workload::Offsets | Workload::Configs => {
                 (Target::Registers(Registers::default()), None)
+            }
+            Workload::Share => {
+                let keys = names::keys(workload);
+                context.record(|recorder, time| recorder.share_group(time, &keys, DELIVERY_LIMIT));
+                (Target::Share(Share::new()), None)
             }
         };
         if let Some(guarantee) = guarantee {
@@ -202,12 +210,14 @@ impl Driver {
             Target::Queue(topic) => queue::step(topic, worker).await,
             Target::Transactions(topic) => transactions::step(topic, worker).await,
             Target::Registers(registers) => registers.step(worker).await,
+            Target::Share(share) => share.step(worker).await,
         }
     }
 
     fn topic(&self) -> Option<&Topic> {
         match &self.target {
             Target::Queue(topic) | Target::Transactions(topic) => Some(topic),
+            Target::Share(share) => Some(&share.topic),
             Target::Registers(_) => None,
         }
     }
@@ -224,6 +234,7 @@ impl Driver {
         let acknowledged = match &self.target {
             Target::Queue(topic) | Target::Transactions(topic) => topic.acknowledged(),
             Target::Registers(registers) => registers.acknowledged(),
+            Target::Share(share) => share.topic.acknowledged(),
         };
         if acknowledged < ACKNOWLEDGED_MIN {
             self.inconclusive(&format!(
@@ -268,6 +279,7 @@ impl Driver {
                 final_read::attempt(topic, worker).await
             }
             Target::Registers(registers) => registers.final_read(worker).await,
+            Target::Share(share) => share.drain(worker).await,
         }
     }
 }

@@ -40,6 +40,16 @@ const SETTINGS: [&str; 10] = [
     "log.cleaner.dedupe.buffer.size=8388608",
 ];
 
+/// With the default timeouts, a lost member would keep its partitions for longer than a fault lasts.
+const SHARE_SETTINGS: [&str; 6] = [
+    "share.coordinator.state.topic.num.partitions=6",
+    "share.coordinator.state.topic.segment.bytes=1048576",
+    "group.share.min.session.timeout.ms=6000",
+    "group.share.session.timeout.ms=6000",
+    "group.share.min.heartbeat.interval.ms=500",
+    "group.share.heartbeat.interval.ms=500",
+];
+
 /// The disk of a node, and the state of its faults.
 #[derive(Debug)]
 pub(super) struct Node {
@@ -82,8 +92,10 @@ impl Cluster {
 
         let kafka = plan.kafka_class_path.clone().map(Kafka::with_class_path);
         let program = kafka.map_or_else(|| (&ottla).into(), |kafka| kafka.program("info"));
-        let mut layout =
-            Layout::new(program, &logs, NODES).with(SETTINGS).with(FAST_GROUP_SETTINGS);
+        let mut layout = Layout::new(program, &logs, NODES)
+            .with(SETTINGS)
+            .with(FAST_GROUP_SETTINGS)
+            .with(SHARE_SETTINGS);
         if !layout.program.is_kafka() {
             layout.settings.set("ottla.log.dir.free.bytes.min", RESERVE_BYTES);
         }

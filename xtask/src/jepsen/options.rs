@@ -33,10 +33,10 @@ pub(crate) struct Options {
     /// The seed of the faults and the operations. [default: random]
     #[arg(long, value_name = "N")]
     pub(super) seed: Option<u64>,
-    /// assign, subscribe, transactions, offsets, configs. [default: all]
+    /// assign, subscribe, transactions, offsets, configs, share. [default: all but share]
     #[arg(long, value_name = "NAME,..")]
     workload: Vec<String>,
-    /// The workloads' client. [default: franz-go, if Go is installed]
+    /// The client of all workloads but share. [default: franz-go, if Go is installed]
     #[arg(long)]
     pub(super) client: Option<Client>,
     /// With 1, kill-leader loses records.

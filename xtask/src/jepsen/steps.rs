@@ -11,7 +11,8 @@ use anyhow::{Result, ensure};
 const SLICE: &str = "--nemesis kill,pause,partition,power-loss,disk-stall,disk-stall --passes 1";
 
 /// The second pass overlaps faults.
-const ALL_FAULTS: &str = "--nemesis all --passes 2";
+const ALL_FAULTS: &str =
+    "--nemesis all --passes 2 --workload assign,subscribe,transactions,offsets,configs,share";
 
 /// The runs that show that the checkers can fail, and whether each must lose writes.
 const DEMONSTRATIONS: [(&str, &str, bool); 4] = [

@@ -39,7 +39,7 @@ pub(super) struct RunFlags {
     /// How long the workloads run.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     time: Duration,
-    /// The workloads, separated by commas [default: all that the cluster supports].
+    /// The workloads, separated by commas [default: all that the cluster supports, except share].
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     #[arg(value_parser = PossibleValuesParser::new(Workload::ALL.map(Workload::name)).try_map(workload))]
     workload: Vec<Workload>,

@@ -9,7 +9,7 @@ use std::{
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::{Client, Consumed, Failure, Reply, Request, Session, Settings, Severity};
+use super::{Client, Consumed, Delivered, Failure, Reply, Request, Session, Settings, Severity};
 use crate::{context::lock, names::PARTITIONS, workload::CONFIG_BASE};
 
 /// A defect strikes once in this many opportunities.
@@ -43,6 +43,10 @@ pub(crate) enum Defect {
     Unauthorized,
     /// Polls from the beginning of the last partition return nothing.
     StuckPartition,
+    /// An accept is confirmed, but releases its record.
+    LostAccept,
+    /// A release finishes its record.
+    LostRelease,
 }
 
 type Partition = (String, i32);
@@ -65,6 +69,16 @@ struct State {
 struct Entry {
     value: String,
     status: Status,
+    delivery_count: u16,
+    share: ShareState,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum ShareState {
+    Available,
+    /// Held by this session.
+    Acquired(u64),
+    Finished,
 }
 
 #[derive(Clone, PartialEq)]
@@ -119,6 +133,7 @@ impl Session for FakeSession {
             let is_write = matches!(
                 request,
                 Request::Send { .. }
+                    | Request::Acknowledge { .. }
                     | Request::Commit
                     | Request::CommitOffset { .. }
                     | Request::AlterConfig { .. }
@@ -160,6 +175,10 @@ impl FakeSession {
             }
             Request::Close => {
                 state.owners.retain(|_, owner| *owner != self.id);
+                let entries = state.logs.values_mut().flatten();
+                for entry in entries.filter(|entry| entry.share == ShareState::Acquired(self.id)) {
+                    entry.share = ShareState::Available;
+                }
                 // Stands in for the transaction timeout.
                 if let Some(id) = transaction.filter(|id| state.producers[id] == self.id) {
                     state.end_transaction(&id, &Status::Hidden);
@@ -185,7 +204,19 @@ impl FakeSession {
                 };
                 let log = state.logs.entry(self.partition(partition)).or_default();
                 reply.offset = Some(log.len().try_into().unwrap());
-                log.push(Entry { value, status });
+                log.push(Entry { value, status, delivery_count: 0, share: ShareState::Available });
+            }
+            Request::Poll { .. } if self.settings.share_group.is_some() => {
+                reply.deliveries = self.acquire(state);
+            }
+            Request::Acknowledge { partition, accepts } => {
+                for (offset, is_accept) in accepts {
+                    let defect = if is_accept { Defect::LostAccept } else { Defect::LostRelease };
+                    let is_finished = is_accept != state.strikes(defect);
+                    let log = state.logs.get_mut(&self.partition(partition)).unwrap();
+                    log[usize::try_from(offset).unwrap()].share =
+                        if is_finished { ShareState::Finished } else { ShareState::Available };
+                }
             }
             Request::Poll { .. } => reply.records = self.poll(state),
             Request::CommitPositions => self.commit_positions(state),
@@ -257,6 +288,23 @@ impl FakeSession {
             }
         }
         records
+    }
+
+    fn acquire(&self, state: &mut State) -> Vec<Delivered> {
+        let mut deliveries = Vec::new();
+        for partition in 0..PARTITIONS {
+            let log = state.logs.get_mut(&self.partition(partition));
+            for (offset, entry) in (0..).zip(log.into_iter().flatten()) {
+                if entry.status == Status::Visible && entry.share == ShareState::Available {
+                    entry.share = ShareState::Acquired(self.id);
+                    entry.delivery_count += 1;
+                    let record = Consumed { partition, offset, value: entry.value.clone() };
+                    let (count, fetched_at) = (entry.delivery_count, Instant::now());
+                    deliveries.push(Delivered { record, count, fetched_at });
+                }
+            }
+        }
+        deliveries
     }
 
     fn commit_positions(&self, state: &mut State) {

@@ -1,6 +1,7 @@
 //! Sessions of the `client` crate.
 
 mod registers;
+mod share;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use client::{
 use futures_util::future::BoxFuture;
 use protocol::{ErrorCode, Offset, PartitionIndex, TopicName, TopicPartition};
 
-use self::registers::Registers;
+use self::{registers::Registers, share::ShareMember};
 use super::{Assignment, Client, Consumed, Failure, Reply, Request, Session, Settings, Severity};
 use crate::options::{Acks, GroupProtocol};
 
@@ -90,6 +91,7 @@ enum Writer {
 enum Reader {
     Assigned(Box<Consumer>),
     Member(Box<GroupConsumer>),
+    Share(Box<ShareMember>),
 }
 
 /// The clients of an open session.
@@ -119,12 +121,15 @@ impl Clients {
             }
         };
         let topic = TopicName::from(settings.topic.as_str());
-        let reader = match &settings.group {
-            None => {
+        let reader = match (&settings.group, &settings.share_group) {
+            (_, Some(group)) => {
+                Reader::Share(Box::new(ShareMember::new(cluster.clone(), group, topic.clone())))
+            }
+            (None, None) => {
                 let consumer = Consumer::new(cluster.clone(), consumer_options(&settings));
                 Reader::Assigned(Box::new(consumer))
             }
-            Some(group) => {
+            (Some(group), None) => {
                 let mut member =
                     GroupConsumer::new(cluster.clone(), group_options(group, &settings));
                 member.subscribe([topic.clone()]);
@@ -141,6 +146,7 @@ impl Clients {
         match reader {
             Reader::Assigned(consumer) => (*consumer).close().await,
             Reader::Member(member) => (*member).close().await.map_err(by_error)?,
+            Reader::Share(member) => (*member).close().await,
         }
         Ok(())
     }
@@ -167,9 +173,16 @@ impl Clients {
                 let records = match reader {
                     Reader::Assigned(consumer) => consumer.poll(wait).await,
                     Reader::Member(member) => member.poll(wait).await,
+                    Reader::Share(member) => {
+                        reply.deliveries = member.poll(wait).await?;
+                        return Ok(reply);
+                    }
                 };
                 reply.records = records.map_err(no_effect)?.iter().map(consumed).collect();
                 self.has_input |= !reply.records.is_empty();
+            }
+            (Request::Acknowledge { partition, accepts }, _, Reader::Share(member)) => {
+                member.acknowledge(*partition, accepts).await?;
             }
             (Request::CommitPositions, _, Reader::Member(member)) => {
                 member.commit().await.map_err(|error| by_error(error).with_doubt(true))?;

@@ -21,10 +21,10 @@ use crate::{
     worker::Worker,
 };
 
-const POLL_WAIT_MS: u64 = 500;
+pub(super) const POLL_WAIT_MS: u64 = 500;
 
 /// An attempt ends after this long without a record: with `acks=1`, the last one can be lost too.
-const IDLE_MAX: Duration = Duration::from_secs(10);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// Makes one attempt to read the whole topic.
 pub(super) async fn attempt(topic: &Topic, worker: &mut Worker) -> Result<(), Failure> {

@@ -44,14 +44,15 @@ async fn correct_cluster_with_lagging_configs_is_valid() {
     assert_eq!(report.validity(), Validity::Valid, "{report}");
     assert_eq!(report.workloads.len(), Workload::ALL.len());
     assert!(report.allowed.contains_key(&AnomalyKind::StaleConfigRead), "{report}");
-    assert!(report.workloads.values().all(|counts| counts.operations.total() < 330), "{report}");
+    // A share group's acknowledgements come on top of the limit.
+    let mut counts = report.workloads.iter().filter(|(it, _)| **it != jepsen::Workload::Share);
+    assert!(counts.all(|(_, counts)| counts.operations.total() < 330), "{report}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn write_without_a_response_is_indeterminate() {
-    use Workload::{Assign, Configs, Offsets, Subscribe, Transactions};
     for defect in [Defect::LostResponse, Defect::Hang] {
-        for workload in [Assign, Subscribe, Transactions, Offsets, Configs] {
+        for workload in Workload::ALL {
             let options =
                 Options { recovery_time: Duration::from_secs(600), ..options(&[workload]) };
             let (_, report) = run(&context(options, defect)).await;
@@ -78,6 +79,31 @@ async fn each_defect_shows_as_its_anomaly() {
         let (_, report) = run(&context(options(&[workload]), defect)).await;
         assert!(report.errors.contains_key(&anomaly), "{defect:?}: {report}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_defect_of_a_share_group_shows_as_its_only_anomaly() {
+    let cases = [
+        (Defect::LostRecord, AnomalyKind::LostDelivery),
+        (Defect::LostRelease, AnomalyKind::LostDelivery),
+        (Defect::LostAccept, AnomalyKind::Redelivered),
+    ];
+    for (defect, anomaly) in cases {
+        let recovery_time = Duration::from_secs(600);
+        let options = Options { recovery_time, operations_max: 600, ..options(&[Workload::Share]) };
+        let (_, report) = run(&context(options, defect)).await;
+        assert_eq!(Vec::from_iter(report.errors.keys()), [&anomaly], "{defect:?}: {report}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn share_members_release_and_abandon_and_the_drain_ends_without_waiting() {
+    let options = Options { operations_max: 2000, ..options(&[Workload::Share]) };
+    let (history, report) = run(&context(options, Defect::None)).await;
+    assert_eq!(report.validity(), Validity::Valid, "{report}");
+    assert!(history.to_edn().contains(":release]"));
+    // The drain's own member accounts for one crash.
+    assert!(history.outcomes().filter(|op| op.action.name() == "crash").count() > 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::{
     context::lock,
-    names::{self, PARTITIONS},
+    names,
     options::Workload,
     session::{Consumed, Request},
     worker::Worker,
@@ -55,7 +55,8 @@ impl Write {
 
 impl Topic {
     pub(super) fn new(workload: Workload) -> Self {
-        let acknowledged_at = (0..PARTITIONS).map(|index| (index, Instant::now())).collect();
+        let acknowledged_at =
+            (0..names::key_count(workload)).map(|index| (index, Instant::now())).collect();
         Self { workload, state: Mutex::new(State { acknowledged_at, ..State::default() }) }
     }
 
@@ -69,14 +70,15 @@ impl Topic {
 
     /// A new value for a random partition, preferably one that responds.
     pub(super) fn random_write(&self, worker: &mut Worker) -> Write {
-        let first = worker.random.random_range(0..PARTITIONS);
+        let partitions = names::key_count(self.workload);
+        let first = worker.random.random_range(0..partitions);
         let responsive = {
             let state = lock(&self.state);
             let is_stalled = |partition| {
                 let mut sending = state.sending.values();
                 sending.any(|(to, since)| *to == partition && since.elapsed() > STALLED_AFTER)
             };
-            (first..PARTITIONS).chain(0..first).find(|partition| !is_stalled(*partition))
+            (first..partitions).chain(0..first).find(|partition| !is_stalled(*partition))
         };
         self.write_to(responsive.unwrap_or(first))
     }
@@ -97,16 +99,21 @@ impl Topic {
 
     /// Decodes the records of a poll for the history.
     pub(super) fn on_polled(&self, records: &[Consumed]) -> Polled {
-        let (mut state, mut polled) = (lock(&self.state), Polled::new());
-        for record in records {
-            let end = state.polled_ends.entry(record.partition).or_default();
-            *end = record.offset.saturating_add(1).max(*end);
-            let key = names::key(self.workload, record.partition);
-            let decoded = Record { offset: Offset(record.offset), value: value_of(key, record) };
-            polled.entry(key).or_default().push(decoded);
+        let mut polled = Polled::new();
+        for (key, record) in records.iter().map(|record| self.on_record(record)) {
+            polled.entry(key).or_default().push(record);
         }
-        state.polled += records.len() as u64;
         polled
+    }
+
+    /// Decodes one polled record.
+    pub(super) fn on_record(&self, record: &Consumed) -> (Key, Record) {
+        let mut state = lock(&self.state);
+        state.polled += 1;
+        let end = state.polled_ends.entry(record.partition).or_default();
+        *end = record.offset.saturating_add(1).max(*end);
+        let key = names::key(self.workload, record.partition);
+        (key, Record { offset: Offset(record.offset), value: value_of(key, record) })
     }
 
     pub(super) fn polled_end(&self, partition: i32) -> i64 {
