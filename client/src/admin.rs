@@ -22,6 +22,7 @@ mod quotas;
 mod reassignments;
 mod records;
 mod scram_users;
+mod share_groups;
 mod topics;
 mod transactions;
 mod voters;
@@ -51,6 +52,7 @@ pub use self::{
         PartitionReassignment, ReassignmentOptions, ReassignmentResults, ReassignmentTargets,
     },
     scram_users::{NewScramCredential, ScramCredentials},
+    share_groups::SharePartitionOffset,
     topics::{NewPartitions, NewTopic, TopicResults},
     transactions::{TransactionDescription, TransactionFilter, TransactionListing},
 };

@@ -96,6 +96,7 @@ pub struct ShareConsumer {
     /// The number of acknowledgements in `results`.
     uncollected: usize,
     lock_duration: Option<Duration>,
+    poll_records_max: usize,
 }
 
 struct Leader {
@@ -162,6 +163,7 @@ impl ShareConsumer {
         let background =
             async move { join(task.run_heartbeats(), task.run_metadata_refreshes()).await };
         Self {
+            poll_records_max: shared.options.poll_records_max,
             shared,
             background: tokio::spawn(background),
             leaders: BTreeMap::new(),
@@ -186,6 +188,12 @@ impl ShareConsumer {
         self.lock_duration
     }
 
+    /// Changes [`ShareConsumerOptions::poll_records_max`] for later polls and fetches, for example to
+    /// the number of idle workers.
+    pub fn set_poll_records_max(&mut self, records: usize) {
+        self.poll_records_max = records;
+    }
+
     /// Sends the pending acknowledgements, and returns acquired records as soon as there are any, or
     /// none after `timeout`. Fetches that are still running then continue, and a later poll returns
     /// their records.
@@ -194,7 +202,7 @@ impl ShareConsumer {
     /// An error that a retry does not fix, such as a denied access, a group of another type or a
     /// corrupt batch. The consumer stays usable, and has lost no record.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecord>, Error> {
-        let records_max = self.shared.options.poll_records_max;
+        let records_max = self.poll_records_max;
         if records_max == 0 {
             let reason = "must be at least 1".to_owned();
             return Err(Error::InvalidOption { name: "poll_records_max", reason });
@@ -308,7 +316,8 @@ impl ShareConsumer {
             let goal = goal_of(leader);
             if let Some(request) = leader.session.next(goal) {
                 leader.is_acknowledging = !request.acknowledgements.is_empty();
-                let sending = exchange::send(self.shared.clone(), leader.pool.clone(), request);
+                let (shared, pool) = (self.shared.clone(), leader.pool.clone());
+                let sending = exchange::send(shared, pool, request, self.poll_records_max);
                 self.in_flight.push(spawn_detached(sending).boxed());
             }
         }
@@ -388,7 +397,7 @@ impl Shared {
         Error::check(code, format_args!("group {}", self.group_id), message)
     }
 
-    /// Keeps `error` for the next poll, unless a retry may fix it. A leader has the last two codes
+    /// Keeps `error` for the next poll, unless a retry may fix it. A leader returns the last two codes
     /// for a share-partition whose state is being initialized or replaced.
     fn report(&self, error: Error) {
         let is_transient = error.is_retriable()
@@ -417,3 +426,6 @@ impl fmt::Debug for ShareConsumer {
             .finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests;

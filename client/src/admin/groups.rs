@@ -1,4 +1,4 @@
-//! Administers consumer groups and their committed offsets.
+//! Administers consumer groups and Streams groups, and their committed offsets.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,6 +15,7 @@ use protocol::{
         offset_delete::{
             OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
         },
+        streams_group_describe::{self, StreamsGroupDescribeRequest},
     },
 };
 
@@ -62,7 +63,8 @@ pub struct MemberDescription {
 }
 
 impl Admin {
-    /// Lists all groups, sorted by id, by querying every broker.
+    /// Lists all groups, sorted by id, by querying every broker. `group_type` is `classic`,
+    /// `consumer`, `share` or `streams`.
     ///
     /// ```no_run
     /// # async fn example(admin: client::Admin) -> Result<(), client::Error> {
@@ -128,7 +130,32 @@ impl Admin {
         self.call_coordinator(pool, group, describe).await
     }
 
-    /// Deletes groups and their committed offsets.
+    /// Describes Streams groups: their topology, members and tasks (KIP-1071). Their offsets are
+    /// listed and altered like those of consumer groups.
+    ///
+    /// # Errors
+    /// Errors are reported per group: GROUP_ID_NOT_FOUND if it does not exist or has another type.
+    pub async fn describe_streams_groups(
+        &self,
+        groups: &[GroupId],
+    ) -> GroupResults<streams_group_describe::DescribedGroup> {
+        let (pool, mut results) = (self.pool(), BTreeMap::new());
+        for group in groups {
+            let group_ids = vec![group.clone()];
+            let request = &StreamsGroupDescribeRequest { group_ids, ..Default::default() };
+            let describe = |connection: Connection| async move {
+                let described = connection.call(request).await?.groups.pop();
+                let described = described.ok_or_else(|| missing_from_response(subject(group)))?;
+                let message = described.error_message.as_deref();
+                Error::check(described.error_code, subject(group), message)?;
+                Ok(described)
+            };
+            results.insert(group.clone(), self.call_coordinator(&pool, group, describe).await);
+        }
+        results
+    }
+
+    /// Deletes groups of any type, and their offsets.
     ///
     /// # Errors
     /// Errors are reported per group: NON_EMPTY_GROUP if it has members.
@@ -233,7 +260,7 @@ impl Admin {
     }
 
     /// Sends a request to a group's coordinator, retrying after retriable errors.
-    async fn call_coordinator<T, F>(
+    pub(super) async fn call_coordinator<T, F>(
         &self,
         pool: &Arc<Pool>,
         group: &GroupId,
@@ -335,6 +362,6 @@ impl From<DescribedGroup> for GroupDescription {
     }
 }
 
-fn subject(group: &GroupId) -> String {
+pub(super) fn subject(group: &GroupId) -> String {
     format!("group {group}")
 }

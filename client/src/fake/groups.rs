@@ -319,9 +319,7 @@ impl FakeBroker {
             Response::ConsumerGroupHeartbeat(it) => {
                 respond(header, from, |_: ConsumerGroupHeartbeatRequest| it)
             }
-            other @ (Response::TxnOffsetCommit(_) | Response::WriteTxnMarker(_)) => {
-                unreachable!("{other:?} has no request here")
-            }
+            other => unreachable!("{other:?} has no request here"),
         }
     }
 

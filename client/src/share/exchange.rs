@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{cluster::Pool, connection::Connection, error::Error};
 
-/// Everything that a request brought.
+/// The records, results and errors of one request.
 #[derive(Debug)]
 pub(super) struct Reply {
     pub(super) session: SessionId,
@@ -43,7 +43,12 @@ struct Exchange<'a> {
 }
 
 /// Sends `request` on the connection in `pool`, which belongs to its session alone.
-pub(super) async fn send(shared: Arc<Shared>, pool: Arc<Pool>, request: Request) -> Reply {
+pub(super) async fn send(
+    shared: Arc<Shared>,
+    pool: Arc<Pool>,
+    request: Request,
+    records_max: usize,
+) -> Reply {
     let (session, mut outcomes) = (request.session, BTreeMap::new());
     let mut reply = Reply {
         session,
@@ -65,7 +70,7 @@ pub(super) async fn send(shared: Arc<Shared>, pool: Arc<Pool>, request: Request)
             outcomes: &mut outcomes,
         };
         match is_fetch {
-            true => exchange.fetch(&connection).await,
+            true => exchange.fetch(&connection, records_max).await,
             false => exchange.acknowledge(&connection).await,
         }
     };
@@ -94,14 +99,14 @@ pub(super) async fn send(shared: Arc<Shared>, pool: Arc<Pool>, request: Request)
 }
 
 impl Exchange<'_> {
-    async fn fetch(&mut self, connection: &Connection) -> Result<(), Error> {
+    async fn fetch(&mut self, connection: &Connection, records_max: usize) -> Result<(), Error> {
         let (Shared { options, group_id, member_id, .. }, request) = (self.shared, self.request);
         let partitions = request.fetch.keys().map(|key| {
             let batches = request.acknowledgements.get(key).map(Pending::batches);
             let acknowledgement_batches = batches.unwrap_or_default();
             (key.0, FetchPartition { partition_index: key.1, acknowledgement_batches })
         });
-        let max_records = i32::try_from(options.poll_records_max).unwrap_or(i32::MAX);
+        let max_records = i32::try_from(records_max).unwrap_or(i32::MAX);
         let message = ShareFetchRequest {
             group_id: Some(group_id.clone()),
             member_id: Some(member_id.clone()),

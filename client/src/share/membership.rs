@@ -9,7 +9,7 @@ use protocol::{
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Shared, session::Partitions};
-use crate::{backoff::Throttle, error::Error};
+use crate::{backoff::Throttle, error::Error, warnings::Warnings};
 
 const JOIN_EPOCH: MemberEpoch = MemberEpoch(0);
 const LEAVE_EPOCH: MemberEpoch = MemberEpoch(-1);
@@ -21,6 +21,7 @@ impl Shared {
     /// Keeps the member in its group for as long as the application polls. Never returns.
     pub(super) async fn run_heartbeats(&self) {
         let (mut epoch, mut failures) = (JOIN_EPOCH, 0_u32);
+        let mut warnings = Warnings::default();
         let is_stalled = || self.state().polled_at.elapsed() > self.options.max_poll_interval;
         loop {
             if is_stalled() {
@@ -34,6 +35,7 @@ impl Shared {
             let wait = match self.heartbeat(epoch).await {
                 Ok(response) => {
                     (epoch, failures) = (response.member_epoch, 0);
+                    warnings.end();
                     if let Some(assignment) = response.assignment {
                         let topics = assignment.topic_partitions.into_iter();
                         self.state().assignment =
@@ -44,7 +46,9 @@ impl Shared {
                 }
                 Err(error) => {
                     use ErrorCode::{FencedMemberEpoch, GroupIdNotFound, UnknownMemberId};
-                    tracing::debug!(group = %self.group_id, %error, "share group heartbeat failed");
+                    if warnings.are_due() {
+                        tracing::warn!(group = %self.group_id, %error, "share group heartbeat failed; retrying");
+                    }
                     match error.code() {
                         // For a join, GROUP_ID_NOT_FOUND means that the group has another type.
                         Some(GroupIdNotFound) if epoch == JOIN_EPOCH => self.report(error),
