@@ -45,6 +45,20 @@ pub(crate) async fn explain_unknown_topic(
     })
 }
 
+/// Adds a tip to the errors of a cluster that does not serve share groups.
+pub(crate) fn explain_share_error(error: client::Error) -> Error {
+    let tip = match &error {
+        client::Error::UnsupportedVersion { .. } => {
+            "this broker's release has no share groups: upgrade every node, then run `ottla cluster upgrade`"
+        }
+        _ if error.code() == Some(ErrorCode::UnsupportedVersion) => {
+            "share groups need share.version: `ottla cluster upgrade --dry-run` shows the levels"
+        }
+        _ => return error.into(),
+    };
+    Error::from(error).with_tip(tip)
+}
+
 /// The table of configuration keys to look a name up in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Keys<'k> {

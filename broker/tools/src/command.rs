@@ -21,7 +21,7 @@ pub enum Command {
     Consume(consume::Consume),
     /// Benchmark a cluster, or compare codecs on your own data.
     Perf(perf::Perf),
-    /// List, describe and delete consumer groups, and reset their offsets.
+    /// List, describe and delete groups of every type, and reset their offsets.
     Group(group::Group),
     /// List and describe transactions, and find and abort hanging ones.
     Txn(txn::Txn),

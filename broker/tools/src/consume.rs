@@ -6,20 +6,24 @@ mod group;
 mod json;
 mod layout;
 mod range;
+mod share;
 
 use std::{
     io::{self, BufWriter, Write as _},
     time::Duration,
 };
 
-use clap::{Args, ValueEnum};
+use clap::{Args, ValueEnum, builder::NonEmptyStringValueParser};
 use client::{
     Admin, Cluster, Consumer, ConsumerOptions, Isolation, OffsetReset, metadata_cache::Topic,
 };
 use protocol::{PartitionIndex, TopicPartition};
 use tokio::{select, time::Instant};
 
-use self::{layout::Layout, range::Range};
+use self::{
+    layout::{Layout, Printer},
+    range::Range,
+};
 use crate::{
     Context, Error,
     advice::describe_topic,
@@ -64,6 +68,14 @@ pub struct Consume {
     /// assigns them, KIP-848).
     #[arg(long, value_name = "PROTOCOL", requires = "group", default_value = "classic")]
     group_protocol: group::Protocol,
+    /// Consume as a member of this share group: each record goes to one of its members. Printed
+    /// records are accepted, and the others are released.
+    #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = [
+        "group", "group_protocol", "partition", "offset", "from_time", "to_offset", "to_time",
+        "exit", "rack"
+    ])]
+    share_group: Option<String>,
     /// Stop after this many records.
     #[arg(long, short = 'n', visible_alias = "max-messages", short_alias = 'c', value_name = "N")]
     count: Option<u64>,
@@ -103,7 +115,8 @@ fn after_help() -> String {
   ottla consume positions --from-time 10m -K ': '    from ten minutes ago, with keys
   ottla consume positions --from-time 2026-01-31 --to-time 2026-02-01 -o json
   ottla consume positions -f '%p/%o %k=%s\n'         partition/offset key=value
-  ottla consume positions --group billing            from the committed offsets";
+  ottla consume positions --group billing            from the committed offsets
+  ottla consume jobs --share-group workers           as one of the workers of a queue";
     format!("{}\n\n{EXAMPLES}", format_string::HELP)
 }
 
@@ -115,17 +128,19 @@ impl Consume {
         let is_endless =
             self.count.is_none() && self.timeout_ms.is_none() && self.range.is_endless();
         let interrupted = || if is_endless { Ok(()) } else { Err(Error::Interrupted) };
+        let stop = async {
+            stop.await;
+            interrupted()
+        };
         let result = if let Some(group) = &self.group {
-            let stop = async {
-                stop.await;
-                interrupted()
-            };
             Box::pin(self.print_as_member(group, stop, &mut out)).await
+        } else if let Some(group) = &self.share_group {
+            Box::pin(self.print_as_share_member(group, stop, &mut out)).await
         } else {
             let reading = Box::pin(self.print_records(&mut out));
             select! {
                 biased;
-                () = stop => interrupted(),
+                stopped = stop => stopped,
                 result = reading => result,
             }
         };
@@ -134,7 +149,7 @@ impl Consume {
     }
 
     async fn print_records(&self, out: &mut impl io::Write) -> Result<(), Error> {
-        let printer = self.layout.printer(&self.output)?;
+        let printer = self.printer()?;
         let isolation = self.isolation();
         let idle_max = self.timeout_ms.map(Duration::from_millis);
         let mut remaining = self.count.unwrap_or(u64::MAX);
@@ -165,7 +180,7 @@ impl Consume {
                 }
                 for record in records {
                     if remaining > 0 && ends.includes(&record) {
-                        printer.print(&record, out)?;
+                        printer.print(&record, None, out)?;
                         remaining -= 1;
                     }
                 }
@@ -191,6 +206,14 @@ impl Consume {
             partitions.extend(wanted.chain(all).map(at));
         }
         Ok(partitions)
+    }
+
+    fn printer(&self) -> Result<Printer, Error> {
+        let printer = self.layout.printer(&self.output)?;
+        if printer.needs_delivery_count() && self.share_group.is_none() {
+            return Err(Error::Usage("printing the delivery count needs --share-group".to_owned()));
+        }
+        Ok(printer)
     }
 
     fn rack(&self) -> &str {

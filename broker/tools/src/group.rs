@@ -1,8 +1,9 @@
-//! `ottla group`: lists, describes and deletes consumer groups, and resets their offsets.
+//! `ottla group`: lists, describes and deletes groups of every type, and resets their offsets.
 
 mod delete;
 mod describe;
 mod list;
+mod lookup;
 mod reset_offsets;
 
 use clap::{Args, Subcommand};
@@ -20,13 +21,13 @@ pub struct Group {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the consumer groups.
+    /// List the groups: classic, consumer, share and streams.
     List(list::List),
-    /// Show groups: committed offsets, lag, members and assignments.
+    /// Show groups: offsets, lag, members and assignments.
     Describe(describe::Describe),
-    /// Reset a group's committed offsets.
+    /// Reset a group's committed offsets, or a share group's start offsets.
     ResetOffsets(reset_offsets::ResetOffsets),
-    /// Delete groups and their committed offsets.
+    /// Delete groups and their offsets.
     Delete(delete::Delete),
 }
 

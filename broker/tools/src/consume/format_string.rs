@@ -22,6 +22,7 @@ Format strings (-f), in kcat's syntax:
   %p      partition      %h      headers: name=value,name=value
   %o      offset         %e      epoch of the leader that appended the record
   %R      length of the value as four bytes, big-endian, -1 for null
+  %d      delivery count, with --share-group
   %%      a percent sign
   \\n \\r \\t \\0 \\xNN \\\\  escapes; no newline is added";
 
@@ -44,6 +45,7 @@ pub(super) enum Field {
     Partition,
     Offset,
     LeaderEpoch,
+    DeliveryCount,
     Timestamp,
     /// CreateTime or LogAppendTime. Format strings have no placeholder for it.
     TimestampType,
@@ -78,17 +80,22 @@ impl Template {
         Self { pieces: pieces.into_iter().collect() }
     }
 
+    pub(super) fn has(&self, field: Field) -> bool {
+        self.pieces.contains(&Piece::Field(field))
+    }
+
     /// Prints one record.
     pub(super) fn print(
         &self,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         nulls: Nulls<'_>,
         out: &mut impl Write,
     ) -> io::Result<()> {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(bytes) => out.write_all(bytes)?,
-                Piece::Field(field) => field.print(record, nulls, out)?,
+                Piece::Field(field) => field.print(record, delivery_count, nulls, out)?,
             }
         }
         Ok(())
@@ -102,6 +109,7 @@ impl Field {
             'p' => Self::Partition,
             'o' => Self::Offset,
             'e' => Self::LeaderEpoch,
+            'd' => Self::DeliveryCount,
             'T' => Self::Timestamp,
             'k' => Self::Key,
             'K' => Self::KeyLength,
@@ -116,6 +124,7 @@ impl Field {
     fn print(
         self,
         record: &ConsumerRecord,
+        delivery_count: Option<i16>,
         nulls: Nulls<'_>,
         out: &mut impl Write,
     ) -> io::Result<()> {
@@ -125,6 +134,7 @@ impl Field {
             Self::Partition => write!(out, "{}", record.partition.partition),
             Self::Offset => write!(out, "{}", record.offset),
             Self::LeaderEpoch => write!(out, "{}", record.leader_epoch),
+            Self::DeliveryCount => write!(out, "{}", delivery_count.unwrap_or(-1)),
             Self::Timestamp => write!(out, "{}", record.timestamp),
             Self::TimestampType => out.write_all(match record.timestamp_type {
                 TimestampType::CreateTime => b"CreateTime",

@@ -25,7 +25,7 @@ impl Consume {
         stop: impl Future<Output = Result<(), Error>>,
         out: &mut impl io::Write,
     ) -> Result<(), Error> {
-        let printer = self.layout.printer(&self.output)?;
+        let printer = self.printer()?;
         let setup = async {
             let cluster = self.connect.cluster(false).await?;
             // A group consumer would wait for a missing topic. On the command line, that is likely
@@ -98,7 +98,7 @@ fn print_all(
     out: &mut impl io::Write,
 ) -> Result<(), Error> {
     for record in records {
-        printer.print(record, out)?;
+        printer.print(record, None, out)?;
     }
     Ok(out.flush()?)
 }

@@ -9,16 +9,23 @@ use client::ConsumerRecord;
 use serde::{Serialize, Serializer, ser::SerializeMap};
 
 /// Prints one record.
-pub(super) fn print(record: &ConsumerRecord, out: &mut impl Write) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, &Printed(record))?;
+pub(super) fn print(
+    record: &ConsumerRecord,
+    delivery_count: Option<i16>,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, &Printed { record, delivery_count })?;
     out.write_all(b"\n")
 }
 
-struct Printed<'a>(&'a ConsumerRecord);
+struct Printed<'a> {
+    record: &'a ConsumerRecord,
+    delivery_count: Option<i16>,
+}
 
 impl Serialize for Printed<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let record = self.0;
+        let record = self.record;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("topic", record.partition.topic.as_str())?;
         map.serialize_entry("partition", &record.partition.partition.0)?;
@@ -30,6 +37,9 @@ impl Serialize for Printed<'_> {
         let headers: Vec<_> =
             headers.map(|(key, value)| PrintedHeader { key, value: value.as_deref() }).collect();
         map.serialize_entry("headers", &headers)?;
+        if let Some(count) = self.delivery_count {
+            map.serialize_entry("delivery_count", &count)?;
+        }
         map.end()
     }
 }
@@ -98,7 +108,7 @@ mod tests {
             headers: vec![("a".into(), Some("1".into())), ("b".into(), None)],
         };
         let mut out = Vec::new();
-        print(&record, &mut out).unwrap();
+        print(&record, None, &mut out).unwrap();
         let expected = concat!(
             r#"{"topic":"orders","partition":3,"offset":42,"timestamp":1700000000000,"key":null,"#,
             r#""value":"two\nlines","headers":[{"key":"a","value":"1"},{"key":"b","value":null}]}"#,

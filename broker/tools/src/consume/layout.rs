@@ -7,7 +7,7 @@ use client::ConsumerRecord;
 
 use super::{
     columns::Columns,
-    format_string::{Nulls, Template},
+    format_string::{Field, Nulls, Template},
     json,
 };
 use crate::{
@@ -145,12 +145,22 @@ impl ColumnOptions {
 }
 
 impl Printer {
-    /// Prints one record.
-    pub(super) fn print(&self, record: &ConsumerRecord, out: &mut impl Write) -> io::Result<()> {
+    pub(super) fn needs_delivery_count(&self) -> bool {
+        matches!(self, Self::Text { template, .. } if template.has(Field::DeliveryCount))
+    }
+
+    /// Prints one record. Only a share group's records have a delivery count.
+    pub(super) fn print(
+        &self,
+        record: &ConsumerRecord,
+        delivery_count: Option<i16>,
+        out: &mut impl Write,
+    ) -> io::Result<()> {
         match self {
-            Self::Json => json::print(record, out),
+            Self::Json => json::print(record, delivery_count, out),
             Self::Text { template, null, null_header } => {
-                template.print(record, Nulls { text: null, header_text: null_header }, out)
+                let nulls = Nulls { text: null, header_text: null_header };
+                template.print(record, delivery_count, nulls, out)
             }
         }
     }
@@ -197,7 +207,7 @@ mod tests {
             headers: vec![("a".to_owned(), None)],
         };
         let mut out = Vec::new();
-        printer.print(&record, &mut out).unwrap();
+        printer.print(&record, None, &mut out).unwrap();
         Ok(String::from_utf8(out).unwrap())
     }
 

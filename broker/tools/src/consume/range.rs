@@ -72,6 +72,10 @@ impl Range {
         if self.from_beginning { OffsetReset::Earliest } else { OffsetReset::Latest }
     }
 
+    pub(super) fn is_from_beginning(&self) -> bool {
+        self.from_beginning
+    }
+
     /// Whether the range has no end.
     pub(super) fn is_endless(&self) -> bool {
         !self.exit && self.to_offset.is_none() && self.to_time.is_none()

@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use client::{
-    Admin, Isolation, Offsets,
+    Admin, Isolation,
     admin::{GroupDescription, MemberDescription},
 };
 use protocol::{GroupId, MemberId, Offset, TopicPartition};
 use serde::Serialize;
 
-use super::explain;
+use super::{
+    explain,
+    lookup::{self, Kind, Tasks},
+};
 use crate::{
     Context, Error,
     connect::Connect,
@@ -47,26 +50,36 @@ pub(super) struct Describe {
 struct GroupView {
     group: String,
     state: String,
+    /// The protocol type, such as `consumer`, `connect`, `share` or `streams`.
+    purpose: String,
     /// The partition assignor.
     assignor: String,
     /// The total lag of the partitions whose lag is known.
     lag: i64,
     partitions: Vec<PartitionView>,
     members: Vec<MemberView>,
+    #[serde(skip)]
+    kind: Kind,
 }
 
-/// A partition that has a committed offset or is assigned to a member.
+/// A group's offset in each partition, and the lag if the brokers report it.
+type Progress = BTreeMap<TopicPartition, (Option<Offset>, Option<i64>)>;
+
+/// A partition that has an offset or is assigned to a member.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct PartitionView {
     topic: String,
     partition: i32,
-    /// The committed offset.
+    /// The committed offset, or a share group's start offset.
     offset: Option<i64>,
     /// The partition's end offset.
     end: Option<i64>,
     lag: Option<i64>,
     /// The member that the partition is assigned to.
     member: Option<String>,
+    /// Takes the place of `member` in a share group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    members: Option<Vec<String>>,
 }
 
 #[derive(Serialize)]
@@ -77,6 +90,8 @@ struct MemberView {
     host: String,
     /// The number of assigned partitions.
     partitions: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tasks: Option<Tasks>,
 }
 
 impl Describe {
@@ -84,13 +99,12 @@ impl Describe {
         let admin = Admin::new(self.connect.cluster(false).await?);
         let mut failures = Vec::new();
         let mut view = Vec::new();
-        let groups = self.group_ids(&admin).await?;
-        for (group, described) in admin.describe_consumer_groups(&groups).await {
-            match described {
-                Ok(described) => {
-                    let committed = admin.list_consumer_group_offsets(&group).await?;
-                    let ends = ends(&admin, &committed, &described).await?;
-                    view.push(GroupView::of(&group, described, &committed, &ends));
+        for group in self.group_ids(&admin).await? {
+            match lookup::describe(&admin, &group).await {
+                Ok((kind, described)) => {
+                    let progress = progress(&admin, &group, &kind).await?;
+                    let ends = ends(&admin, &progress, &described).await?;
+                    view.push(GroupView::of(&group, kind, described, &progress, &ends));
                 }
                 Err(error) => failures.push(explain(&admin, &group, error).await),
             }
@@ -102,7 +116,7 @@ impl Describe {
         context.report_failures(failures)
     }
 
-    async fn group_ids(&self, admin: &Admin) -> Result<Vec<GroupId>, Error> {
+    async fn group_ids(&self, admin: &Admin) -> Result<BTreeSet<GroupId>, Error> {
         let names = if self.groups.is_empty() { &self.named } else { &self.groups };
         if self.all_groups || names.is_empty() {
             let groups = admin.list_groups().await?.into_iter();
@@ -112,15 +126,25 @@ impl Describe {
     }
 }
 
+async fn progress(admin: &Admin, group: &GroupId, kind: &Kind) -> Result<Progress, Error> {
+    Ok(if matches!(kind, Kind::Share) {
+        let offsets = admin.list_share_group_offsets(group).await?.into_iter();
+        offsets.map(|(at, it)| (at, (it.start_offset, it.lag))).collect()
+    } else {
+        let offsets = admin.list_consumer_group_offsets(group).await?.into_iter();
+        offsets.map(|(at, it)| (at, (Some(it.offset), None))).collect()
+    })
+}
+
 /// The end offsets of the group's partitions that have a leader. A topic with committed offsets may
 /// have been deleted.
 async fn ends(
     admin: &Admin,
-    committed: &Offsets,
+    progress: &Progress,
     described: &GroupDescription,
 ) -> Result<offset_lookup::Offsets, Error> {
     let assigned = described.members.values().flat_map(|member| &member.assignment);
-    let wanted: BTreeSet<_> = committed.keys().chain(assigned).collect();
+    let wanted: BTreeSet<_> = progress.keys().chain(assigned).collect();
     let topics = admin.list_topics().await?;
     let has_leader = |at: &&TopicPartition| {
         let topic = topics.iter().find(|topic| topic.name == at.topic);
@@ -134,38 +158,91 @@ async fn ends(
 impl GroupView {
     fn of(
         group: &GroupId,
+        kind: Kind,
         described: GroupDescription,
-        committed: &Offsets,
+        progress: &Progress,
         ends: &offset_lookup::Offsets,
     ) -> Self {
-        let owners: BTreeMap<&TopicPartition, &MemberId> = described
-            .members
-            .iter()
-            .flat_map(|(id, member)| member.assignment.iter().map(move |at| (at, id)))
-            .collect();
-        let all: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
-        let partition = |at: &TopicPartition| {
-            let offset = committed.get(at).map(|committed| committed.offset);
-            PartitionView::of(at, offset, ends.get(at).copied(), owners.get(at).copied())
+        let mut owners: BTreeMap<_, Vec<String>> =
+            progress.keys().map(|at| (at, Vec::new())).collect();
+        for (id, member) in &described.members {
+            member
+                .assignment
+                .iter()
+                .for_each(|at| owners.entry(at).or_default().push(id.to_string()));
+        }
+        let partition = |(at, mut owners): (&TopicPartition, Vec<String>)| {
+            let (offset, reported_lag) = progress.get(at).copied().unwrap_or_default();
+            let view = PartitionView::of(at, offset, ends.get(at).copied());
+            match kind {
+                // A share group may have finished records beyond its start offset.
+                Kind::Share => PartitionView { lag: reported_lag, members: Some(owners), ..view },
+                _ => PartitionView { member: owners.pop(), ..view },
+            }
         };
-        let partitions: Vec<_> = all.into_iter().map(partition).collect();
+        let partitions: Vec<_> = owners.into_iter().map(partition).collect();
         Self {
             group: group.to_string(),
             state: described.state,
+            purpose: described.protocol_type,
             assignor: described.assignor,
             lag: partitions.iter().filter_map(|partition| partition.lag).sum(),
             partitions,
-            members: described.members.iter().map(MemberView::of).collect(),
+            members: described.members.iter().map(|it| MemberView::of(it, &kind)).collect(),
+            kind,
         }
     }
 
-    /// A summary line, followed by a table of the group's partitions.
+    /// A summary line, followed by a table of the group's partitions. Share groups and Streams groups
+    /// also get a table of their members.
     fn text(&self) -> String {
         let members = match self.members.len() {
             1 => "1 member".to_owned(),
             count => format!("{count} members"),
         };
         let Self { group, state, lag, .. } = self;
+        let (label, partitions, details) = match self.kind {
+            Kind::Consumer => ("", self.owner_table(), None),
+            Kind::Share => (" (share group)", self.share_table(), Some(self.member_table())),
+            Kind::Streams(_) => (" (Streams group)", self.owner_table(), Some(self.task_table())),
+        };
+        let details = details.filter(|_| !self.members.is_empty());
+        let details = details.map(|table| format!("\n{table}")).unwrap_or_default();
+        format!("{group}: {state}, {members}, lag {lag}{label}\n{partitions}{details}")
+    }
+
+    fn share_table(&self) -> Table {
+        let mut table = Table::new(["TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"]);
+        for partition in &self.partitions {
+            let [topic, index, start, end, lag] = partition.cells();
+            let members = partition.members.as_ref().map_or(0, Vec::len).to_string();
+            table.row([topic, index, start, end, lag, members]);
+        }
+        table
+    }
+
+    fn member_table(&self) -> Table {
+        let mut table = Table::new(["CLIENT", "HOST", "MEMBER", "PARTITIONS"]);
+        for view in &self.members {
+            let [client, host, member] = MemberView::cells(Some(view));
+            table.row([client, host, member, view.partitions.to_string()]);
+        }
+        table
+    }
+
+    fn task_table(&self) -> Table {
+        let mut table = Table::new(["MEMBER", "PROCESS", "ACTIVE", "STANDBY", "WARMUP"]);
+        for view in &self.members {
+            let Some(Tasks { process, active, standby, warmup }) = &view.tasks else { continue };
+            let cell =
+                |tasks: &Vec<String>| optional_cell((!tasks.is_empty()).then(|| tasks.join(",")));
+            let [active, standby, warmup] = [active, standby, warmup].map(cell);
+            table.row([view.member.clone(), process.clone(), active, standby, warmup]);
+        }
+        table
+    }
+
+    fn owner_table(&self) -> Table {
         let mut table =
             Table::new(["TOPIC", "PARTITION", "OFFSET", "END", "LAG", "CLIENT", "HOST", "MEMBER"]);
         for partition in &self.partitions {
@@ -179,17 +256,12 @@ impl GroupView {
             let [topic, index, offset, end, lag] = [(); 5].map(|()| "-".to_owned());
             table.row([topic, index, offset, end, lag, client, host, member]);
         }
-        format!("{group}: {state}, {members}, lag {lag}\n{table}")
+        table
     }
 }
 
 impl PartitionView {
-    fn of(
-        at: &TopicPartition,
-        offset: Option<Offset>,
-        end: Option<Offset>,
-        member: Option<&MemberId>,
-    ) -> Self {
+    fn of(at: &TopicPartition, offset: Option<Offset>, end: Option<Offset>) -> Self {
         // The committed offset can exceed the end offset if records were lost or the topic was
         // recreated.
         let lag = |(offset, end): (Offset, Offset)| (end.0 - offset.0).max(0);
@@ -199,7 +271,8 @@ impl PartitionView {
             offset: offset.map(|offset| offset.0),
             end: end.map(|end| end.0),
             lag: offset.zip(end).map(lag),
-            member: member.map(ToString::to_string),
+            member: None,
+            members: None,
         }
     }
 
@@ -210,13 +283,17 @@ impl PartitionView {
 }
 
 impl MemberView {
-    fn of((id, member): (&MemberId, &MemberDescription)) -> Self {
+    fn of((id, member): (&MemberId, &MemberDescription), kind: &Kind) -> Self {
         Self {
             member: id.to_string(),
             instance: member.instance_id.as_ref().map(ToString::to_string),
             client: member.client_id.clone(),
             host: member.client_host.clone(),
             partitions: member.assignment.len(),
+            tasks: match kind {
+                Kind::Streams(tasks) => tasks.get(id).cloned(),
+                Kind::Consumer | Kind::Share => None,
+            },
         }
     }
 
@@ -257,9 +334,10 @@ mod tests {
         };
         // Partition 0 is committed at offset 7, partition 1 has no commit, and partition 2 no
         // longer exists.
-        let committed = Offsets::from([(at(0), Offset(7).into()), (at(2), Offset(9).into())]);
+        let committed = [(at(0), (Some(Offset(7)), None)), (at(2), (Some(Offset(9)), None))].into();
         let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
-        let text = GroupView::of(&"billing".into(), described, &committed, &ends).text();
+        let text =
+            GroupView::of(&"billing".into(), Kind::Consumer, described, &committed, &ends).text();
         assert_eq!(
             text,
             "billing: Stable, 2 members, lag 3\n\
@@ -268,6 +346,29 @@ mod tests {
              orders  1          -       4    -    till    10.0.0.7  till-1\n\
              orders  2          9       -    -    -       -         -\n\
              -       -          -       -    -    till    10.0.0.7  till-2\n"
+        );
+    }
+
+    #[test]
+    fn share_group_shows_the_reported_lag_and_its_members() {
+        let described = GroupDescription {
+            state: "Stable".to_owned(),
+            protocol_type: "share".to_owned(),
+            assignor: "simple".to_owned(),
+            members: [("till-1".into(), member([0, 1])), ("till-2".into(), member([0]))].into(),
+        };
+        let progress = [(at(0), (Some(Offset(2)), Some(3))), (at(1), (None, None))].into();
+        let ends = [(at(0), Offset(10)), (at(1), Offset(4))].into();
+        assert_eq!(
+            GroupView::of(&"workers".into(), Kind::Share, described, &progress, &ends).text(),
+            "workers: Stable, 2 members, lag 3 (share group)\n\
+             TOPIC   PARTITION  START  END  LAG  MEMBERS\n\
+             orders  0          2      10   3    2\n\
+             orders  1          -      4    -    1\n\
+             \n\
+             CLIENT  HOST      MEMBER  PARTITIONS\n\
+             till    10.0.0.7  till-1  2\n\
+             till    10.0.0.7  till-2  1\n"
         );
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct List {
 struct Listed {
     group: String,
     state: String,
-    /// The group protocol: `classic` or `consumer`.
+    /// The group protocol: `classic`, `consumer`, `share` or `streams`.
     protocol: String,
     /// The protocol type, such as `consumer` or `connect`.
     purpose: String,

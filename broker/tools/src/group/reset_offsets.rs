@@ -8,13 +8,16 @@ use client::{
     Admin, Isolation, OffsetAndMetadata, OffsetSpec, Offsets,
     env::{Clock as _, SystemClock},
 };
-use protocol::{GroupId, Offset, PartitionIndex, TopicName, TopicPartition};
+use protocol::{ErrorCode, GroupId, Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::Serialize;
 
-use super::explain;
+use super::{
+    explain,
+    lookup::{self, Kind},
+};
 use crate::{
     Context, Error,
-    advice::describe_topic,
+    advice::{describe_topic, explain_share_error},
     connect::Connect,
     offset_lookup::{self, OffsetLookup},
     output::{Output, Table, optional_cell},
@@ -29,7 +32,8 @@ Examples:
   ottla group reset-offsets billing --all-topics --to-time 2026-01-31T12:30:00Z
   ottla group reset-offsets billing --all-topics --by-duration 2h
 
-The group must have no active members, whose commits would overwrite the new offsets.";
+The group must have no active members, whose commits would overwrite the new offsets.
+A share group also forgets which records it has accepted, and their delivery counts.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -49,6 +53,9 @@ pub(super) struct ResetOffsets {
     all_topics: bool,
     #[command(flatten)]
     target: Target,
+    /// Create the group as a share group, if it does not exist.
+    #[arg(long)]
+    share: bool,
     /// Commit the new offsets, instead of only showing them.
     #[arg(long)]
     execute: bool,
@@ -124,8 +131,18 @@ impl ResetOffsets {
         let group = group.expect("clap requires one of the two");
         let group = &GroupId::from(group.as_str());
         let admin = Admin::new(self.connect.cluster(false).await?);
-        let committed = admin.list_consumer_group_offsets(group).await?;
-        let partitions = self.partitions(&admin, &committed).await?;
+        let is_share = self.is_share_group(&admin, group).await?;
+        let (known, committed): (Vec<_>, Offsets) = if is_share {
+            let offsets =
+                admin.list_share_group_offsets(group).await.map_err(explain_share_error)?;
+            let started =
+                offsets.iter().filter_map(|(at, it)| Some((at.clone(), it.start_offset?.into())));
+            (offsets.keys().cloned().collect(), started.collect())
+        } else {
+            let committed = admin.list_consumer_group_offsets(group).await?;
+            (committed.keys().cloned().collect(), committed)
+        };
+        let partitions = self.partitions(&admin, &known).await?;
         let lookup = OffsetLookup { admin: admin.clone(), isolation: Isolation::ReadUncommitted };
         let new = self.target.offsets(&lookup, &partitions, &committed).await?;
         if new.is_empty() {
@@ -135,8 +152,14 @@ impl ResetOffsets {
             );
         }
         if self.execute {
-            let offsets = new.iter().map(|(at, offset)| (at.clone(), (*offset).into())).collect();
-            if let Err(error) = admin.alter_consumer_group_offsets(group, &offsets).await {
+            let altered = if is_share {
+                admin.alter_share_group_offsets(group, &new).await
+            } else {
+                let offsets =
+                    new.iter().map(|(at, offset)| (at.clone(), (*offset).into())).collect();
+                admin.alter_consumer_group_offsets(group, &offsets).await
+            };
+            if let Err(error) = altered {
                 return Err(explain(&admin, group, error).await);
             }
         }
@@ -148,11 +171,23 @@ impl ResetOffsets {
         Ok(())
     }
 
-    /// The selected partitions, all of which exist.
+    async fn is_share_group(&self, admin: &Admin, group: &GroupId) -> Result<bool, Error> {
+        if !self.share {
+            return Ok(lookup::share_group(admin, group).await?.is_some());
+        }
+        match lookup::describe(admin, group).await {
+            Ok((Kind::Share, _)) => Ok(true),
+            Ok(_) => Err(Error::Usage(format!("--share: group {group} is not a share group"))),
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The selected partitions, all of which exist. `known` are those that the group has.
     async fn partitions(
         &self,
         admin: &Admin,
-        committed: &Offsets,
+        known: &[TopicPartition],
     ) -> Result<Vec<TopicPartition>, Error> {
         if self.all_topics {
             let topics = admin.list_topics().await?;
@@ -160,7 +195,7 @@ impl ResetOffsets {
                 let topic = topics.iter().find(|topic| topic.name == at.topic);
                 topic.is_some_and(|topic| topic.partitions.contains_key(&at.partition))
             };
-            return Ok(committed.keys().filter(exists).cloned().collect());
+            return Ok(known.iter().filter(exists).cloned().collect());
         }
         let mut partitions = Vec::new();
         for Scope { topic: name, partitions: wanted } in &self.topics {

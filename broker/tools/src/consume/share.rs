@@ -1,0 +1,123 @@
+//! `ottla consume --share-group`: consuming as a member of a share group.
+
+use std::{io, time::Duration};
+
+use client::{Acknowledgement, AcquireMode, Admin, ShareConsumer, ShareConsumerOptions};
+use protocol::ErrorCode;
+use tokio::{select, time::Instant};
+
+use super::{Consume, POLL_TIMEOUT, layout::Printer};
+use crate::{Error, advice::explain_share_error};
+
+/// The maximum number of records per poll. All of them must be printed within one lock duration.
+const POLL_RECORDS_MAX: usize = 500;
+
+impl Consume {
+    /// Prints records until an end condition or `stop`, then releases the unprinted ones and leaves
+    /// the group.
+    pub(super) async fn print_as_share_member(
+        &self,
+        group: &str,
+        stop: impl Future<Output = Result<(), Error>>,
+        out: &mut impl io::Write,
+    ) -> Result<(), Error> {
+        self.refuse_group_configs(group)?;
+        let printer = self.printer()?;
+        let setup = async {
+            let cluster = self.connect.cluster(false).await?;
+            self.partitions(&Admin::new(cluster.clone())).await?;
+            Ok(cluster)
+        };
+        let cluster = self.connect.within(setup).await?;
+        let mut options = ShareConsumerOptions::default();
+        if self.count.is_some() {
+            // A record that is acquired and not printed loses one of its delivery attempts.
+            options.acquire_mode = AcquireMode::RecordLimit;
+        }
+        let mut consumer = ShareConsumer::new(cluster.clone(), group, self.topics.names(), options);
+        let print = Box::pin(self.print_acquired(group, &mut consumer, &printer, out));
+        let result = select! {
+            biased;
+            stopped = stop => stopped,
+            result = self.connect.while_reachable(&cluster, print) => result,
+        };
+        let close = async {
+            let results = consumer.close().await;
+            let Some(error) = results.iter().find_map(|it| it.outcome.error()) else {
+                return Ok(());
+            };
+            let tip = "the last printed records may be delivered again";
+            Err(Error::from(error.clone()).with_tip(tip))
+        };
+        result.and(self.connect.within(Box::pin(close)).await)
+    }
+
+    /// Refuses the flags whose meaning a share group takes from its configuration.
+    fn refuse_group_configs(&self, group: &str) -> Result<(), Error> {
+        let (flag, setting) = if self.range.is_from_beginning() {
+            ("--from-beginning", "share.auto.offset.reset=earliest")
+        } else if self.read_committed {
+            ("--read-committed", "share.isolation.level=read_committed")
+        } else if self.isolation_level.is_some() {
+            ("--isolation-level", "share.isolation.level=LEVEL")
+        } else {
+            return Ok(());
+        };
+        let message =
+            format!("{flag} does not apply to a share group, whose members share one setting");
+        Err(Error::Usage(message).with_tip(format!("`ottla config set group {group} {setting}`")))
+    }
+
+    /// Each poll sends the acknowledgements of the records before it, and closing sends the rest.
+    async fn print_acquired(
+        &self,
+        group: &str,
+        consumer: &mut ShareConsumer,
+        printer: &Printer,
+        out: &mut impl io::Write,
+    ) -> Result<(), Error> {
+        let idle_max = self.timeout_ms.map(Duration::from_millis);
+        let wait_max = idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT);
+        let mut remaining = self.count.and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX);
+        let started = Instant::now();
+        let mut last_record_at = started;
+        while remaining > 0 {
+            consumer.set_poll_records_max(remaining.min(POLL_RECORDS_MAX));
+            // The wait for the first assignment and its first fetch does not count as idle time.
+            let is_joining = consumer.lock_duration().is_none()
+                && started.elapsed() < self.connect.timeout.retry_for();
+            let records = consumer.poll(wait_max).await.map_err(|error| explain(group, error))?;
+            if !records.is_empty() || is_joining {
+                last_record_at = Instant::now();
+            } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
+                break;
+            }
+            for record in &records {
+                printer.print(record, Some(record.delivery_count), out)?;
+            }
+            // After a write error, no record of this poll is known to be printed.
+            out.flush()?;
+            for record in &records {
+                consumer.acknowledge(record, Acknowledgement::Accept);
+            }
+            remaining -= records.len();
+            for result in consumer.take_results() {
+                if let Some(error) = result.outcome.error() {
+                    let records = result.acknowledgements.len();
+                    tracing::warn!(%group, records, %error, "printed records may be delivered again");
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn explain(group: &str, error: client::Error) -> Error {
+    match error.code() {
+        Some(ErrorCode::GroupIdNotFound) => {
+            let message = format!("group {group} exists, and is not a share group");
+            Error::Usage(message).with_tip("use another name: `ottla group list` lists the groups")
+        }
+        _ => explain_share_error(error),
+    }
+}
