@@ -14,6 +14,7 @@ mod login;
 mod own_cluster;
 mod routes;
 mod server;
+mod share_age;
 mod viewer;
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 mod dead_letters;
 mod fetch;
 mod handle;
+mod lag;
 mod log_bounds;
 mod read;
 mod sessions;

@@ -239,7 +239,7 @@ metrics! {
     }
 
     "Brokers: consumer groups" {
-        /// Groups that this broker coordinates.
+        /// Groups of every type that this broker coordinates.
         GROUPS: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroups";
         /// Groups in state Stable.
         GROUPS_STABLE: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsstable";
@@ -251,13 +251,46 @@ metrics! {
         /// Classic groups in state CompletingRebalance.
         GROUPS_COMPLETING_REBALANCE: Gauge =
             "kafka_coordinator_group_groupmetadatamanager_numgroupscompletingrebalance";
-        /// KIP-848 groups in state Assigning. Kafka reports them under another name.
+        /// KIP-848 and Streams groups in state Assigning. Kafka reports them under another name.
         GROUPS_ASSIGNING: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsassigning";
-        /// KIP-848 groups in state Reconciling. Kafka reports them under another name.
+        /// KIP-848 and Streams groups in state Reconciling. Kafka reports them under another name.
         GROUPS_RECONCILING: Gauge =
             "kafka_coordinator_group_groupmetadatamanager_numgroupsreconciling";
-        /// Records between a group's committed offset and the partition's high watermark.
+        /// Streams groups in state NotReady: a topic is missing or wrongly partitioned. Kafka reports
+        /// them under another name.
+        GROUPS_NOT_READY: Gauge = "kafka_coordinator_group_groupmetadatamanager_numgroupsnotready";
+        /// Groups by `type` (`classic`, `consumer`, `share` or `streams`) and `state`, such as `Stable`.
+        /// A pair without groups has no series.
+        GROUPS_BY_TYPE: Gauge = "ottla_groups" { type, state };
+        /// Records between a consumer or Streams group's committed offset and the partition's high
+        /// watermark.
         CONSUMER_GROUP_LAG: Gauge = "kafka_consumergroup_lag" { consumergroup, topic, partition };
+    }
+
+    "Brokers: share groups" {
+        /// Unfinished offsets between a share group's start offset and the partition's high watermark.
+        /// The group's coordinator reports it, with or without consumers.
+        SHARE_GROUP_LAG: Gauge = "ottla_share_group_lag" { consumergroup, topic, partition };
+        /// The time since the timestamp of a share group's oldest unfinished record, or 0 if there is
+        /// none. The group's coordinator reports it, with or without consumers.
+        SHARE_GROUP_AGE: Gauge =
+            "ottla_share_group_oldest_unfinished_age_seconds" { consumergroup, topic, partition };
+        /// Offsets that were delivered and are not finished, which `share.partition.max.record.locks`
+        /// limits. The partition's leader reports it while it has the share-partition loaded.
+        SHARE_UNFINISHED: Gauge =
+            "ottla_share_partition_unfinished_records" { consumergroup, topic, partition };
+        /// Open share sessions.
+        SHARE_SESSIONS: Gauge = "ottla_share_sessions";
+        /// Offsets acquired by share consumers, including redeliveries.
+        SHARE_ACQUIRED: Counter = "ottla_share_acquired_records";
+        /// Offsets acknowledged by share consumers. `type` is `accept`, `release`, `reject` or `renew`.
+        SHARE_ACKNOWLEDGED: Counter = "ottla_share_acknowledged_records" { type };
+        /// Offsets whose acquisition lock has expired.
+        SHARE_LOCK_TIMEOUTS: Counter = "ottla_share_lock_timeouts";
+        /// Records written to dead-letter topics.
+        DEAD_LETTERS: Counter = "ottla_share_dead_letters";
+        /// Failed attempts to write dead letters. The records stay unfinished, and the write is retried.
+        DEAD_LETTER_FAILURES: Counter = "ottla_share_dead_letter_failures";
     }
 
     "Brokers: transactions" {

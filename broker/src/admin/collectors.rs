@@ -13,28 +13,49 @@ mod quotas;
 mod replicas;
 mod requests;
 mod security;
+mod shares;
 mod telemetry;
 mod transactions;
 
+use std::sync::Arc;
+
+use futures_util::future::join;
 use protocol::BrokerId;
 
 use super::{
     catalog,
     exposition::{Exposition, Format, LabelFilter},
 };
-use crate::{api::Broker, runtime::build_info};
-pub(super) use groups::EndOffsetClient;
-use groups::GroupMetrics;
+use crate::{api::Broker, cluster::BrokerChannel, runtime::build_info};
+use groups::{EndOffsetClient, GroupMetrics};
 use process::ProcessMetrics;
+use shares::ShareMetrics;
+
+/// The connections to partitions' leaders that scrapes share. They open on first use.
+#[derive(Debug)]
+pub(super) struct Leaders {
+    end_offsets: EndOffsetClient,
+    records: BrokerChannel,
+}
+
+impl Leaders {
+    pub(super) fn new(broker: &Broker) -> Self {
+        let (cluster, net) = (Arc::clone(&broker.cluster), Arc::clone(&broker.peers.brokers));
+        let records = BrokerChannel::new(&broker.config, cluster, net, "metrics");
+        Self { end_offsets: EndOffsetClient::default(), records }
+    }
+}
 
 /// Collects all of the node's metrics, and renders them in `format`.
 pub(super) async fn scrape(
     broker: &Broker,
-    end_offsets: &EndOffsetClient,
+    leaders: &Leaders,
     format: Format,
     filter: Option<Box<dyn LabelFilter>>,
 ) -> String {
-    let groups = GroupMetrics::collect(broker, end_offsets).await;
+    let groups = GroupMetrics::collect(broker, &leaders.end_offsets);
+    let shares = Box::pin(ShareMetrics::collect(broker, &leaders.records));
+    let (groups, shares) = join(groups, shares).await;
     let process = ProcessMetrics::collect().await;
     let mut page = Exposition::new(format).filtered(filter);
     let BrokerId(id) = broker.id();
@@ -45,6 +66,7 @@ pub(super) async fn scrape(
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);
         groups.write(&mut page);
+        shares.write(broker, &mut page);
         transactions::write(broker, &mut page);
         telemetry::write(&broker.metrics.telemetry, &mut page);
     }

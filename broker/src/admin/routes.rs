@@ -7,7 +7,7 @@ use hyper::{Method, StatusCode, header::ACCEPT};
 #[cfg(feature = "cli")]
 use super::console::Console;
 use super::{
-    collectors::{EndOffsetClient, scrape},
+    collectors::{Leaders, scrape},
     exposition::{Format, LabelFilter},
     http::{self, Request, Response},
     login::Logins,
@@ -21,7 +21,7 @@ use crate::{
 pub(super) struct Routes {
     broker: Arc<Broker>,
     logins: Logins,
-    end_offsets: EndOffsetClient,
+    leaders: Leaders,
     #[cfg(feature = "cli")]
     console: Console,
 }
@@ -32,8 +32,8 @@ impl Routes {
             #[cfg(feature = "cli")]
             console: Console::start(Arc::clone(&broker)),
             logins: Logins::new(Arc::clone(&broker)),
+            leaders: Leaders::new(&broker),
             broker,
-            end_offsets: EndOffsetClient::default(),
         }
     }
 
@@ -63,7 +63,7 @@ impl Routes {
         let is_filtered = self.broker.authorizer.is_enabled();
         let filter = is_filtered.then(|| -> Box<dyn LabelFilter> { Box::new(viewer) });
         let format = Format::negotiate(request.header(&ACCEPT).unwrap_or_default());
-        let page = scrape(&self.broker, &self.end_offsets, format, filter).await;
+        let page = scrape(&self.broker, &self.leaders, format, filter).await;
         http::response(StatusCode::OK, format.content_type(), page)
     }
 

@@ -90,7 +90,7 @@ mod tests {
         let filtered = "topic consumergroup";
         let public = "clientid commit copy error follower kind listener mechanism node_id outcome \
                       partition path phase quota reason request role side state subject throttle \
-                      version";
+                      type version";
         for metric in SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
             for label in metric.labels {
                 let mut known = filtered.split(' ').chain(public.split(' '));

@@ -2,21 +2,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Range,
     sync::Arc,
 };
 
-use coordinator::share::{NO_START_OFFSET, StateRequest};
-use futures_util::{StreamExt as _, stream};
+use coordinator::share::NO_START_OFFSET;
 use protocol::{
-    ErrorCode, Offset, PartitionIndex, TopicName,
+    PartitionIndex, TopicName,
     api::describe_share_group_offsets::{
         DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestGroup,
         DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
         DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
         DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
     },
-    share_record::{ShareSnapshotKey, ShareSnapshotValue},
+    share_record::ShareSnapshotKey,
 };
 
 use super::shared::{
@@ -29,9 +27,6 @@ use crate::{
     security::{Operation, Resource},
     share_partitions::PartitionKey,
 };
-
-/// The limit on one request's reads in flight at the share coordinators.
-const READS_IN_FLIGHT_MAX: usize = 16;
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -102,32 +97,23 @@ async fn describe(
         topic.partitions.iter_mut().map(move |it| ((topic_id, it.partition_index), it))
     });
     let (keys, partitions): (Vec<_>, Vec<_>) = all.filter(|(key, _)| known.contains(key)).unzip();
-    let summarize = |&(topic_id, partition): &PartitionKey| {
-        let key = ShareSnapshotKey { group_id: group_id.clone(), topic_id, partition };
-        async move { broker.share_coordinator.call(&key, StateRequest::Summarize).await }
+    let key = |(topic_id, partition)| ShareSnapshotKey {
+        group_id: group_id.clone(),
+        topic_id,
+        partition,
     };
-    let reads: Vec<_> = keys.iter().map(summarize).collect();
-    let summaries: Vec<_> = stream::iter(reads).buffered(READS_IN_FLIGHT_MAX).collect().await;
-    // After the summaries, so that no start offset is ahead of its log's end.
-    let bounds = broker.shares.log_bounds(&keys).await;
-    for ((key, partition), summary) in keys.iter().zip(partitions).zip(summaries) {
-        match summary {
-            Ok(Some(value)) if value.start_offset >= Offset(0) => {
-                partition.leader_epoch = value.leader_epoch;
-                (partition.start_offset, partition.lag) = position(&value, bounds.get(key));
+    let keys: Vec<_> = keys.into_iter().map(key).collect();
+    let progress = broker.shares.progress(&keys, broker.config.share.write_timeout).await;
+    for (partition, progress) in partitions.into_iter().zip(progress) {
+        match progress {
+            Ok(Some(progress)) => {
+                partition.leader_epoch = progress.leader_epoch;
+                partition.start_offset = progress.start_offset;
+                partition.lag = progress.lag.unwrap_or(-1);
             }
-            Ok(_) => {}
-            // The admin client would take NOT_COORDINATOR for the group coordinator's.
-            Err(_) => partition.error_code = ErrorCode::CoordinatorNotAvailable,
+            Ok(None) => {}
+            Err(error) => partition.error_code = error,
         }
     }
     Ok(topics)
-}
-
-/// The start offset and the lag. Deleted records don't count, although only a fetch stores that.
-fn position(value: &ShareSnapshotValue, log: Option<&Range<Offset>>) -> (Offset, i64) {
-    let Some(log) = log else { return (value.start_offset, -1) };
-    let unfinished =
-        log.end.0 - value.start_offset.0 - i64::from(value.delivery_complete_count.max(0));
-    (value.start_offset.max(log.start), unfinished.min(log.end.0 - log.start.0).max(0))
 }

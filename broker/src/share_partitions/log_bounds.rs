@@ -1,7 +1,11 @@
 //! Looks up the start and the end of logs at their leaders, for a share group's lag and for the check of
 //! altered offsets.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    time::Duration,
+};
 
 use futures_util::future::{join, join_all};
 use metadata::ClusterImage;
@@ -15,7 +19,8 @@ use tokio::time::timeout;
 
 use super::{PartitionKey, SharePartitionManager};
 
-type PartitionsByTopic = BTreeMap<TopicId, Vec<protocol::PartitionIndex>>;
+/// Without duplicates, which ListOffsets refuses.
+type PartitionsByTopic = BTreeMap<TopicId, BTreeSet<protocol::PartitionIndex>>;
 
 impl SharePartitionManager {
     /// The log start offset and the high watermark of each partition whose leader responds.
@@ -23,17 +28,26 @@ impl SharePartitionManager {
         &self,
         keys: &[PartitionKey],
     ) -> BTreeMap<PartitionKey, Range<Offset>> {
+        self.log_bounds_within(keys, self.config.share.write_timeout).await
+    }
+
+    /// Like [`Self::log_bounds`], for the leaders that respond within `limit`.
+    pub(super) async fn log_bounds_within(
+        &self,
+        keys: &[PartitionKey],
+        limit: Duration,
+    ) -> BTreeMap<PartitionKey, Range<Offset>> {
         let image = self.cluster.metadata.owned_image();
         let mut by_leader = BTreeMap::<BrokerId, PartitionsByTopic>::new();
         for &(id, index) in keys {
             if let Some(leader) =
                 image.topics().by_id(id).and_then(|it| it.partition(index)?.leader)
             {
-                by_leader.entry(leader).or_default().entry(id).or_default().push(index);
+                by_leader.entry(leader).or_default().entry(id).or_default().insert(index);
             }
         }
         let lookups = by_leader.iter().map(|(leader, topics)| {
-            let list = |timestamp| self.list_offsets(&image, *leader, topics, timestamp);
+            let list = |timestamp| self.list_offsets(&image, *leader, topics, timestamp, limit);
             join(list(EARLIEST), list(LATEST))
         });
         let mut bounds = BTreeMap::new();
@@ -51,8 +65,9 @@ impl SharePartitionManager {
         leader: BrokerId,
         topics: &PartitionsByTopic,
         timestamp: Timestamp,
+        limit: Duration,
     ) -> BTreeMap<PartitionKey, Offset> {
-        let topic = |(id, indexes): (&TopicId, &Vec<_>)| {
+        let topic = |(id, indexes): (&TopicId, &BTreeSet<_>)| {
             let partition = |index: &_| ListOffsetsPartition {
                 partition_index: *index,
                 timestamp,
@@ -65,8 +80,7 @@ impl SharePartitionManager {
             topics: topics.iter().filter_map(topic).collect(),
             ..Default::default()
         };
-        let response =
-            timeout(self.config.share.write_timeout, self.channel.call(leader, &request)).await;
+        let response = timeout(limit, self.channel.call(leader, &request)).await;
         let mut offsets = BTreeMap::new();
         for topic in response.into_iter().flatten().flat_map(|response| response.topics) {
             let Some(id) = image.topics().get(topic.name.as_str()).map(|it| it.id) else {

@@ -324,6 +324,37 @@ groups:
             unavailable partition. `ottla txn list` shows it.
           runbook: docs/develop/transactions.md
 
+  - name: ottla-share-groups
+    rules:
+      # Set the threshold by the longest wait that your queues tolerate.
+      - alert: OttlaShareGroupBehind
+        expr: >-
+          max by (cluster, consumergroup, topic) (ottla_share_group_oldest_unfinished_age_seconds{job="ottla"})
+          > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The oldest unfinished record of share group {{ $labels.consumergroup }} in {{ $labels.topic }} is
+            {{ $value | humanizeDuration }} old
+          description: >-
+            The group has too few consumers, or one record keeps failing. The group's page in the console shows
+            its members, and links to the record.
+          runbook: docs/operate/monitor.md#share-groups
+
+      - alert: OttlaDeadLetterWritesFailing
+        expr: rate(ottla_share_dead_letter_failures_total{job="ottla"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot write dead letters"
+          description: >-
+            The records stay unfinished, and in the end stop their partition. The broker's log names the group
+            and the cause, in the line "dead-letter write keeps failing".
+          runbook: docs/operate/monitor.md#share-groups
+
   - name: ottla-certificates
     rules:
       - alert: OttlaCertificateExpiresSoon

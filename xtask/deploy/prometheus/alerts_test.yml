@@ -194,6 +194,26 @@ tests:
           - { labels: '{alertname="OttlaHangingTransactions"}', value: 1 }
           - { labels: '{alertname="OttlaTransactionStuck"}', value: 1 }
 
+  - name: an old record warns although its coordinator moves, and only lasting dead-letter failures warn
+    interval: 15s
+    input_series:
+      - series: 'ottla_share_group_oldest_unfinished_age_seconds{job="ottla", cluster="c", instance="n1", consumergroup="old", topic="t", partition="0"}'
+        values: 3600+15x30 stale
+      - series: 'ottla_share_group_oldest_unfinished_age_seconds{job="ottla", cluster="c", instance="n2", consumergroup="old", topic="t", partition="0"}'
+        values: _x31 4065+15x10
+      - series: 'ottla_share_group_oldest_unfinished_age_seconds{job="ottla", cluster="c", instance="n1", consumergroup="recent", topic="t", partition="0"}'
+        values: 0+15x40
+      - series: 'ottla_share_dead_letter_failures_total{job="ottla", cluster="c", instance="n1"}'
+        values: 0+1x40
+      - series: 'ottla_share_dead_letter_failures_total{job="ottla", cluster="c", instance="n2"}'
+        values: 0x15 2x25
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, consumergroup, instance) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples:
+          - { labels: '{alertname="OttlaShareGroupBehind", consumergroup="old"}', value: 1 }
+          - { labels: '{alertname="OttlaDeadLetterWritesFailing", instance="n1"}', value: 1 }
+
   - name: a certificate warns at 14 days and is critical at 2, and a refused renewal warns
     interval: 15s
     input_series:

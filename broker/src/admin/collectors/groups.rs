@@ -1,4 +1,4 @@
-//! Consumer group metrics: the groups that this broker coordinates, and their lag.
+//! Group metrics: the groups that this broker coordinates, and the lag of their committed offsets.
 //!
 //! The coordinator has the committed offsets. The end offsets come from the partitions' leaders: each
 //! scrape sends them ListOffsets requests, like any client.
@@ -40,18 +40,19 @@ const LIST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
 const VIEW_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The gauge for each group state.
-const STATES: [(&str, Metric); 6] = [
+const STATES: [(&str, Metric); 7] = [
     ("Stable", catalog::GROUPS_STABLE),
     ("Empty", catalog::GROUPS_EMPTY),
     ("PreparingRebalance", catalog::GROUPS_PREPARING_REBALANCE),
     ("CompletingRebalance", catalog::GROUPS_COMPLETING_REBALANCE),
     ("Assigning", catalog::GROUPS_ASSIGNING),
     ("Reconciling", catalog::GROUPS_RECONCILING),
+    ("NotReady", catalog::GROUPS_NOT_READY),
 ];
 
 /// Fetches end offsets from partition leaders. It connects on first use and stays connected.
 #[derive(Debug, Default)]
-pub(crate) struct EndOffsetClient(OnceCell<Admin>);
+pub(super) struct EndOffsetClient(OnceCell<Admin>);
 
 impl EndOffsetClient {
     async fn fetch(
@@ -72,7 +73,7 @@ impl EndOffsetClient {
 /// The group counts and lags of one scrape.
 #[derive(Debug, Default)]
 pub(super) struct GroupMetrics {
-    by_state: BTreeMap<Arc<str>, u64>,
+    by_type_and_state: BTreeMap<(Arc<str>, Arc<str>), u64>,
     lags: Vec<(GroupId, TopicPartition, i64)>,
 }
 
@@ -116,7 +117,8 @@ impl GroupMetrics {
             // Skip a shard that another broker coordinates, or that is still loading.
             let Ok((listed, view)) = listed else { continue };
             for group in listed {
-                *self.by_state.entry(group.group_state).or_default() += 1;
+                let key = (group.group_type, group.group_state);
+                *self.by_type_and_state.entry(key).or_default() += 1;
                 found.push((group.group_id, view.clone()));
             }
         }
@@ -124,9 +126,15 @@ impl GroupMetrics {
     }
 
     pub(super) fn write(&self, page: &mut Exposition) {
-        page.family(&catalog::GROUPS).value(self.by_state.values().sum::<u64>());
+        let counts = &self.by_type_and_state;
+        page.family(&catalog::GROUPS).value(counts.values().sum::<u64>());
         for (state, metric) in STATES {
-            page.family(&metric).value(self.by_state.get(state).copied().unwrap_or_default());
+            let in_state = counts.iter().filter(|((_, it), _)| **it == *state);
+            page.family(&metric).value(in_state.map(|(_, count)| count).sum::<u64>());
+        }
+        let mut by_type = page.family(&catalog::GROUPS_BY_TYPE);
+        for ((group_type, state), count) in counts {
+            by_type.sample(&[group_type, state], *count);
         }
         let mut lags = page.family(&catalog::CONSUMER_GROUP_LAG);
         for (group, topic_partition, lag) in &self.lags {

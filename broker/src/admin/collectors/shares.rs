@@ -1,0 +1,114 @@
+//! Share group metrics: the backlogs of the groups that this broker coordinates, and the deliveries from
+//! the partitions that it leads.
+//!
+//! The group's coordinator reports the backlog, because a leader loads a share-partition only for a
+//! consumer, and an autoscaler needs the lag most when there is none.
+
+use std::time::Duration;
+
+use metadata::ClusterImage;
+use protocol::{
+    GroupId, TopicPartition, api::list_groups::ListGroupsRequest, share_record::ShareSnapshotKey,
+};
+
+use crate::{
+    admin::{
+        catalog,
+        exposition::Exposition,
+        share_age::{self, Backlog},
+    },
+    api::Broker,
+    cluster::BrokerChannel,
+    metrics::count,
+};
+
+/// The limit on one metric's series. Those that sort first by group id are reported.
+const SERIES_MAX: usize = 10_000;
+
+/// How long a scrape waits for the share coordinators, and then for the logs' bounds. It omits the
+/// series whose data is late.
+const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The backlogs of one scrape, with their ages.
+#[derive(Debug, Default)]
+pub(super) struct ShareMetrics {
+    backlogs: Vec<Backlog>,
+    ages: Vec<Option<Duration>>,
+}
+
+impl ShareMetrics {
+    pub(super) async fn collect(broker: &Broker, leaders: &BrokerChannel) -> Self {
+        let image = broker.cluster.metadata.owned_image();
+        let keys = coordinated_partitions(broker, &image);
+        if keys.is_empty() {
+            return Self::default();
+        }
+        let progress = broker.shares.progress(&keys, STEP_TIMEOUT).await;
+        let backlogs = keys.into_iter().zip(progress).filter_map(|(key, progress)| {
+            let (progress, topic) = (progress.ok()??, image.topics().by_id(key.topic_id)?);
+            Some(Backlog {
+                group: key.group_id,
+                at: TopicPartition { topic: topic.name.clone(), partition: key.partition },
+                start_offset: progress.start_offset,
+                lag: progress.lag?,
+            })
+        });
+        let backlogs: Vec<_> = backlogs.collect();
+        let fetch = |leader, request| async move { leaders.call(leader, &request).await.ok() };
+        let ages = share_age::ages(broker, &image, &backlogs, fetch).await;
+        Self { backlogs, ages }
+    }
+
+    pub(super) fn write(&self, broker: &Broker, page: &mut Exposition) {
+        let mut lags = page.family(&catalog::SHARE_GROUP_LAG);
+        for Backlog { group, at, lag, .. } in &self.backlogs {
+            with_labels(group, at, |labels| lags.sample(labels, *lag));
+        }
+        let mut ages = page.family(&catalog::SHARE_GROUP_AGE);
+        for (Backlog { group, at, .. }, age) in self.backlogs.iter().zip(&self.ages) {
+            if let Some(age) = age {
+                with_labels(group, at, |labels| ages.sample_seconds(labels, *age));
+            }
+        }
+        let mut unfinished = page.family(&catalog::SHARE_UNFINISHED);
+        for (group, at, offsets) in broker.shares.unfinished().iter().take(SERIES_MAX) {
+            with_labels(group, at, |labels| unfinished.sample(labels, *offsets));
+        }
+        page.family(&catalog::SHARE_SESSIONS).value(count(broker.shares.session_count()));
+        let counters = &broker.shares.counters;
+        page.family(&catalog::SHARE_ACQUIRED).value(counters.acquired.get());
+        let mut acknowledged = page.family(&catalog::SHARE_ACKNOWLEDGED);
+        acknowledged.sample(&["accept"], counters.accepted.get());
+        acknowledged.sample(&["release"], counters.released.get());
+        acknowledged.sample(&["reject"], counters.rejected.get());
+        acknowledged.sample(&["renew"], counters.renewed.get());
+        page.family(&catalog::SHARE_LOCK_TIMEOUTS).value(counters.lock_timeouts.get());
+        page.family(&catalog::DEAD_LETTERS).value(counters.dead_letters.get());
+        page.family(&catalog::DEAD_LETTER_FAILURES).value(counters.dead_letter_failures.get());
+    }
+}
+
+fn with_labels(group: &GroupId, at: &TopicPartition, write: impl FnOnce(&[&str])) {
+    write(&[group.as_str(), at.topic.as_str(), &at.partition.to_string()]);
+}
+
+/// The partitions of the share groups that this broker coordinates, in topics that exist.
+fn coordinated_partitions(broker: &Broker, image: &ClusterImage) -> Vec<ShareSnapshotKey> {
+    let request =
+        ListGroupsRequest { types_filter: vec!["share".to_owned()], ..Default::default() };
+    let mut groups = Vec::new();
+    for coordinator in broker.groups.shards() {
+        let listed =
+            coordinator.serve(|shard, _| shard.groups().list_groups(&request).collect::<Vec<_>>());
+        // Skip a shard that another broker coordinates, or that is still loading.
+        groups.extend(listed.into_iter().flatten().map(|it| (it.group_id, coordinator.clone())));
+    }
+    groups.sort_by(|(a, _), (b, _)| a.cmp(b));
+    let keys = groups.into_iter().flat_map(|(group_id, coordinator)| {
+        let partitions = coordinator.serve(|shard, _| shard.groups().share_partitions(&group_id));
+        partitions.into_iter().flatten().flatten().map(move |(topic_id, partition)| {
+            ShareSnapshotKey { group_id: group_id.clone(), topic_id, partition }
+        })
+    });
+    keys.filter(|key| image.topics().by_id(key.topic_id).is_some()).take(SERIES_MAX).collect()
+}
