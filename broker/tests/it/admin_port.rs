@@ -1,5 +1,7 @@
 //! The admin port's HTTP server under malformed requests and slow clients.
 
+mod group_types;
+
 use std::time::Duration;
 
 use tokio::{

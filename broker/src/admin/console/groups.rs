@@ -1,21 +1,24 @@
-//! `/api/groups` and `/api/group`: consumer groups, their members and their lag.
+//! `/api/groups` and `/api/group`: groups of every type, their members and their lag.
+
+mod description;
+mod offsets;
+mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use client::admin::GroupDescription;
+use metadata::config::ShareDelivery;
 use protocol::{
-    BrokerId, ErrorCode, GroupId, TopicPartition,
-    api::{
-        consumer_group_describe::ConsumerGroupDescribeRequest,
-        describe_groups::DescribeGroupsRequest,
-        list_groups::ListGroupsRequest,
-        list_offsets::LATEST,
-        offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup},
-    },
+    BrokerId, GroupId, TopicPartition,
+    api::{list_groups::ListGroupsRequest, list_offsets::LATEST},
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::{
+    description::{Group, describe_groups},
+    offsets::{Offsets, committed_offsets, start_offsets},
+    streams::{Tasks, topology_page},
+};
 use super::{
     error::ApiError,
     listing::{Listing, Long, PartitionSet},
@@ -24,7 +27,11 @@ use super::{
     source::Source,
 };
 use crate::{
-    coordinators::group::{OFFSETS_TOPIC, partition_for},
+    config::group_layers,
+    coordinators::{
+        group::{OFFSETS_TOPIC, partition_for},
+        share::{DEAD_LETTERS_FROM, share_version},
+    },
     security::{Operation, Resource},
 };
 
@@ -37,11 +44,11 @@ type ByCoordinator = BTreeMap<BrokerId, Vec<GroupId>>;
 struct GroupRow {
     id: String,
     state: String,
-    /// `classic` or `consumer` (KIP-848).
+    /// `classic`, `consumer` (KIP-848), `share` or `streams`.
     protocol: String,
     coordinator: i32,
     members: Option<usize>,
-    /// The partitions with a committed offset.
+    /// The partitions with a committed offset or a start offset.
     partitions: Option<PartitionSet>,
     lag: Option<Long>,
 }
@@ -50,9 +57,14 @@ struct GroupRow {
 struct OffsetRow<'a> {
     topic: &'a str,
     partition: i32,
+    /// In a share group, the start offset.
     committed: Option<Long>,
     end: Option<Long>,
     lag: Option<Long>,
+    /// The age of a share group's oldest unfinished record.
+    age_ms: Option<i64>,
+    /// The number of members that are assigned the partition. The next two fields name the only one.
+    members: usize,
     member: Option<&'a str>,
     client_id: Option<&'a str>,
 }
@@ -64,7 +76,9 @@ struct MemberRow<'a> {
     client_id: &'a str,
     host: &'a str,
     assignment: PartitionSet,
+    /// Unset in a share group, whose members share their partitions' lag.
     lag: Option<Long>,
+    tasks: Option<&'a Tasks>,
 }
 
 /// With `topic`, lists only the groups that have offsets in that topic, and their lag in it.
@@ -126,33 +140,42 @@ pub(super) async fn list(source: &Source<'_>, query: &Query) -> Result<Value, Ap
 }
 
 async fn add_details(source: &Source<'_>, rows: &mut [GroupRow], topic: Option<&str>) {
-    let mut groups = ByCoordinator::new();
+    let [mut all, mut sharing, mut committing] = [const { ByCoordinator::new() }; 3];
     for row in rows.iter().filter(|row| source.viewer.sees_group(&row.id)) {
-        groups.entry(BrokerId(row.coordinator)).or_default().push(row.id.as_str().into());
+        for groups in
+            [&mut all, if row.protocol == "share" { &mut sharing } else { &mut committing }]
+        {
+            groups.entry(BrokerId(row.coordinator)).or_default().push(row.id.as_str().into());
+        }
     }
-    let (described, mut committed) =
-        tokio::join!(describe_groups(source, &groups), committed_offsets(source, &groups));
-    for offsets in committed.values_mut() {
-        offsets.retain(|at, _| topic.is_none_or(|topic| at.topic.as_str() == topic));
+    let (described, mut offsets, started) = tokio::join!(
+        describe_groups(source, &all),
+        committed_offsets(source, &committing),
+        start_offsets(source, &sharing),
+    );
+    offsets.extend(started);
+    for offsets in offsets.values_mut() {
+        offsets.by_partition.retain(|at, _| topic.is_none_or(|topic| at.topic.as_str() == topic));
     }
-    let partitions: BTreeSet<_> = committed.values().flat_map(BTreeMap::keys).cloned().collect();
+    let partitions: BTreeSet<_> = offsets.values().flat_map(Offsets::needs_ends).cloned().collect();
     let ends = Logs::new(source, partitions).offsets(LATEST, READ_UNCOMMITTED).await;
     for row in rows {
         let group = described.get(row.id.as_str()).and_then(Option::as_ref);
-        row.members = group.map(|group| group.members.len());
-        if let Some(offsets) = committed.get(row.id.as_str()) {
-            row.partitions = Some(PartitionSet::new(offsets.keys().cloned()));
-            row.lag = total_lag(offsets.keys(), offsets, &ends);
+        row.members = group.map(|group| group.description.members.len());
+        if let Some(offsets) = offsets.get(row.id.as_str()) {
+            row.partitions = Some(PartitionSet::new(offsets.by_partition.keys().cloned()));
+            row.lag = offsets.total_lag(offsets.by_partition.keys(), &ends);
         }
     }
 }
 
-/// One group, with a page of its offsets, or of its members with `view=members`.
+/// One group, with a page of its offsets, or with `view` of its members or its topology.
 pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
-    let shows_members = query.choice("view", &["offsets", "members"])? == "members";
-    let listing = match shows_members {
-        true => Listing::parse(query, &["client", "partitions", "lag"])?,
-        false => Listing::parse(query, &["partition", "client", "lag"])?,
+    let view = query.choice("view", &["offsets", "members", "topology"])?;
+    let listing = match view {
+        "members" => Listing::parse(query, &["client", "partitions", "lag"])?,
+        "topology" => Listing::parse(query, &["id"])?,
+        _ => Listing::parse(query, &["partition", "client", "lag", "age"])?,
     };
     let id = GroupId::from(query.required("id")?);
     source.require(Operation::Describe, Resource::Group(id.as_str()))?;
@@ -162,56 +185,82 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         ApiError::unavailable(format!("the group has no coordinator: {shard} is offline"))
     })?;
     let groups = ByCoordinator::from([(coordinator, vec![id.clone()])]);
-    let (mut described, mut committed) =
-        tokio::join!(describe_groups(source, &groups), committed_offsets(source, &groups));
     let unavailable = || {
         let cause = "is unreachable or still loading";
         ApiError::unavailable(format!("the group's coordinator, broker {coordinator}, {cause}"))
     };
-    let group = described.remove(&id).ok_or_else(unavailable)?.ok_or_else(missing)?;
-    let committed = committed.remove(&id).ok_or_else(unavailable)?;
-    let mut partitions: BTreeSet<_> = committed.keys().cloned().collect();
-    for member in group.members.values() {
+    let described = describe_groups(source, &groups).await.remove(&id);
+    let group = described.ok_or_else(unavailable)?.ok_or_else(missing)?;
+    let offsets = match group.is_share() {
+        // These depend on other brokers too. Without them, the page has the members and a warning.
+        true => start_offsets(source, &groups).await.remove(&id).unwrap_or_default(),
+        false => committed_offsets(source, &groups).await.remove(&id).ok_or_else(unavailable)?,
+    };
+    let description = &group.description;
+    let mut partitions: BTreeSet<_> = offsets.by_partition.keys().cloned().collect();
+    for member in description.members.values() {
         partitions.extend(member.assignment.iter().cloned());
     }
-    let ends = Logs::new(source, partitions.clone()).offsets(LATEST, READ_UNCOMMITTED).await;
-    let mut body = match shows_members {
-        true => members_page(&listing, &group, &committed, &ends),
-        false => offsets_page(&listing, &group, &partitions, &committed, &ends),
+    let logs = Logs::new(source, partitions.clone());
+    let (ends, ages) =
+        tokio::join!(logs.offsets(LATEST, READ_UNCOMMITTED), offsets.ages(source, &id));
+    let mut body = match view {
+        "members" => members_page(&listing, &group, &offsets, &ends),
+        "topology" => topology_page(&listing, &group),
+        _ => offsets_page(&listing, &group, &partitions, &offsets, &ends, &ages),
     };
     body["group"] = json!({
         "id": id.as_str(),
-        "state": group.state,
-        "protocol_type": group.protocol_type,
-        "assignor": group.assignor,
+        "type": group.type_name(),
+        "state": description.state,
+        "protocol_type": description.protocol_type,
+        "assignor": description.assignor,
         "coordinator": coordinator.0,
-        "members": group.members.len(),
+        "members": description.members.len(),
         "partitions": partitions.len(),
-        "lag": total_lag(committed.keys(), &committed, &ends),
+        "lag": offsets.total_lag(offsets.by_partition.keys(), &ends),
+        // A partition whose age is unknown may have the oldest record.
+        "age_ms": ages.values().max().filter(|_| ages.len() == offsets.by_partition.len()),
+        "dead_letter_topic": group.is_share().then(|| dead_letter_topic(source, &id)).flatten(),
     });
     Ok(body)
 }
 
+/// Empty if the group has none, and `None` if the viewer may not see the group's configuration.
+fn dead_letter_topic(source: &Source<'_>, id: &GroupId) -> Option<String> {
+    source.viewer.may_see(Operation::DescribeConfigs, Resource::Group(id.as_str())).then(|| {
+        let layers = group_layers(&source.broker.config, &source.image, id.as_str());
+        let topic = ShareDelivery::resolve(&layers).dead_letter_topic;
+        topic.filter(|_| share_version(&source.image) >= DEAD_LETTERS_FROM).unwrap_or_default()
+    })
+}
+
 fn offsets_page(
     listing: &Listing,
-    group: &GroupDescription,
+    group: &Group,
     partitions: &BTreeSet<TopicPartition>,
-    committed: &ByPartition,
+    offsets: &Offsets,
     ends: &ByPartition,
+    ages: &ByPartition,
 ) -> Value {
-    let mut owners = BTreeMap::new();
-    for (id, member) in &group.members {
-        owners.extend(member.assignment.iter().map(|at| (at, (id, member))));
+    let mut owners = BTreeMap::<_, Vec<_>>::new();
+    for (id, member) in &group.description.members {
+        for at in &member.assignment {
+            owners.entry(at).or_default().push((id, member));
+        }
     }
     let mut rows = Vec::new();
     for at in partitions.iter().filter(|at| listing.matches(&at.to_string())) {
-        let owner = owners.get(at).copied();
+        let owners = owners.get(at).map(Vec::as_slice).unwrap_or_default();
+        let owner = owners.last().filter(|_| owners.len() == 1 || !group.is_share()).copied();
         rows.push(OffsetRow {
             topic: at.topic.as_str(),
             partition: at.partition.0,
-            committed: committed.get(at).copied().map(Long),
+            committed: offsets.by_partition.get(at).copied().map(Long),
             end: ends.get(at).copied().map(Long),
-            lag: lag(at, committed, ends),
+            lag: offsets.lag(at, ends),
+            age_ms: ages.get(at).copied(),
+            members: owners.len(),
             member: owner.map(|(id, _)| id.as_str()),
             client_id: owner.map(|(_, member)| member.client_id.as_str()),
         });
@@ -219,18 +268,14 @@ fn offsets_page(
     json!(listing.page(rows, |a, b| match listing.sort {
         "client" => a.client_id.cmp(&b.client_id),
         "lag" => a.lag.cmp(&b.lag),
+        "age" => a.age_ms.cmp(&b.age_ms),
         _ => (a.topic, a.partition).cmp(&(b.topic, b.partition)),
     }))
 }
 
-fn members_page(
-    listing: &Listing,
-    group: &GroupDescription,
-    committed: &ByPartition,
-    ends: &ByPartition,
-) -> Value {
+fn members_page(listing: &Listing, group: &Group, offsets: &Offsets, ends: &ByPartition) -> Value {
     let mut rows = Vec::new();
-    for (id, member) in &group.members {
+    for (id, member) in &group.description.members {
         let texts = [id.as_str(), &member.client_id, &member.client_host];
         if texts.iter().any(|text| listing.matches(text)) {
             rows.push(MemberRow {
@@ -239,7 +284,9 @@ fn members_page(
                 client_id: &member.client_id,
                 host: &member.client_host,
                 assignment: PartitionSet::new(member.assignment.iter().cloned()),
-                lag: total_lag(member.assignment.iter(), committed, ends),
+                lag: offsets
+                    .total_lag(member.assignment.iter().filter(|_| !group.is_share()), ends),
+                tasks: group.streams().and_then(|streams| streams.tasks.get(id)),
             });
         }
     }
@@ -248,98 +295,4 @@ fn members_page(
         "lag" => a.lag.cmp(&b.lag),
         _ => a.client_id.cmp(b.client_id),
     }))
-}
-
-fn lag(at: &TopicPartition, committed: &ByPartition, ends: &ByPartition) -> Option<Long> {
-    Some(Long(ends.get(at)?.saturating_sub(*committed.get(at)?).max(0)))
-}
-
-/// The lag over those of the partitions that have a committed offset. `None` if none has one.
-fn total_lag<'a>(
-    partitions: impl Iterator<Item = &'a TopicPartition>,
-    committed: &ByPartition,
-    ends: &ByPartition,
-) -> Option<Long> {
-    let mut counted = partitions.filter(|at| committed.contains_key(*at)).peekable();
-    counted.peek()?;
-    Long::total(counted.map(|at| lag(at, committed, ends)))
-}
-
-/// The groups whose coordinators responded, with `None` for one that does not exist. The
-/// assignments have only the topics that the viewer may describe.
-async fn describe_groups(
-    source: &Source<'_>,
-    groups: &ByCoordinator,
-) -> BTreeMap<GroupId, Option<GroupDescription>> {
-    // Each API describes the groups of one protocol, and reports the others as not found.
-    let (mut classic, mut consumer) = (Vec::new(), Vec::new());
-    for (coordinator, ids) in groups {
-        let request = DescribeGroupsRequest { groups: ids.clone(), ..Default::default() };
-        classic.push((*coordinator, request));
-        let request = ConsumerGroupDescribeRequest { group_ids: ids.clone(), ..Default::default() };
-        consumer.push((*coordinator, request));
-    }
-    let (classic, consumer) = tokio::join!(source.call_each(classic), source.call_each(consumer));
-    let mut described: BTreeMap<_, Option<GroupDescription>> = BTreeMap::new();
-    for (coordinator, response) in classic {
-        for group in response.groups {
-            if group.error_code == ErrorCode::GroupIdNotFound {
-                described.insert(group.group_id, None);
-            } else if source.is_ok(coordinator, "DescribeGroups", group.error_code) {
-                let (id, exists) = (group.group_id.clone(), group.group_state != "Dead");
-                described.insert(id, exists.then(|| group.into()));
-            }
-        }
-    }
-    for group in consumer.into_iter().flat_map(|(_, response)| response.groups) {
-        if group.error_code.is_none() {
-            described.insert(group.group_id.clone(), Some(group.into()));
-        }
-    }
-    for member in described.values_mut().flatten().flat_map(|group| group.members.values_mut()) {
-        member.assignment.retain(|at| source.viewer.sees_topic(&at.topic));
-    }
-    described
-}
-
-/// The committed offsets of the groups whose coordinators responded, in topics that exist and that
-/// the viewer may describe.
-async fn committed_offsets(
-    source: &Source<'_>,
-    groups: &ByCoordinator,
-) -> BTreeMap<GroupId, ByPartition> {
-    let mut requests = Vec::new();
-    for (coordinator, ids) in groups {
-        let groups = ids.iter().map(|id| OffsetFetchRequestGroup {
-            group_id: id.clone(),
-            topics: None,
-            ..Default::default()
-        });
-        let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
-        requests.push((*coordinator, request));
-    }
-    let mut committed = BTreeMap::new();
-    for (coordinator, response) in source.call_each(requests).await {
-        for group in response.groups {
-            if !source.is_ok(coordinator, "OffsetFetch", group.error_code) {
-                continue;
-            }
-            let mut offsets = ByPartition::new();
-            for topic in group.topics {
-                // Version 10 has the topic's id in place of its name.
-                let topics = source.image.topics();
-                let known =
-                    topics.by_id(topic.topic_id).or_else(|| topics.get(topic.name.as_str()));
-                let Some(known) = known.filter(|it| source.viewer.sees_topic(&it.name)) else {
-                    continue;
-                };
-                for found in topic.partitions.iter().filter(|it| it.committed_offset.0 >= 0) {
-                    let (topic, partition) = (known.name.clone(), found.partition_index);
-                    offsets.insert(TopicPartition { topic, partition }, found.committed_offset.0);
-                }
-            }
-            committed.insert(group.group_id, offsets);
-        }
-    }
-    committed
 }

@@ -153,9 +153,12 @@ export interface Group {
   lag: Long | null
 }
 
+export type GroupType = 'classic' | 'consumer' | 'share' | 'streams'
+
 export interface GroupDetail<Row> extends Paged<Row> {
   group: {
     id: string
+    type: GroupType
     state: string
     protocol_type: string
     assignor: string
@@ -163,15 +166,22 @@ export interface GroupDetail<Row> extends Paged<Row> {
     members: number
     partitions: number
     lag: Long | null
+    /** The age of a share group's oldest unfinished record. */
+    age_ms: number | null
+    /** Empty if a share group has none. Null without DescribeConfigs on the group. */
+    dead_letter_topic: string | null
   }
 }
 
 export interface GroupOffset {
   topic: string
   partition: number
+  /** In a share group, the start offset. */
   committed: Long | null
   end: Long | null
   lag: Long | null
+  age_ms: number | null
+  members: number
   member: string | null
   client_id: string | null
 }
@@ -183,6 +193,16 @@ export interface Member {
   host: string
   assignment: PartitionSet
   lag: Long | null
+  /** In a Streams group. The sets have a subtopology's id in place of a topic. */
+  tasks: { process_id: string; active: PartitionSet; standby: PartitionSet; warmup: PartitionSet } | null
+}
+
+export interface Subtopology {
+  id: string
+  sources: string[]
+  repartition_sources: string[]
+  repartition_sinks: string[]
+  changelogs: string[]
 }
 
 export interface Transaction {
