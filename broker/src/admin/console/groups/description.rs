@@ -155,8 +155,11 @@ impl Search<'_> {
         code: ErrorCode,
         group: impl FnOnce() -> Group,
     ) {
-        // The configuration may disable a type of group.
-        if matches!(code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion) {
+        // The configuration may disable a type of group, and only a classic group can have an empty id.
+        if matches!(
+            code,
+            ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion | ErrorCode::InvalidGroupId
+        ) {
             self.missing.entry(from).or_default().push(id);
         } else if self.source.is_ok(from, api, code) {
             self.found.insert(id, group());
