@@ -10,6 +10,7 @@ mod java;
 mod output;
 mod pipeline;
 mod probe;
+pub(crate) mod streams_groups;
 
 use self::application::Application;
 use self::java::Java;
@@ -38,6 +39,10 @@ pub(crate) fn message_copier(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 pub(crate) fn streams(context: &mut StepContext<'_>) -> Result<Outcome> {
     run(context, Application::Streams, kill_in_transactions)
+}
+
+pub(crate) fn streams_group(context: &mut StepContext<'_>) -> Result<Outcome> {
+    run(context, Application::StreamsGroup, kill_in_transactions)
 }
 
 pub(crate) fn flink(context: &mut StepContext<'_>) -> Result<Outcome> {

@@ -14,6 +14,7 @@ mod mirror_maker;
 mod reassign_partitions;
 mod recovery;
 pub(crate) mod security;
+pub(crate) mod share_groups;
 mod shipped_config;
 mod tour;
 pub(crate) mod transactions;
@@ -44,7 +45,7 @@ use std::time::Duration;
 use testkit::{Cluster, Layout, Node};
 
 /// The timeout for the checks of one client, which normally take a few minutes.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const CLIENT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The adapter binaries of the Rust client libraries.
 const OTTLA_ADAPTER: &str = "ottla-client-checks";
@@ -175,23 +176,42 @@ fn check_node_and_cluster(
         })?;
     }
     if is_full || name == CLUSTER_CLIENT {
-        let directory = clusters_directory(context).join(name);
-        let cluster =
-            cluster::dev_cluster(&ottla(context)?, &directory, NODES, &FAST_GROUP_SETTINGS)?;
-        let mut program = program();
-        pass_cluster(&cluster, &mut program);
-        program.arg("--data-dir").arg(directory.join("node-1"));
-        let checked = context.log.run(program.args(adapter), CLIENT_TIMEOUT);
-        let stopped = checked.and_then(|()| Ok(cluster.close()?));
-        stopped.with_context(|| format!("the cluster's log is in {}", directory.display()))?;
+        with_dev_cluster(context, name, &FAST_GROUP_SETTINGS, |context, cluster, directory| {
+            let mut program = program();
+            pass_cluster(cluster, &mut program);
+            program.arg("--data-dir").arg(directory.join("node-1"));
+            context.log.run(program.args(adapter), CLIENT_TIMEOUT)
+        })?;
     }
     Ok(())
+}
+
+/// Starts a cluster with a control URL for faults, runs `work` with its directory, and stops it.
+fn with_dev_cluster(
+    context: &mut StepContext<'_>,
+    name: &str,
+    settings: &[&str],
+    work: impl FnOnce(&mut StepContext<'_>, &ottla_fixture::Cluster, &Path) -> Result<()>,
+) -> Result<()> {
+    let directory = clusters_directory(context).join(name);
+    let cluster = cluster::dev_cluster(&ottla(context)?, &directory, NODES, settings)?;
+    work(context, &cluster, &directory)
+        .and_then(|()| Ok(cluster.close()?))
+        .with_context(|| format!("the cluster's log is in {}", directory.display()))
 }
 
 /// Passes the cluster's addresses, size and control URL to a client's checks.
 fn pass_cluster(cluster: &ottla_fixture::Cluster, program: &mut Command) {
     program.env("REPLICATION_FACTOR", NODES.to_string()).env("CLUSTER_CONTROL", cluster.control());
     program.args(["--bootstrap", cluster.bootstrap()]);
+}
+
+/// Reports the number of checks that `work` passed, or the tool that it lacks.
+pub(crate) fn checks_step(
+    context: &mut StepContext<'_>,
+    work: impl FnOnce(&mut StepContext<'_>) -> Result<()>,
+) -> Result<Outcome> {
+    work(context).and_then(|()| count_passed(context)).or_else(Outcome::skip_if_missing)
 }
 
 /// Reports the number of passed checks, counted in the step's log.
@@ -201,7 +221,7 @@ fn count_passed(context: &StepContext<'_>) -> Result<Outcome> {
 }
 
 /// Starts a cluster with extra `settings`, runs `work`, and stops the cluster.
-fn with_cluster(
+pub(crate) fn with_cluster(
     context: &mut StepContext<'_>,
     name: &str,
     settings: &[&str],

@@ -5,8 +5,10 @@
 //! for processes or for one compiler thread. So the simulator's run beside them, at a low priority.
 
 use crate::{
-    applications, clients,
-    clients::transactions,
+    applications,
+    applications::streams_groups,
+    clients,
+    clients::{share_groups, transactions},
     containers,
     dist::check as install,
     fixtures,
@@ -73,6 +75,11 @@ const STEPS: &[Step] = &[
     Step { name: "transactions: franz-go", level: Full, run: transactions::franz_go },
     Step { name: "transactions: Kafka's command", level: Full, run: transactions::kafka_command },
     Step { name: "transactions: DumpLogSegments", level: Full, run: transactions::dump_segments },
+    Step { name: "share: Java", level: Standard, run: share_groups::java_client },
+    Step { name: "share: three clients, kill -9", level: Full, run: share_groups::queue },
+    Step { name: "share: franz-go's tests", level: Full, run: share_groups::franz_go_tests },
+    Step { name: "share: Kafka's commands", level: Full, run: share_groups::kafka_commands },
+    Step { name: "streams: Kafka's command", level: Full, run: streams_groups::kafka_command },
     Step { name: "console: Chromium", level: Full, run: crate::console::pages },
     Step { name: "console: 10,000 partitions", level: Full, run: crate::console::many_partitions },
     Step { name: "kill -9 under load", level: Standard, run: clients::kill_under_load },
@@ -93,6 +100,7 @@ const STEPS: &[Step] = &[
     Step { name: "import from Apache Kafka", level: Full, run: crate::import::check },
     Step { name: "application: message copier", level: Full, run: applications::message_copier },
     Step { name: "application: Kafka Streams", level: Full, run: applications::streams },
+    Step { name: "application: Streams group", level: Full, run: applications::streams_group },
     Step { name: "application: Flink", level: Full, run: applications::flink },
     Step { name: "application: Spark", level: Full, run: applications::spark },
     Step { name: "containers: lint and render", level: Full, run: containers::lint },

@@ -22,6 +22,8 @@ pub(super) enum Application {
     MessageCopier,
     /// A Kafka Streams application with `exactly_once_v2` and a state store.
     Streams,
+    /// The same application with `group.protocol=streams` (KIP-1071).
+    StreamsGroup,
     /// A Flink job with the exactly-once sink.
     Flink,
     /// A Spark Structured Streaming job, which uses no transactions.
@@ -33,6 +35,7 @@ impl Application {
         match self {
             Self::MessageCopier => "copier",
             Self::Streams => "streams",
+            Self::StreamsGroup => "streams-group",
             Self::Flink => "flink",
             Self::Spark => "spark",
         }
@@ -41,7 +44,7 @@ impl Application {
     /// The directory in `clients/applications` with the POM and the sources.
     pub(super) fn libraries(self) -> &'static str {
         match self {
-            Self::MessageCopier | Self::Streams => "kafka",
+            Self::MessageCopier | Self::Streams | Self::StreamsGroup => "kafka",
             Self::Flink => "flink",
             Self::Spark => "spark",
         }
@@ -55,7 +58,7 @@ impl Application {
     /// The output value for the input record with this number.
     pub(super) fn output_value(self, number: u64) -> String {
         match self {
-            Self::Streams => format!("{number}:{}", number / KEYS + 1),
+            Self::Streams | Self::StreamsGroup => format!("{number}:{}", number / KEYS + 1),
             Self::MessageCopier | Self::Flink | Self::Spark => number.to_string(),
         }
     }
@@ -75,6 +78,10 @@ impl Application {
                 return command;
             }
             Self::Streams => "StreamsCounter",
+            Self::StreamsGroup => {
+                command.arg("-Dgroup.protocol=streams");
+                "StreamsCounter"
+            }
             Self::Flink => "FlinkCopier",
             Self::Spark => {
                 let open = |package| format!("--add-opens=java.base/{package}=ALL-UNNAMED");

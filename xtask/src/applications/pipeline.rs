@@ -13,11 +13,17 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use testkit::{Cluster, Layout, Process, Signal, wait};
 
-/// Small internal topics start and fail over quickly.
-const SETTINGS: [&str; 3] = [
+/// Small internal topics start and fail over quickly. In a Streams group, the restarted application
+/// gets its tasks once the session of the killed one has expired.
+pub(super) const SETTINGS: [&str; 8] = [
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
     "min.insync.replicas=2",
+    "group.streams.initial.rebalance.delay.ms=0",
+    "group.streams.min.session.timeout.ms=6000",
+    "group.streams.session.timeout.ms=6000",
+    "group.streams.min.heartbeat.interval.ms=2000",
+    "group.streams.heartbeat.interval.ms=2000",
 ];
 
 /// How many new input records must reach the output after each fault.

@@ -71,7 +71,8 @@ fn groups(tools: &mut Tools<'_>) -> Result<()> {
     let alter = "--group billing --alter --add-config";
     tools.run(CONFIGS, &format!("{alter} consumer.session.timeout.ms=9000"), &[])?;
     tools.refused(CONFIGS, &format!("{alter} consumer.session.timeout.ms=1"), "6000 to 60000")?;
-    tools.refused(CONFIGS, &format!("{alter} share.delivery.count.limit=3"), "no share groups")?;
+    tools.run(CONFIGS, &format!("{alter} share.delivery.count.limit=3"), &[])?;
+    tools.refused(CONFIGS, &format!("{alter} share.delivery.count.limit=11"), "2 to 10")?;
     tools.run(CONFIGS, "--entity-type groups --describe", &["consumer.session.timeout.ms=9000"])?;
 
     let produce = "--topic orders --num-records 30 --throughput 10 --record-size 9";
@@ -90,8 +91,8 @@ fn groups(tools: &mut Tools<'_>) -> Result<()> {
 }
 
 fn features(tools: &mut Tools<'_>) -> Result<()> {
-    let described =
-        tools.run(FEATURES, "describe", &["ottla.metadata.version", "group.version"])?;
+    let names = ["ottla.metadata.version", "group.version", "share.version", "streams.version"];
+    let described = tools.run(FEATURES, "describe", &names)?;
     ensure!(!described.contains("UNKNOWN"), "{described}");
     tools.refused(FEATURES, "upgrade --release-version 4.4", "`ottla cluster upgrade`")?;
     let level_2 = "--feature ottla.metadata.version=2";

@@ -4,6 +4,7 @@ use super::{adapter_client, clusters_directory, nodes_directory};
 use crate::maven::{self, FAST_START_OPTIONS};
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -20,6 +21,12 @@ const ERROR_MARKERS: [&str; 6] =
 
 /// The start of a record key that `DumpLogSegments` has decoded.
 const DECODED_KEY: &str = r#"key: {"type":"#;
+
+/// The topics whose records `DumpLogSegments` must decode, each with the flag of its decoder.
+const DECODERS: [(&str, &str); 2] = [
+    ("__consumer_offsets-", "--offsets-decoder"),
+    ("__share_group_state-", "--share-group-state-decoder"),
+];
 
 /// The file extensions that `DumpLogSegments` reads.
 const EXTENSIONS: [&str; 5] = ["log", "index", "timeindex", "txnindex", "snapshot"];
@@ -42,10 +49,20 @@ pub(super) fn compile(
     options: &[&str],
 ) -> Result<Vec<String>> {
     let classes = classes(context)?;
+    compile_with(context, &classes, source, options)
+}
+
+/// Like [`compile`], against the class path `classes`.
+pub(super) fn compile_with(
+    context: &mut StepContext<'_>,
+    classes: &str,
+    source: &Path,
+    options: &[&str],
+) -> Result<Vec<String>> {
     let compiled = context.project.target.join("java-adapter");
     let mut compiler = Command::new("javac");
     compiler.args(FAST_START_OPTIONS.map(|option| format!("-J{option}"))).args(options);
-    context.build(compiler.args(["-cp", &classes, "-d"]).arg(&compiled).arg(source))?;
+    context.build(compiler.args(["-cp", classes, "-d"]).arg(&compiled).arg(source))?;
     let classes = format!("{classes}:{}", compiled.display());
     let main_class = source.file_stem().unwrap_or_default().to_string_lossy();
     let command = [&["java"], &FAST_START_OPTIONS[..], &["-cp", &classes, &main_class]].concat();
@@ -66,19 +83,25 @@ pub(crate) fn dump_log_segments(context: &mut StepContext<'_>) -> Result<Outcome
         return Ok(Outcome::Skipped("no segments found: run a client step first".into()));
     }
     let count = files.len();
-    let (group_files, other_files): (Vec<_>, Vec<_>) =
-        files.into_iter().partition(|file| is_in(file, "__consumer_offsets-"));
+    let mut by_decoder = BTreeMap::<_, Vec<_>>::new();
+    for file in files {
+        let decoder = DECODERS.iter().find(|(topic, _)| is_in(&file, topic));
+        by_decoder.entry(decoder.map(|(_, flag)| *flag)).or_default().push(file);
+    }
     let (mut batches, mut decoded) = (0, 0);
-    for (files, decoder) in [(&other_files, None), (&group_files, Some("--offsets-decoder"))] {
+    for (decoder, files) in by_decoder {
+        let decoded_before = decoded;
         for files in files.chunks(FILES_PER_RUN) {
             let counts = dump(context, &classes, files, decoder)?;
             batches += counts.batches;
             decoded += counts.decoded;
         }
+        if let Some(flag) = decoder {
+            ensure!(decoded > decoded_before, "{DUMP} {flag} decoded no record");
+        }
     }
     ensure!(batches > 0, "{DUMP} found no batch");
-    ensure!(group_files.is_empty() || decoded > 0, "{DUMP} decoded no __consumer_offsets record");
-    let found = format!("{batches} batches in {count} files, {decoded} group records");
+    let found = format!("{batches} batches in {count} files, {decoded} records of coordinators");
     Ok(Outcome::Passed(found))
 }
 

@@ -2,7 +2,7 @@
 //! adapter for each client are in `clients/transactions`.
 
 use super::{
-    CLIENT_TIMEOUT, KAFKAJS, clients_python, clusters_directory, count_passed, java, with_cluster,
+    CLIENT_TIMEOUT, KAFKAJS, checks_step, clients_python, clusters_directory, java, with_cluster,
 };
 use crate::step::{Outcome, StepContext};
 use crate::{go, maven, npm, python};
@@ -19,7 +19,7 @@ const SETTINGS: [&str; 2] =
 const BOTH_PROTOCOLS: [Client; 2] = [Client::Java, Client::ConfluentKafka];
 
 pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
-    step(context, |context| run_scenario(context, "transactions", &BOTH_PROTOCOLS))
+    checks_step(context, |context| run_scenario(context, "transactions", &BOTH_PROTOCOLS))
 }
 
 pub(crate) fn kafka_python(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -40,7 +40,7 @@ pub(crate) fn franz_go(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 /// Runs `kafka-transactions.sh` on transactions of the Java client.
 pub(crate) fn kafka_command(context: &mut StepContext<'_>) -> Result<Outcome> {
-    step(context, |context| {
+    checks_step(context, |context| {
         let mut checks = script(context, "transactions_command.py")?;
         let (classes, adapter) = (java::classes(context)?, Client::Java.adapter(context)?);
         with_cluster(context, "transactions-command", &SETTINGS, |context, cluster| {
@@ -53,7 +53,7 @@ pub(crate) fn kafka_command(context: &mut StepContext<'_>) -> Result<Outcome> {
 /// Runs `DumpLogSegments` on the files of a stopped cluster, after transactions of both protocols.
 pub(crate) fn dump_segments(context: &mut StepContext<'_>) -> Result<Outcome> {
     const CLUSTER: &str = "transactions-dump";
-    step(context, |context| {
+    checks_step(context, |context| {
         run_scenario(context, CLUSTER, &BOTH_PROTOCOLS)?;
         let mut checks = script(context, "dump_log_segments.py")?;
         checks.arg(clusters_directory(context).join(CLUSTER)).arg(java::classes(context)?);
@@ -63,15 +63,7 @@ pub(crate) fn dump_segments(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 fn single_client(context: &mut StepContext<'_>, client: Client) -> Result<Outcome> {
     let cluster = format!("transactions-{}", client.name());
-    step(context, |context| run_scenario(context, &cluster, &[client]))
-}
-
-/// Reports the number of checks that `work` passed, or the tool that it lacks.
-fn step(
-    context: &mut StepContext<'_>,
-    work: impl FnOnce(&mut StepContext<'_>) -> Result<()>,
-) -> Result<Outcome> {
-    work(context).and_then(|()| count_passed(context)).or_else(Outcome::skip_if_missing)
+    checks_step(context, |context| run_scenario(context, &cluster, &[client]))
 }
 
 /// Runs `scenario.py` with each of `clients` in turn, on one cluster.

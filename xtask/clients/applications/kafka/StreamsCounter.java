@@ -12,7 +12,7 @@ import org.apache.kafka.streams.state.Stores;
  * A Kafka Streams application with exactly_once_v2. It appends to each value the number of records
  * with that key so far, so the output also shows whether the state store was restored exactly.
  *
- * <p>Usage: StreamsCounter BOOTSTRAP INPUT OUTPUT STATE_DIRECTORY
+ * <p>Usage: [-Dgroup.protocol=streams] StreamsCounter BOOTSTRAP INPUT OUTPUT STATE_DIRECTORY
  */
 public final class StreamsCounter {
     private static final String STORE = "counts";
@@ -26,8 +26,13 @@ public final class StreamsCounter {
         config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, 3);
         config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
+        var protocol = System.getProperty(StreamsConfig.GROUP_PROTOCOL_CONFIG, "classic");
+        config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
         // A static member replaces its killed predecessor without waiting for the session timeout.
-        config.put(StreamsConfig.mainConsumerPrefix("group.instance.id"), "counter-1");
+        // A Streams group would refuse it with UNRELEASED_INSTANCE_ID, which is fatal.
+        if (protocol.equals("classic")) {
+            config.put(StreamsConfig.mainConsumerPrefix("group.instance.id"), "counter-1");
+        }
         // Without it a record stays in the producer for most of its transaction.
         config.put(StreamsConfig.producerPrefix("linger.ms"), 10);
 
