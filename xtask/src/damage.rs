@@ -27,12 +27,14 @@ const VICTIM: u16 = 1;
 const OTHERS: [u16; 2] = [2, 3];
 
 /// The background scrub finds the damage that no read meets.
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 9] = [
     "log.cleaner.backoff.ms=100",
     "log.retention.check.interval.ms=100",
     "ottla.scrub.interval.ms=10000",
     "offsets.topic.num.partitions=1",
     "transaction.state.log.num.partitions=1",
+    "share.coordinator.state.topic.num.partitions=1",
+    "group.share.assignment.interval.ms=0",
     "group.initial.rebalance.delay.ms=0",
     "auto.leader.rebalance.enable=false",
 ];
@@ -55,7 +57,7 @@ const PARTITION_FILES: [(&str, bool); 10] = [
 ];
 
 /// The checkpoints, and the directories of the coordinators' views.
-const LOG_DIR_FILES: [&str; 9] = [
+const LOG_DIR_FILES: [&str; 10] = [
     "recovery-point-offset-checkpoint",
     "log-start-offset-checkpoint",
     "replication-offset-checkpoint",
@@ -64,6 +66,7 @@ const LOG_DIR_FILES: [&str; 9] = [
     "log-start-offset-checkpoint.checksum",
     "metadata-position.properties",
     "groups",
+    "shares",
     "transactions",
 ];
 
@@ -188,7 +191,7 @@ impl Table {
                 damage.apply(&log.join(file), &earlier.join(file))
             })
         })?;
-        self.check(&data).context("after damage to the files of partitions")?;
+        self.check(&mut data).context("after damage to the files of partitions")?;
         data.keep_one_topic()?;
 
         for (file, damage) in
@@ -197,7 +200,7 @@ impl Table {
             context.log.note(&format!("{file}: {damage:?}"))?;
             data.write()?;
             self.restart(|| damage.apply(&logs.join(file), &snapshot.join(file)))
-                .and_then(|()| self.check(&data))
+                .and_then(|()| self.check(&mut data))
                 .with_context(|| format!("{file}: {damage:?}"))?;
         }
         Ok(cases.len() + LOG_DIR_FILES.len() * DAMAGES.len())
@@ -213,7 +216,7 @@ impl Table {
         self.nodes.wait_until_healthy(WAIT_MAX, || Ok(()))
     }
 
-    fn check(&self, data: &Data) -> Result<()> {
+    fn check(&self, data: &mut Data) -> Result<()> {
         data.check()?;
         let batches = |id: u16, topic: &str| -> Result<Vec<u8>> {
             let segments =

@@ -3,6 +3,7 @@
 //! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back once.
 
 mod metadata_version;
+mod share_groups;
 mod transactions;
 
 use crate::{
@@ -72,6 +73,8 @@ fn upgrade(
                 .and_then(|()| metadata_version::check_unsupported(&cli, &topic))
                 .with_context(|| format!("before the upgrade of node {id}"))?;
         }
+        share_groups::check_unsupported(&cli)
+            .with_context(|| format!("before the upgrade of node {id}"))?;
         nodes.node_mut(id).stop()?;
         load.await_progress(RECORDS_PER_PHASE).with_context(|| format!("without node {id}"))?;
         nodes.node_mut(id).program = (&ottla).into();
@@ -113,6 +116,8 @@ fn upgrade(
     context.log.note("a user and a quota were stored")?;
     metadata_version::raise_to_5(&nodes, &cli, &topic).context("at level 5")?;
     context.log.note("the scrub found no damage, and every replica has checksums")?;
+    share_groups::enable(&cli).context("enabling share groups")?;
+    context.log.note("a share group was refused, and consumed after the upgrade")?;
     load.await_progress(RECORDS_PER_PHASE)?;
     load.finish_valid()
 }

@@ -1,4 +1,4 @@
-//! The records, transactions and offsets that must survive the damage, and their check.
+//! The records, transactions, offsets and share state that must survive the damage, and their check.
 
 use anyhow::{Result, ensure};
 use testkit::{Cli, wait};
@@ -9,6 +9,9 @@ use crate::aborted_record::produce_and_abort;
 /// Each has a checkpoint that the other topics lack.
 const COMPACTED: &str = "compacted";
 const TRIMMED: &str = "trimmed";
+
+/// The topic of a share group, which has the same name.
+const QUEUE: &str = "queue";
 
 const SMALL_SEGMENTS: &str =
     "--config internal.segment.bytes=2000 --config index.interval.bytes=100";
@@ -23,6 +26,7 @@ pub(super) struct Data {
     /// The committed lines of each topic.
     lines: String,
     writes: usize,
+    jobs: usize,
 }
 
 impl Data {
@@ -38,7 +42,9 @@ impl Data {
             "--config cleanup.policy=compact --config min.cleanable.dirty.ratio=0.01",
         )?;
         create(TRIMMED, "--config retention.bytes=2000")?;
-        Ok(Self { cli, topics, assignment, lines: String::new(), writes: 0 })
+        create(QUEUE, "")?;
+        cli.run(&format!("config set group {QUEUE} share.auto.offset.reset=earliest"))?;
+        Ok(Self { cli, topics, assignment, lines: String::new(), writes: 0, jobs: 0 })
     }
 
     pub(super) fn topics(&self) -> &[String] {
@@ -67,7 +73,18 @@ impl Data {
         let reset = format!(
             "group reset-offsets readers --topic {COMPACTED} --to-offset {writes} --execute"
         );
-        self.cli.retry(&reset, WAIT_MAX).map(drop)
+        self.cli.retry(&reset, WAIT_MAX)?;
+        self.pass_job()
+    }
+
+    /// Passes a record through the share group, which would get an earlier one if it had lost state.
+    fn pass_job(&mut self) -> Result<()> {
+        self.jobs += 1;
+        let job = format!("job {}\n", self.jobs);
+        self.cli.run_with_input(&format!("produce {QUEUE}"), &job)?;
+        let read = self.cli.run(&format!("consume {QUEUE} --share-group {QUEUE} --count 1"))?;
+        ensure!(read == job, "the share group got {read:?}, not {job:?}");
+        Ok(())
     }
 
     /// Deletes the topics but the first, to make the remaining cases fast.
@@ -76,7 +93,7 @@ impl Data {
         self.cli.run(&format!("topic delete {}", deleted.join(" "))).map(drop)
     }
 
-    pub(super) fn check(&self) -> Result<()> {
+    pub(super) fn check(&mut self) -> Result<()> {
         for topic in &self.topics {
             let read = self.cli.run(&format!(
                 "consume {topic} --from-beginning --exit --isolation-level read_committed"
@@ -94,7 +111,8 @@ impl Data {
             let transaction = self.cli.run("txn describe damage")?;
             ensure!(transaction.contains("CompleteCommit"), "{transaction}");
             Ok(())
-        })
+        })?;
+        self.pass_job()
     }
 
     pub(super) fn move_leaders_to_victim(&self) -> Result<()> {
@@ -106,7 +124,13 @@ impl Data {
     }
 
     fn prefer(&self, assignment: &str) -> Result<()> {
-        let others = [COMPACTED, TRIMMED, "__consumer_offsets", "__transaction_state"];
+        let others = [
+            COMPACTED,
+            TRIMMED,
+            "__consumer_offsets",
+            "__transaction_state",
+            "__share_group_state",
+        ];
         for topic in self.topics.iter().map(String::as_str).chain(others) {
             self.cli.run(&format!(
                 "topic reassign {topic} --partition 0 --replicas {} --wait",
