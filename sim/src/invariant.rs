@@ -8,6 +8,7 @@ pub(crate) mod late_end_txn;
 pub mod latest_values;
 pub mod members;
 pub mod producer_ids;
+pub(crate) mod queue;
 pub mod reads;
 pub mod records;
 pub mod shared_topics;

@@ -219,6 +219,20 @@ planted_bugs! {
     hung_replica_stays_in_isr,
     broker_follows_other_quorum,
     raft_keeps_wrong_peer,
+    share_holes_finished_on_load,
+    share_ack_before_store,
+    lock_expiry_ignores_delivery_limit,
+    session_close_takes_back_delivery,
+    release_stops_at_other_member,
+    old_connection_ends_share_session,
+    share_fetch_misses_freed_limit,
+    share_write_skips_leader_epoch,
+    new_share_partition_starts_at_latest,
+    loaded_share_member_never_expires,
+    altered_offsets_keep_old_state,
+    latest_start_offset_not_stored,
+    failed_dead_letter_dropped,
+    deposed_leader_delivers,
 }
 
 /// The bug with this name or code, ignoring case.

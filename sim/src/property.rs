@@ -98,6 +98,26 @@ properties! {
     /// A member that keeps sending heartbeats is not fenced.
     LIVE_MEMBER_NOT_FENCED: "live-member-not-fenced" = "live-member-not-fenced",
 
+    // Share groups
+    /// A share group finishes a record only once it is accepted, rejected or exhausted.
+    NO_RECORD_SKIPPED: "no-record-skipped" = "no-record-skipped",
+    /// No fetch that is sent after a confirmed accept or reject gets the record.
+    NO_DELIVERY_AFTER_ACCEPT: "no-delivery-after-accept" = "no-delivery-after-accept",
+    /// In one leader epoch, a lock ends early only through its member or its session, and the next
+    /// delivery waits for the back-off.
+    ONE_RECORD_HOLDER: "one-record-holder" = "one-record-holder",
+    /// A record's delivery count rises by one with each delivery, up to the limit.
+    DELIVERY_COUNTS: "delivery-counts" = "delivery-counts",
+    /// Acquired ranges are ordered, disjoint and within the record limit. They have records of the
+    /// log, and under `read_committed` no aborted one.
+    ACQUIRED_RANGES_VALID: "acquired-ranges-valid" = "acquired-ranges-valid",
+    /// The dead-letter topic has every rejected or exhausted record, and no accepted one.
+    DEAD_LETTERS_MATCH: "dead-letters-match" = "dead-letters-match",
+
+    // Streams groups
+    /// A task has at most one active owner, and no process holds it twice.
+    ONE_TASK_OWNER: "one-task-owner" = "one-task-owner",
+
     // Idempotent producers
     /// A batch of an idempotent producer is in the log at most once.
     NO_DUPLICATE_BATCHES: "no-duplicate-batches" = "I1",

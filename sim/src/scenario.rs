@@ -43,11 +43,15 @@ mod replaced_disk;
 mod sasl;
 mod scale;
 mod secured;
+mod share_fixture;
+mod share_groups;
+mod share_swarms;
 mod silence;
 mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
 mod strangers;
+mod streams_swarm;
 mod swarm;
 mod throttles;
 mod transaction_failover;
@@ -356,6 +360,33 @@ scenarios! {
         transaction_failover::pending_offset_waits_for_its_marker,
         damage::damaged_transaction_index_reveals_no_aborted_record,
     }
+    SHARE_SWARMS on (share_swarms::with_queue) {
+        share_swarms::share_swarm_all_faults,
+        share_swarms::share_swarm_with_transactions,
+    }
+    SHARE_OPERATIONS on (|| operations::with_spare_nodes(share_swarms::with_queue())) {
+        operations::share_swarm_with_operations,
+    }
+    SHARE_SECURITY on (|| share_swarms::with_queue().with_security()) {
+        secured::share_swarm_with_security,
+    }
+    SHARE_GROUPS on (share_fixture::three_brokers_with_shares) {
+        share_groups::held_records_are_delivered_after_leader_crash,
+        share_groups::unstored_accept_is_not_confirmed,
+        share_groups::deposed_leader_neither_delivers_nor_confirms,
+        share_groups::expired_record_is_dead_lettered_at_the_limit,
+        share_groups::closed_share_session_releases_its_records,
+        share_groups::share_session_outlives_its_old_connection,
+        share_groups::waiting_share_fetch_wakes_below_the_limit,
+        share_groups::new_partition_is_shared_from_its_start,
+        share_groups::idle_share_group_skips_no_record,
+        share_groups::loaded_share_member_expires,
+        share_groups::altered_share_offset_replaces_the_loaded_state,
+        share_groups::rejected_record_waits_for_its_dead_letter_topic,
+    }
+    STREAMS_SWARMS on (streams_swarm::with_streams) {
+        streams_swarm::streams_swarm_all_faults,
+    }
     BALANCING on (balancing::four_brokers) {
         balancing::balancer_fills_new_broker_and_then_rests,
         balancing::balancer_ignores_rolling_restart,
@@ -456,6 +487,9 @@ pub fn all() -> impl Iterator<Item = &'static Scenario> {
 /// The name that lets the seed pick among the scenarios of transactions.
 const TRANSACTION_CAMPAIGN: &str = "transactions";
 
+/// The name that lets the seed pick among the scenarios of share groups.
+const SHARE_CAMPAIGN: &str = "shares";
+
 /// The name that lets the seed pick among the swarms with operations.
 const OPERATIONS_CAMPAIGN: &str = "operations";
 
@@ -484,16 +518,18 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
     RECOVERY_CONFORMANCE,
 ];
 
-/// Returns the named scenario. Without a name the seed picks one, and a third of the seeds pick
+/// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
-/// with `operations` a swarm with operations, with `security` one on a secured cluster, and with
-/// `conformance` a conformance scenario.
+/// with `shares` one of share groups, with `operations` a swarm with operations, with `security` one
+/// on a secured cluster, and with `conformance` a conformance scenario.
 ///
 /// # Errors
 /// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
     let (round, slot) = (seed / 10, seed % 10);
     let name = match (name, slot) {
+        (None, 1) if round % 2 == 1 => return Ok(&STREAMS_SWARMS[0]),
+        (None, 2) if round % 2 == 1 => return Ok(&SHARE_SWARMS[0]),
         (None, 3) if round % 2 == 1 => return Ok(&ADDRESS_SWARMS[0]),
         (None, 4) => return Ok(&DAMAGE_SWARMS[0]),
         (None, 5) => return in_rotation(OPERATION_SWARMS, round),
@@ -505,6 +541,11 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(TRANSACTION_CAMPAIGN), 9) => return in_rotation(&[TRANSACTIONS], round),
         (Some(TRANSACTION_CAMPAIGN), _) => {
             return in_rotation(&[TRANSACTION_SWARMS, PIPELINE_SWARMS], slot);
+        }
+        (Some(SHARE_CAMPAIGN), 0..=4) => return Ok(&SHARE_SWARMS[0]),
+        (Some(SHARE_CAMPAIGN), 9) => return in_rotation(&[SHARE_GROUPS], round),
+        (Some(SHARE_CAMPAIGN), _) => {
+            return in_rotation(&[SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY], slot);
         }
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),

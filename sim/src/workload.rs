@@ -4,14 +4,17 @@
 pub(crate) mod access_changes;
 pub mod churn;
 pub mod consume;
+pub(crate) mod coordinator_link;
 pub mod latest;
 pub mod members;
 pub mod poll_recorder;
 pub mod produce;
 pub mod producer_ids;
+pub(crate) mod queue;
 pub mod registers;
 pub mod sender;
 pub mod shared_topics;
+pub(crate) mod streams;
 pub mod topics;
 pub(crate) mod transactions;
 pub mod unclean_topic;

@@ -10,6 +10,8 @@
 //!
 //! Planted bugs `OffsetCommitSkipsFencing` and `AssignBeforeRevocation`.
 
+pub(crate) mod tasks;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,

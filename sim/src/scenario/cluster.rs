@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::{Result, ensure};
 use client::{Acks, ConsumerOptions};
 use protocol::ErrorCode;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     convergence,
@@ -38,6 +38,9 @@ const FAULT_TIME: Duration = Duration::from_secs(60);
 
 /// How long workloads keep running after the faults end.
 const COOLDOWN_TIME: Duration = Duration::from_secs(2);
+
+/// The pause between two attempts of [`eventually`].
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Every `acks` setting, with and without idempotence. Each seed picks a subset.
 const WRITERS: &[Writer] = &[
@@ -195,6 +198,22 @@ pub(super) fn as_violation(property: &'static str, result: Result<()>) -> Result
     result.map_err(|error| {
         Violation { property, partition: None, details: format!("{error:#}") }.into()
     })
+}
+
+/// Repeats a check until it passes. After `time_max`, its failure is a violation of `property`.
+pub(super) async fn eventually(
+    property: &'static str,
+    time_max: Duration,
+    mut check: impl AsyncFnMut() -> Result<()>,
+) -> Result<()> {
+    let deadline = Instant::now() + time_max;
+    loop {
+        let result = Box::pin(check()).await;
+        if result.is_ok() || Instant::now() >= deadline {
+            return as_violation(property, result);
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
 }
 
 /// Clears the acknowledgements of writers without acks=all, which guarantee no durability.

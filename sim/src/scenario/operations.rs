@@ -3,7 +3,7 @@
 use anyhow::Result;
 use protocol::BrokerId;
 
-use super::{cluster, groups, transaction_swarms};
+use super::{cluster, groups, share_swarms, transaction_swarms};
 use crate::{
     cluster_spec::{ClusterSpec, NodeSpec},
     entity::{Rng, task_rng},
@@ -42,4 +42,9 @@ pub(super) async fn group_swarm_with_operations(world: World) -> Result<()> {
 /// Transactions stay atomic while their partitions and those of `__transaction_state` move.
 pub(super) async fn transaction_swarm_with_operations(world: World) -> Result<()> {
     transaction_swarms::atomic_writes_with(world, &Operations::random()).await
+}
+
+/// A queue loses no record while its partitions and those of `__share_group_state` move.
+pub(super) async fn share_swarm_with_operations(world: World) -> Result<()> {
+    share_swarms::swarm_with(world, &Operations::random()).await
 }

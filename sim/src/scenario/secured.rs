@@ -12,7 +12,9 @@ use protocol::{
 };
 use tokio::time::sleep;
 
-use super::{cluster, failure_detection, group_fixture::require, groups, transaction_swarms};
+use super::{
+    cluster, failure_detection, group_fixture::require, groups, share_swarms, transaction_swarms,
+};
 use crate::{
     cluster_spec::{BROKER_PORT, password_of},
     machine::Machine,
@@ -23,7 +25,7 @@ use crate::{
 
 /// The changes end before the faults do, since a swarm then waits for a quiet cluster.
 const CHANGE_TIME: Duration = Duration::from_secs(55);
-const CHANGE_TIME_WITH_TRANSACTIONS: Duration = Duration::from_secs(18);
+const SHORT_CHANGE_TIME: Duration = Duration::from_secs(18);
 
 /// The attempts of a final check. A connection may still be one that a fault has broken.
 const ATTEMPTS_MAX: u32 = 20;
@@ -42,7 +44,13 @@ pub(super) async fn group_swarm_with_security(world: World) -> Result<()> {
 /// Transactions stay atomic.
 pub(super) async fn transaction_swarm_with_security(world: World) -> Result<()> {
     let swarm = transaction_swarms::transaction_swarm_all_faults(world.clone());
-    with_access_changes(&world, CHANGE_TIME_WITH_TRANSACTIONS, swarm).await
+    with_access_changes(&world, SHORT_CHANGE_TIME, swarm).await
+}
+
+/// A queue loses no record, while its leaders log in to the share coordinator and its sessions renew.
+pub(super) async fn share_swarm_with_security(world: World) -> Result<()> {
+    let swarm = share_swarms::share_swarm_all_faults(world.clone());
+    with_access_changes(&world, SHORT_CHANGE_TIME, swarm).await
 }
 
 /// The controller and the witnesses probe through the secured inter-broker listener.

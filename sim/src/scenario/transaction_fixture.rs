@@ -34,7 +34,30 @@ use crate::{
     world::World,
 };
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// A coordinator's topic, and the FindCoordinator request that creates it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CoordinatorTopic {
+    pub(super) name: &'static str,
+    pub(super) key_type: i8,
+    pub(super) key: &'static str,
+    pub(super) segment_bytes: &'static str,
+}
+
+impl CoordinatorTopic {
+    pub(super) fn first_partition(self) -> TopicPartition {
+        TopicPartition { topic: self.name.into(), partition: PartitionIndex(0) }
+    }
+}
+
+pub(super) const OFFSETS: CoordinatorTopic = CoordinatorTopic {
+    name: "__consumer_offsets",
+    key_type: KEY_GROUP,
+    key: "any",
+    segment_bytes: "8000",
+};
+
+pub(super) const TRANSACTION_STATE: CoordinatorTopic =
+    CoordinatorTopic { name: STATE_TOPIC, key_type: KEY_TRANSACTION, ..OFFSETS };
 
 /// The time limit of a request that is retried until it has a definite result.
 pub(super) const RETRY_TIME_MAX: Duration = Duration::from_secs(120);
@@ -56,23 +79,30 @@ pub(super) async fn create_internal_topics(
     cluster: &Cluster,
     flush: Flush,
 ) -> Result<()> {
-    let mut configs = vec![
-        ConfigChange::set("internal.segment.bytes", "8000"),
-        ConfigChange::set("min.cleanable.dirty.ratio", "0.1"),
-    ];
-    configs.extend(
-        (flush == Flush::BeforeAcknowledging).then(|| ConfigChange::set("flush.messages", "1")),
-    );
+    create_coordinator_topics(world, cluster, flush, &[TRANSACTION_STATE, OFFSETS]).await
+}
+
+/// Has the brokers create these topics, and makes them roll and compact often.
+pub(super) async fn create_coordinator_topics(
+    world: &World,
+    cluster: &Cluster,
+    flush: Flush,
+    topics: &[CoordinatorTopic],
+) -> Result<()> {
     let mut changes = BTreeMap::new();
-    for (topic, key_type) in [(STATE_TOPIC, KEY_TRANSACTION), (OFFSETS_TOPIC, KEY_GROUP)] {
-        let request = FindCoordinatorRequest {
-            key_type,
-            coordinator_keys: vec!["any".to_owned()],
-            ..Default::default()
-        };
+    for &CoordinatorTopic { name, key_type, key, segment_bytes } in topics {
+        let coordinator_keys = vec![key.to_owned()];
+        let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
         cluster.any().await?.call(&request).await?;
-        world.wait_for(topic, || world.cast.image().topics().get(topic).is_some()).await?;
-        changes.insert(ConfigResource::Topic(topic.into()), configs.clone());
+        world.wait_for(name, || world.cast.image().topics().get(name).is_some()).await?;
+        let mut configs = vec![
+            ConfigChange::set("internal.segment.bytes", segment_bytes),
+            ConfigChange::set("min.cleanable.dirty.ratio", "0.1"),
+        ];
+        configs.extend(
+            (flush == Flush::BeforeAcknowledging).then(|| ConfigChange::set("flush.messages", "1")),
+        );
+        changes.insert(ConfigResource::Topic(name.into()), configs);
     }
     world.wait_for_metadata_propagation().await?;
     let altered = Admin::new(cluster.clone()).incremental_alter_configs(&changes, false).await?;
@@ -139,9 +169,8 @@ impl TransactionFixture {
         world.start().await?;
         let cluster = world.client().await?;
         create_internal_topics(&world, &cluster, Flush::Sometime).await?;
-        let only =
-            |topic: &str| TopicPartition { topic: topic.into(), partition: PartitionIndex(0) };
-        let (state_partition, offsets_partition) = (only(STATE_TOPIC), only(OFFSETS_TOPIC));
+        let (state_partition, offsets_partition) =
+            (TRANSACTION_STATE.first_partition(), OFFSETS.first_partition());
         let mut partitions = create(&cluster, small_topic("orders", 3, Flush::Sometime)).await?;
         world.wait_for_metadata_propagation().await?;
         let coordinator = world.cast.leader_of(&state_partition);

@@ -8,9 +8,10 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 9] = [
+const TURNS: [Option<&str>; 11] = [
     None,
     Some(TRANSACTIONS),
+    Some("shares"),
     Some("conformance"),
     None,
     Some("operations"),
@@ -18,6 +19,7 @@ const TURNS: [Option<&str>; 9] = [
     Some(CLIENT_LIBRARY),
     Some("divergence_swarm"),
     Some("address_swarm"),
+    Some("streams_swarm_all_faults"),
 ];
 
 /// The length of a turn. A multiple of ten, since a seed's last digit selects its scenario.

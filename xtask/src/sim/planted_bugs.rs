@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 18] = [
+pub(crate) const QUICK_BUGS: [&str; 21] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -34,6 +34,9 @@ pub(crate) const QUICK_BUGS: [&str; 18] = [
     "HungReplicaStaysInIsr",
     "BrokerFollowsOtherQuorum",
     "RaftKeepsWrongPeer",
+    "ShareAckBeforeStore",
+    "SessionCloseTakesBackDelivery",
+    "FailedDeadLetterDropped",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
