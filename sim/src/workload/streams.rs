@@ -180,7 +180,7 @@ struct Member<'a> {
 
 impl Member<'_> {
     async fn run(mut self) -> Result<()> {
-        // The tasks are sent again after a failure, an assignment or a revocation.
+        // The tasks are sent again after a failure, a new assignment or a revocation.
         let mut reported = None;
         while !self.instance.stop.is_stopped() && !self.misbehaves(0.02) {
             if self.revoke_at.take_if(|at| *at <= now()).is_some() {
@@ -195,8 +195,9 @@ impl Member<'_> {
             tracing::debug!(target: "sim::streams", ?sent_at, "{request:?} gets {response:?}");
             match response.error_code {
                 ErrorCode::None => {
-                    reported = response.active_tasks.is_none().then(|| self.claim.held.clone());
+                    let before = self.claim.clone();
                     self.apply(&response, sent_at);
+                    reported = (before.assigned == self.claim.assigned).then_some(before.held);
                 }
                 ErrorCode::UnknownMemberId
                 | ErrorCode::FencedMemberEpoch
