@@ -33,6 +33,9 @@ const RECORDS_MAX: usize = 500;
 /// The size of one read, and the size at which a batch takes no further record.
 const BYTES_MAX: usize = 256 << 10;
 
+/// A failover of the topic's leader takes fewer attempts.
+const FAILURES_BEFORE_WARNING: u32 = 10;
+
 /// The topic key with which a topic consents to dead letters. The broker produces as itself, so this key
 /// and the name's prefix stand in for an ACL.
 const TOPIC_KEY: &str = "errors.deadletterqueue.group.enable";
@@ -70,7 +73,7 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
             continue;
         };
         let (topic, offset) = (settings.all.dead_letter_topic, letters[0].offset);
-        match failures % ATTEMPTS_PER_WARNING == 1 {
+        match failures % ATTEMPTS_PER_WARNING == FAILURES_BEFORE_WARNING {
             true => {
                 warn!(?group, %partition, %offset, topic, cause, "dead-letter write keeps failing")
             }

@@ -86,7 +86,8 @@ impl SharePartitionHandle {
         let session_timeout = manager.config.broker_session_timeout;
         Ok(Self {
             key: ShareSnapshotKey { group_id, topic_id, partition: index },
-            lease: Lease::new(Arc::clone(&partition), controller, session_timeout, true),
+            // While the quorum is down, the followers' fetches confirm the leadership.
+            lease: Lease::new(Arc::clone(&partition), controller, session_timeout, false),
             partition,
             leader_epoch,
             first_high_watermark: readable.end,

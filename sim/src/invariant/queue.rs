@@ -14,7 +14,7 @@ mod outcomes;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, fmt, ops::Range, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use bytes::Bytes;
 use client::ConsumerRecord;
@@ -123,12 +123,8 @@ impl<'a> QueueModel<'a> {
         Self { topic, settings, history, records, lost_fetches: lost.collect(), open_until }
     }
 
-    /// Checks the guarantees that hold at any time. While the quorum is down, a leader delivers
-    /// without confirming its leadership, so a deposed one may deliver from stale state.
-    pub(crate) fn check_deliveries(
-        &self,
-        was_quorum_down: &dyn Fn(&Range<Duration>) -> bool,
-    ) -> Result<(), Violation> {
+    /// Checks the guarantees that hold at any time.
+    pub(crate) fn check_deliveries(&self) -> Result<(), Violation> {
         for (index, request) in self.history.iter().enumerate() {
             check_ranges(request).map_err(|Finding { property, details }| Violation {
                 property,
@@ -136,9 +132,9 @@ impl<'a> QueueModel<'a> {
                 details: format!("request {index}: {details}: {request:?}"),
             })?;
         }
-        self.records.iter().try_for_each(|(at, record)| {
-            self.explain(*at, deliveries::check(self, *at, record, was_quorum_down))
-        })
+        self.records
+            .iter()
+            .try_for_each(|(at, record)| self.explain(*at, deliveries::check(self, *at, record)))
     }
 
     /// Checks the fate of every record. The group has finished those below `ends`. `logs` has all

@@ -72,7 +72,7 @@ pub(super) fn three_brokers_with_shares() -> ClusterSpec {
 pub(super) fn check_deliveries(queue: &Queue) -> Result<()> {
     let history = queue.history.lock();
     let model = QueueModel::new(&queue.topic, queue.settings, &history);
-    Ok(model.check_deliveries(&|time| queue.world.cast.was_quorum_down(time))?)
+    Ok(model.check_deliveries()?)
 }
 
 /// Checks the fate of every record. The group has finished those below `ends`, and has stopped.

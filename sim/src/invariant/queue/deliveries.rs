@@ -1,6 +1,6 @@
 //! The order of one record's deliveries and acknowledgements.
 
-use std::{ops::Range, time::Duration};
+use std::time::Duration;
 
 use protocol::api::share_fetch::{
     ACKNOWLEDGE_ACCEPT, ACKNOWLEDGE_REJECT, ACKNOWLEDGE_RELEASE, ACKNOWLEDGE_RENEW,
@@ -54,17 +54,9 @@ impl<'a> Lock<'a> {
     }
 }
 
-pub(super) fn check(
-    model: &QueueModel<'_>,
-    at: Position,
-    record: &RecordHistory<'_>,
-    was_quorum_down: &dyn Fn(&Range<Duration>) -> bool,
-) -> Verdict {
-    let may_be_stale = |Delivery { call, .. }: &Delivery<'_>| {
-        call.leader_epoch.is_none() && was_quorum_down(&(call.request.sent_at..call.received_at))
-    };
+pub(super) fn check(model: &QueueModel<'_>, at: Position, record: &RecordHistory<'_>) -> Verdict {
     let is_sent_after = |ack: &Acknowledgement<'_>, delivery: &Delivery<'_>| {
-        ack.call.received_at < delivery.call.request.sent_at && !may_be_stale(delivery)
+        ack.call.received_at < delivery.call.request.sent_at
     };
     for (index, delivery) in record.deliveries.iter().enumerate() {
         for ack in &record.acknowledgements {

@@ -46,7 +46,7 @@ fn lost(exchange: Exchange) -> Exchange {
 fn violated(history: &[Exchange]) -> Option<&'static str> {
     let topic = "orders".into();
     let model = QueueModel::new(&topic, QueueSettings::DEFAULT, history);
-    model.check_deliveries(&|_| false).err().map(|violation| violation.property)
+    model.check_deliveries().err().map(|violation| violation.property)
 }
 
 #[test]
