@@ -11,11 +11,12 @@ use std::{
 
 use bytes::Bytes;
 use protocol::{
-    Context, DecodeError, ErrorCode, GenerationId, GroupId, GroupInstanceId, MemberId, Reader,
-    Timestamp, TopicName, Wire, bug, consumer_protocol::ConsumerProtocolSubscription, sometimes,
+    Context, DecodeError, ErrorCode, GenerationId, GroupEpoch, GroupId, GroupInstanceId, MemberId,
+    Reader, Timestamp, TopicName, Wire, bug, consumer_protocol::ConsumerProtocolSubscription,
+    sometimes,
 };
 
-use crate::{consumer_group::ConsumerGroup, effects::EffectsBuilder, offset_expiry::OffsetExpiry};
+use crate::{effects::EffectsBuilder, offset_expiry::OffsetExpiry};
 
 mod describe;
 mod join;
@@ -88,10 +89,10 @@ impl ClassicGroup {
         }
     }
 
-    /// An empty classic group that replaces an empty consumer group. Generations continue from the
-    /// group epoch, so that a stale request never matches a new generation.
-    pub(crate) fn replacing(before: &ConsumerGroup, id: GroupId, since: Timestamp) -> Self {
-        Self { generation_id: GenerationId(before.epoch().0), ..Self::new(id, since) }
+    /// An empty classic group that replaces an empty consumer or Streams group. Generations continue
+    /// from the group epoch, so that a stale request never matches a new generation.
+    pub(crate) fn replacing(epoch: GroupEpoch, id: GroupId, since: Timestamp) -> Self {
+        Self { generation_id: GenerationId(epoch.0), ..Self::new(id, since) }
     }
 
     pub(crate) fn generation_id(&self) -> GenerationId {

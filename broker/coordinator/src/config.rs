@@ -31,6 +31,8 @@ pub struct GroupConfig {
     pub consumer_migration_policy: MigrationPolicy,
     /// The settings of share groups.
     pub share: ShareGroupConfig,
+    /// The settings of Streams groups.
+    pub streams: StreamsGroupConfig,
     /// `offset.metadata.max.bytes`.
     pub offset_metadata_max: usize,
     /// `offsets.retention.minutes`.
@@ -50,6 +52,29 @@ pub struct ShareGroupConfig {
     pub assignment_interval: Duration,
     /// `group.share.max.size`.
     pub max_size: usize,
+}
+
+/// The settings of a Streams group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StreamsGroupConfig {
+    /// Whether `group.coordinator.rebalance.protocols` lists `streams`. The caller checks it.
+    pub is_enabled: bool,
+    /// `group.streams.session.timeout.ms`.
+    pub session_timeout: Duration,
+    /// `group.streams.heartbeat.interval.ms`.
+    pub heartbeat_interval: Duration,
+    /// `group.streams.assignment.interval.ms`.
+    pub assignment_interval: Duration,
+    /// `group.streams.initial.rebalance.delay.ms`.
+    pub initial_rebalance_delay: Duration,
+    /// `group.streams.max.size`.
+    pub max_size: usize,
+    /// `group.streams.num.standby.replicas`.
+    pub standby_replicas: usize,
+    /// `group.streams.task.offset.interval.ms`, which is only passed on to the members.
+    pub task_offset_interval: Duration,
+    /// `group.streams.acceptable.recovery.lag`, which is only passed on to the members.
+    pub acceptable_recovery_lag: i64,
 }
 
 impl Default for GroupConfig {
@@ -72,6 +97,17 @@ impl Default for GroupConfig {
                 assignment_interval: Duration::ZERO,
                 max_size: 200,
             },
+            streams: StreamsGroupConfig {
+                is_enabled: true,
+                session_timeout: Duration::from_secs(45),
+                heartbeat_interval: Duration::from_secs(5),
+                assignment_interval: Duration::ZERO,
+                initial_rebalance_delay: Duration::ZERO,
+                max_size: i32::MAX as usize,
+                standby_replicas: 0,
+                task_offset_interval: Duration::from_mins(1),
+                acceptable_recovery_lag: 10_000,
+            },
             offset_metadata_max: 4096,
             offsets_retention: Duration::from_hours(7 * 24),
             offsets_retention_check_interval: Duration::from_mins(10),
@@ -83,6 +119,11 @@ impl Default for GroupConfig {
 pub trait GroupConfigs: fmt::Debug + Send + Sync {
     /// The configuration of one group: `broker`, with the group's overrides applied.
     fn of(&self, group_id: &GroupId, broker: GroupConfig) -> GroupConfig;
+
+    /// The client tags that the members of a Streams group should have.
+    fn required_client_tags(&self, _group_id: &GroupId) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// The snapshot without overrides, used until the caller supplies one.

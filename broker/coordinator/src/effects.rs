@@ -7,12 +7,16 @@ use protocol::{
         delete_groups::DeleteGroupsResponse, join_group::JoinGroupResponse,
         leave_group::LeaveGroupResponse, offset_commit::OffsetCommitResponse,
         offset_delete::OffsetDeleteResponse, share_group_heartbeat::ShareGroupHeartbeatResponse,
+        streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateResponse,
         sync_group::SyncGroupResponse, txn_offset_commit::TxnOffsetCommitResponse,
     },
     group_record::GroupRecord,
 };
 
-use crate::{GroupConfig, GroupEvent, Now, ShareStateChanges, classic_group::PendingChange};
+use crate::{
+    GroupConfig, GroupEvent, Now, ShareStateChanges, StreamsHeartbeat,
+    classic_group::PendingChange, streams_group::Report,
+};
 
 /// Identifies a request. The caller allocates one per request and uses it to route the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,6 +41,8 @@ pub enum Response {
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
     ShareGroupHeartbeat(ShareGroupHeartbeatResponse),
     ShareState(Result<ShareStateChanges, ErrorCode>),
+    StreamsGroupHeartbeat(StreamsHeartbeat),
+    TopologyDescription(StreamsGroupTopologyDescriptionUpdateResponse),
     OffsetCommit(OffsetCommitResponse),
     OffsetDelete(OffsetDeleteResponse),
     DeleteGroups(DeleteGroupsResponse),
@@ -62,6 +68,8 @@ impl Response {
                 *response = ShareGroupHeartbeatResponse { error_code: error, ..Default::default() };
             }
             Self::ShareState(result) => *result = Err(error),
+            Self::StreamsGroupHeartbeat(result) => *result = StreamsHeartbeat::error(error, None),
+            Self::TopologyDescription(response) => response.error_code = error,
             Self::OffsetCommit(response) => {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
@@ -116,6 +124,8 @@ pub struct Write {
     pub(crate) created_at: Now,
     /// The classic group change that waits for this write.
     pub(crate) pending_change: Option<(GroupId, PendingChange)>,
+    /// The report of the Streams group member that the records create.
+    pub(crate) report: Option<Box<Report>>,
     /// Whether the write comes from offset expiration.
     pub(crate) is_expiry: bool,
 }
@@ -174,6 +184,10 @@ impl EffectsBuilder {
 
     pub(crate) fn append(&mut self, record: GroupRecord) {
         self.write.records.push(record);
+    }
+
+    pub(crate) fn report_when_appended(&mut self, report: Report) {
+        self.write.report = Some(Box::new(report));
     }
 
     /// Appends a classic group's record, with the change to complete or undo once its outcome is

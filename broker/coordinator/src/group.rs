@@ -13,7 +13,7 @@ use protocol::{
 
 use crate::{
     Topics, classic_group::ClassicGroup, consumer_group::ConsumerGroup, effects::EffectsBuilder,
-    offset_expiry::OffsetExpiry, share_group::ShareGroup,
+    offset_expiry::OffsetExpiry, share_group::ShareGroup, streams_group::StreamsGroup,
 };
 
 /// A group of any type.
@@ -22,6 +22,7 @@ pub(crate) enum Group {
     Classic(ClassicGroup),
     Consumer(ConsumerGroup),
     Share(ShareGroup),
+    Streams(Box<StreamsGroup>),
 }
 
 impl Group {
@@ -31,6 +32,7 @@ impl Group {
             Self::Classic(group) => group.is_empty(),
             Self::Consumer(group) => group.is_empty(),
             Self::Share(group) => group.is_empty(),
+            Self::Streams(group) => group.is_empty(),
         }
     }
 
@@ -40,6 +42,7 @@ impl Group {
             Self::Classic(group) => group.deadline(),
             Self::Consumer(group) => group.deadline(),
             Self::Share(group) => group.deadline(),
+            Self::Streams(group) => group.deadline(),
         }
     }
 
@@ -48,6 +51,7 @@ impl Group {
             Self::Classic(group) => group.process_timeouts(effects),
             Self::Consumer(group) => group.process_timeouts(topics, effects),
             Self::Share(group) => group.process_timeouts(topics, effects),
+            Self::Streams(group) => group.process_timeouts(effects),
         }
     }
 
@@ -57,6 +61,7 @@ impl Group {
             Self::Classic(group) => group.on_loaded(effects),
             Self::Consumer(group) => group.on_loaded(effects),
             Self::Share(group) => group.on_loaded(effects),
+            Self::Streams(group) => group.on_loaded(effects),
         }
     }
 
@@ -66,6 +71,7 @@ impl Group {
             Self::Classic(group) => group.reset_sessions(effects),
             Self::Consumer(group) => group.on_loaded(effects),
             Self::Share(group) => group.on_loaded(effects),
+            Self::Streams(group) => group.on_loaded(effects),
         }
     }
 
@@ -73,7 +79,7 @@ impl Group {
     pub(crate) fn fail_pending_requests(&mut self, error: ErrorCode, effects: &mut EffectsBuilder) {
         match self {
             Self::Classic(group) => group.fail_pending_requests(error, effects),
-            Self::Consumer(_) | Self::Share(_) => {}
+            Self::Consumer(_) | Self::Share(_) | Self::Streams(_) => {}
         }
     }
 
@@ -95,6 +101,7 @@ impl Group {
             }
             Self::Consumer(group) => group.check_offset_commit(api_version, request),
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
+            Self::Streams(group) => group.check_offset_commit(api_version, request),
         }
     }
 
@@ -116,6 +123,7 @@ impl Group {
             }
             Self::Consumer(group) => group.check_txn_offset_commit(request),
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
+            Self::Streams(group) => group.check_txn_offset_commit(request),
         }
     }
 
@@ -126,6 +134,7 @@ impl Group {
             Self::Classic(group) => group.check_offset_delete(),
             Self::Consumer(group) => Ok(Some(group.subscribed_topics())),
             Self::Share(_) => Err(ErrorCode::GroupIdNotFound),
+            Self::Streams(group) => Ok(Some(group.subscribed_topics())),
         }
     }
 
@@ -135,6 +144,7 @@ impl Group {
             Self::Classic(group) => group.list(),
             Self::Consumer(group) => group.list(),
             Self::Share(group) => group.list(),
+            Self::Streams(group) => group.list(),
         }
     }
 
@@ -144,6 +154,7 @@ impl Group {
             Self::Classic(group) => group.offset_expiry(),
             Self::Consumer(group) => group.offset_expiry(),
             Self::Share(_) => OffsetExpiry::Never,
+            Self::Streams(group) => OffsetExpiry::SinceCommit { except: group.subscribed_topics() },
         }
     }
 
@@ -153,6 +164,7 @@ impl Group {
             Self::Classic(group) => vec![group.tombstone()],
             Self::Consumer(group) => group.tombstones(),
             Self::Share(group) => group.tombstones(),
+            Self::Streams(group) => group.tombstones(),
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::{
     effects::EffectsBuilder,
     group::Group,
     share_group::share_group_of,
+    streams_group::streams_group_of,
     topics::NoTopics,
 };
 
@@ -29,6 +30,7 @@ mod list_groups;
 mod offset_commit;
 mod offset_delete;
 mod share;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod txn_offset_commit;
@@ -109,10 +111,19 @@ impl Groups {
     /// Applies records that were appended but are not committed yet.
     pub fn appended(&mut self, write: &Write) {
         write.records.iter().for_each(|record| self.replay_appended(record, write.created_at));
+        if let Some(report) = &write.report
+            && let Some(Group::Streams(group)) = self.groups.get_mut(&report.group_id)
+        {
+            group.apply_report((**report).clone());
+        }
         let changed: BTreeSet<&GroupId> = write
             .records
             .iter()
-            .filter_map(|it| consumer_group_of(it).or_else(|| share_group_of(it)))
+            .filter_map(|it| {
+                consumer_group_of(it)
+                    .or_else(|| share_group_of(it))
+                    .or_else(|| Some(streams_group_of(it)?.0))
+            })
             .collect();
         changed.into_iter().for_each(|group_id| self.reschedule(group_id));
     }
@@ -144,6 +155,8 @@ impl Groups {
                     self.replay_consumer_group(group_id, record, now);
                 } else if let Some(group_id) = share_group_of(record) {
                     self.replay_share_group(group_id, record, now);
+                } else if let Some(owner) = streams_group_of(record) {
+                    self.replay_streams_group(owner, record, now);
                 }
             }
         }

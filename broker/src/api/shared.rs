@@ -14,6 +14,7 @@ pub(super) mod login;
 pub(super) mod refused_batches;
 pub(super) mod share_access;
 pub(super) mod stored_logins;
+pub(super) mod streams_access;
 pub(super) mod throttling;
 pub(super) mod tls_alteration;
 pub(super) mod token_access;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use coordinator::{Assignor, GroupConfig, MigrationPolicy};
+use coordinator::{Assignor, GroupConfig, MigrationPolicy, StreamsGroupConfig};
 use metadata::{ClusterImage, ConfigResource, config::Layers};
 
 use super::{BrokerConfig, ConfigError, sources::Settings};
@@ -47,6 +47,23 @@ pub(super) fn group_config(settings: &Settings) -> Result<GroupConfig, ConfigErr
         consumer_assignors: assignors(settings)?,
         consumer_migration_policy: migration_policy(settings),
         share: super::share::share_group_config(settings)?,
+        streams: streams_group_config(settings)?,
+    })
+}
+
+/// The values are not checked against their bounds: 0.1.0 ignored these keys, and started with any.
+fn streams_group_config(settings: &Settings) -> Result<StreamsGroupConfig, ConfigError> {
+    let protocols = settings.list("group.coordinator.rebalance.protocols");
+    Ok(StreamsGroupConfig {
+        is_enabled: protocols.iter().any(|protocol| protocol == "streams"),
+        session_timeout: settings.millis("group.streams.session.timeout.ms")?,
+        heartbeat_interval: settings.millis("group.streams.heartbeat.interval.ms")?,
+        assignment_interval: settings.millis("group.streams.assignment.interval.ms")?,
+        initial_rebalance_delay: settings.millis("group.streams.initial.rebalance.delay.ms")?,
+        max_size: settings.count("group.streams.max.size")?,
+        standby_replicas: settings.count("group.streams.num.standby.replicas")?,
+        task_offset_interval: settings.millis("group.streams.task.offset.interval.ms")?,
+        acceptable_recovery_lag: settings.number("group.streams.acceptable.recovery.lag"),
     })
 }
 

@@ -13,6 +13,7 @@ mod group;
 mod layers;
 mod sasl_keys;
 mod share;
+mod streams;
 mod tls_keys;
 mod topic;
 mod topic_keys;
@@ -31,6 +32,7 @@ pub use group::{GROUP_KEYS, GroupOverrides, describe_group, validate_group};
 pub use layers::{ConfigEntry, ConfigSource, Layers, Overrides, SynonymEntry};
 pub use sasl_keys::is_sasl_key;
 pub use share::{ShareDelivery, ShareOffsetReset, ShareOverrides};
+pub use streams::StreamsOverrides;
 pub(crate) use tls_keys::dynamic_tls_refusal;
 pub use tls_keys::{TLS_STORE_KEYS, listener_tls_key};
 pub use topic::{

@@ -32,6 +32,9 @@ impl Feature {
     /// enables them, and level 2 also their dead-letter topics (KIP-1191).
     pub const SHARE_VERSION: Self = Self { name: "share.version", min_level: 0, max_level: 2 };
 
+    /// Gates Streams groups (KIP-1071), whose records a broker without this feature would skip.
+    pub const STREAMS_VERSION: Self = Self { name: "streams.version", min_level: 0, max_level: 1 };
+
     /// Gates transactions. Level 0 refuses them, because a broker without this feature cannot
     /// replicate their markers. Level 1 enables transaction protocol 1, and level 2 also protocol 2
     /// (KIP-890).
@@ -39,10 +42,11 @@ impl Feature {
         Self { name: "transaction.version", min_level: 0, max_level: 2 };
 
     /// All supported features, sorted by name.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::GROUP_VERSION,
         Self::METADATA_VERSION,
         Self::SHARE_VERSION,
+        Self::STREAMS_VERSION,
         Self::TRANSACTION_VERSION,
     ];
 

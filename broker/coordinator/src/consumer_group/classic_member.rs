@@ -23,14 +23,12 @@ use protocol::{
 use super::{
     ConsumerGroup, MigrationPolicy,
     assignment::{Assignment, by_topic},
-    current_assignment::State,
-    heartbeat::Sender,
-    member::Member,
+    member::{Member, Sender},
     update::Update,
 };
 use crate::{
     Cause, ClientContext, GroupConfig, GroupEvent, Now, Topics, classic_group::PROTOCOLS_MAX,
-    consumer_group::Rejection, topics::metadata_hash,
+    consumer_group::Rejection, membership::State, topics::metadata_hash,
 };
 
 /// The protocol type that classic members must use.
@@ -132,13 +130,13 @@ impl ConsumerGroup {
         let instance = request.group_instance_id.as_ref();
         let member_id = request.member_id.clone();
         if member_id.as_str().is_empty() {
-            return self.get_or_create_member(context.new_member_id(), instance, true);
+            return self.members.get_or_create(context.new_member_id(), instance, true);
         }
         if instance.is_some() {
             let member = self.member(&member_id, instance)?.clone();
             return Ok(Sender { member_id, member, replaces: None });
         }
-        self.get_or_create_member(member_id, None, true)
+        self.members.get_or_create(member_id, None, true)
     }
 
     /// SyncGroup: returns the member's current assignment.
@@ -241,7 +239,7 @@ impl ConsumerGroup {
             let instance = group_instance_id.as_ref();
             // A request may give only the instance id. The response echoes the ids as they were
             // sent.
-            let current = instance.and_then(|instance| self.static_member(instance));
+            let current = instance.and_then(|instance| self.members.static_member(instance));
             let current = current.filter(|_| member_id.as_str().is_empty()).unwrap_or(&member_id);
             let error_code = match self.member(current, instance) {
                 Ok(_) => {

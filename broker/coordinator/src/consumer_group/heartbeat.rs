@@ -2,7 +2,7 @@
 //! assignment.
 
 use protocol::{
-    ErrorCode, GroupInstanceId, MemberEpoch, MemberId,
+    ErrorCode, GroupInstanceId, MemberId,
     api::consumer_group_heartbeat::{
         ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
     },
@@ -12,16 +12,18 @@ use protocol::{
 
 use super::{
     ConsumerGroup, Rejection,
-    assignment::{from_request, to_response},
-    member::{
-        JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member,
-    },
+    assignment::{Assignment, from_request, to_response},
+    member::Sender,
     update::Update,
 };
-use crate::{Cause, ClientContext, GroupConfig, GroupEvent, Now, topics::Topics};
-
-/// The longest string that a record key can hold.
-const NAME_BYTES_MAX: usize = i16::MAX as usize;
+use crate::{
+    Cause, ClientContext, GroupConfig, GroupEvent, Now,
+    membership::{
+        JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, NAME_BYTES_MAX, check_ids,
+        check_leave_epoch,
+    },
+    topics::Topics,
+};
 
 /// Validates a heartbeat request, independently of any group state.
 pub(crate) fn check_heartbeat(
@@ -29,27 +31,15 @@ pub(crate) fn check_heartbeat(
     request: &ConsumerGroupHeartbeatRequest,
     config: &GroupConfig,
 ) -> Result<(), Rejection> {
-    let invalid = |message: &str| Err(Rejection::new(ErrorCode::InvalidRequest, message));
-    let is_blank = |text: &str| text.trim().is_empty();
+    let invalid = |message: &str| Err(Rejection::invalid(message));
     let epoch = request.member_epoch;
-    let instance = request.instance_id.as_ref().map(|instance| instance.as_str());
+    let instance = request.instance_id.as_ref();
     let regex = request.subscribed_topic_regex.as_deref();
     // KIP-1082: since version 1 the client generates its member id, so a lost response leaves no
     // orphaned member.
-    if (api_version >= 1 || epoch != JOIN_GROUP_MEMBER_EPOCH)
-        && is_blank(request.member_id.as_str())
-    {
-        return invalid("MemberId can't be empty.");
-    }
-    if is_blank(request.group_id.as_str()) {
-        return invalid("GroupId can't be empty.");
-    }
-    if instance.is_some_and(is_blank) {
-        return invalid("InstanceId can't be empty.");
-    }
-    if request.rack_id.as_deref().is_some_and(is_blank) {
-        return invalid("RackId can't be empty.");
-    }
+    let member_id =
+        Some(&request.member_id).filter(|_| api_version >= 1 || epoch != JOIN_GROUP_MEMBER_EPOCH);
+    check_ids(&request.group_id, member_id, instance, request.rack_id.as_deref())?;
     let names = [request.group_id.as_str(), request.member_id.as_str(), regex.unwrap_or_default()];
     if names.iter().any(|name| name.len() > NAME_BYTES_MAX) {
         return invalid(&format!(
@@ -70,12 +60,7 @@ pub(crate) fn check_heartbeat(
             );
         }
     }
-    if epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH && instance.is_none() {
-        return invalid("InstanceId must be set when MemberEpoch is -2.");
-    }
-    if epoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH {
-        return invalid("MemberEpoch can't be below -2.");
-    }
+    check_leave_epoch(epoch, instance)?;
     match &request.server_assignor {
         Some(name) if !config.consumer_assignors.iter().any(|known| known.name() == name) => {
             let known: Vec<&str> = config.consumer_assignors.iter().map(|a| a.name()).collect();
@@ -92,15 +77,6 @@ pub(crate) fn check_heartbeat(
 /// The result of a heartbeat: the records, and the response to send once they are committed.
 pub(super) type Outcome = Result<(Vec<GroupRecord>, ConsumerGroupHeartbeatResponse), Rejection>;
 
-/// The member that sent a heartbeat.
-pub(super) struct Sender {
-    pub(super) member_id: MemberId,
-    /// The member's state before the heartbeat.
-    pub(super) member: Member,
-    /// The static member that this one replaces.
-    pub(super) replaces: Option<MemberId>,
-}
-
 impl ConsumerGroup {
     /// Handles a validated heartbeat.
     pub(crate) fn heartbeat(
@@ -115,13 +91,10 @@ impl ConsumerGroup {
         if request.member_epoch < JOIN_GROUP_MEMBER_EPOCH {
             return self.leave(request, topics, config, now, events);
         }
-        let sender = self.resolve_member(context, request, config)?;
-        let previous_assignment = sender.member.current.assigned.clone();
         let owned = request.topic_partitions.as_deref().map(from_request);
-        // A retry with the previous epoch gets the lost response again. A further step would drop
-        // that epoch from the record, and a second lost response would then fence the member.
-        let is_retry =
-            ![JOIN_GROUP_MEMBER_EPOCH, sender.member.current.epoch].contains(&request.member_epoch);
+        let sender = self.resolve_member(context, request, owned.as_ref(), config)?;
+        let previous_assignment = sender.member.current.assigned.clone();
+        let is_retry = sender.member.current.is_retry(request.member_epoch);
 
         let mut update = Update::new(self, topics, sender);
         let metadata = metadata(&update.member.metadata, context, request);
@@ -160,6 +133,7 @@ impl ConsumerGroup {
         &self,
         context: &ClientContext,
         request: &ConsumerGroupHeartbeatRequest,
+        owned: Option<&Assignment>,
         config: &GroupConfig,
     ) -> Result<Sender, Rejection> {
         let member_id = request.member_id.clone();
@@ -168,10 +142,10 @@ impl ConsumerGroup {
         if request.member_epoch == JOIN_GROUP_MEMBER_EPOCH {
             let member_id =
                 if member_id.as_str().is_empty() { context.new_member_id() } else { member_id };
-            return self.get_or_create_member(member_id, instance, false);
+            return self.members.get_or_create(member_id, instance, false);
         }
         let member = self.member(&member_id, instance)?.clone();
-        check_epoch(&member, request)?;
+        member.current.check_heartbeat_epoch(request.member_epoch, owned)?;
         Ok(Sender { member_id, member, replaces: None })
     }
 
@@ -182,45 +156,8 @@ impl ConsumerGroup {
         instance: Option<&GroupInstanceId>,
         config: &GroupConfig,
     ) -> Result<(), Rejection> {
-        if self.members.len() < config.consumer_max_size
-            || self.members.contains_key(member_id)
-            || instance.is_some_and(|instance| self.static_member(instance).is_some())
-        {
-            return Ok(());
-        }
-        let message = format!(
-            "Group {} is full: group.consumer.max.size is {}.",
-            self.id, config.consumer_max_size
-        );
-        Err(Rejection::new(ErrorCode::GroupMaxSizeReached, message))
-    }
-
-    /// Admits a member of either protocol. A repeated join after a lost response resolves to the
-    /// same member, and a static member's replacement inherits its predecessor's state.
-    pub(super) fn get_or_create_member(
-        &self,
-        member_id: MemberId,
-        instance: Option<&GroupInstanceId>,
-        is_classic: bool,
-    ) -> Result<Sender, Rejection> {
-        let predecessor = instance.and_then(|instance| self.static_member(instance));
-        let predecessor = predecessor.filter(|predecessor| **predecessor != member_id);
-        let mut member =
-            self.members.get(predecessor.unwrap_or(&member_id)).cloned().unwrap_or_default();
-        let has_left = member.current.epoch == LEAVE_GROUP_STATIC_MEMBER_EPOCH;
-        if let Some(predecessor) = predecessor
-            && !(has_left || is_classic || member.classic().is_some())
-        {
-            let message = format!(
-                "The instance id is still owned by member {predecessor}, which must leave first."
-            );
-            return Err(Rejection::new(ErrorCode::UnreleasedInstanceId, message));
-        }
-        if has_left || predecessor.is_some() {
-            (member.current.epoch, member.current.previous_epoch) =
-                (JOIN_GROUP_MEMBER_EPOCH, JOIN_GROUP_MEMBER_EPOCH);
-        }
-        Ok(Sender { member_id, member, replaces: predecessor.cloned() })
+        let limit = ("group.consumer.max.size", config.consumer_max_size);
+        self.members.check_max_size(&self.id, member_id, instance, limit)
     }
 
     /// Handles a leave: permanent (epoch -1), or a static member's temporary leave (epoch -2).
@@ -238,7 +175,9 @@ impl ConsumerGroup {
             LEAVE_GROUP_MEMBER_EPOCH => {
                 self.remove([member_id].into(), |_| Cause::LEFT, topics, config, now, events)
             }
-            _ => vec![self.static_leave_record(member_id, member)],
+            _ => vec![
+                self.current_assignment_record(member_id, &member.current.after_static_leave()),
+            ],
         };
         let response = ConsumerGroupHeartbeatResponse {
             member_id: Some(member_id.clone()),
@@ -247,29 +186,6 @@ impl ConsumerGroup {
         };
         Ok((records, response))
     }
-}
-
-/// Accepts the member's current epoch, or its previous one if it claims only assigned partitions:
-/// the response with the new epoch may have been lost.
-fn check_epoch(member: &Member, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Rejection> {
-    let current = &member.current;
-    let MemberEpoch(received_epoch) = request.member_epoch;
-    let has_missed_response = || {
-        let owned = request.topic_partitions.as_deref().map(from_request);
-        request.member_epoch == current.previous_epoch
-            && owned.is_some_and(|owned| owned.is_subset(&current.assigned))
-    };
-    if request.member_epoch == current.epoch
-        || (received_epoch < current.epoch.0 && has_missed_response())
-    {
-        return Ok(());
-    }
-    let message = format!(
-        "The member epoch {received_epoch} does not match the current member epoch {}. The member must \
-         abandon all its partitions and rejoin.",
-        current.epoch
-    );
-    Err(Rejection::new(ErrorCode::FencedMemberEpoch, message))
 }
 
 /// Whether this is a full request, which a member sends on joining or after an error. The response

@@ -4,12 +4,7 @@ use std::collections::BTreeSet;
 
 use protocol::{GroupEpoch, MemberId, group_record::GroupRecord};
 
-use super::{
-    ConsumerGroup,
-    assignment::Assignment,
-    current_assignment::CurrentAssignment,
-    member::{JOIN_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, Member},
-};
+use super::{ConsumerGroup, member::Member};
 use crate::topics::{Topics, metadata_hash};
 
 impl ConsumerGroup {
@@ -48,23 +43,5 @@ impl ConsumerGroup {
         let patterns = members.filter_map(|member| member.metadata.subscribed_topic_regex.as_ref());
         let used: BTreeSet<&String> = patterns.collect();
         self.regular_expressions.patterns().filter(move |pattern| !used.contains(pattern))
-    }
-
-    /// The record for a static member's temporary leave. Its partitions stay reserved for its
-    /// replacement until the session expires.
-    pub(super) fn static_leave_record(&self, member_id: &MemberId, member: &Member) -> GroupRecord {
-        let current = CurrentAssignment {
-            epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
-            pending_revocation: Assignment::new(),
-            // The next process rejoins in epoch 0, and holds these partitions from then on.
-            assignment_epochs: member
-                .current
-                .assigned
-                .iter()
-                .map(|at| (*at, JOIN_GROUP_MEMBER_EPOCH))
-                .collect(),
-            ..member.current.clone()
-        };
-        self.current_assignment_record(member_id, &current)
     }
 }

@@ -16,10 +16,14 @@ use super::{
     ConsumerGroup, Rejection,
     assignment::Assignment,
     classic_member::{PROTOCOL_TYPE, classic_assignment, resolve_topic_ids, supports_protocol},
-    current_assignment::{CurrentAssignment, State},
+    current_assignment::CurrentAssignment,
     member::Member,
 };
-use crate::{Cause, GroupConfig, GroupEvent, Now, Topics, classic_group::ClassicGroup};
+use crate::{
+    GroupConfig, GroupEvent, Now, Topics,
+    classic_group::ClassicGroup,
+    membership::{State, removal_events},
+};
 
 /// A downgrade is written as one batch, which must fit `max.message.bytes`. A larger group stays a
 /// consumer group with only classic members.
@@ -224,15 +228,7 @@ impl ConsumerGroup {
         now: Now,
         events: &mut Vec<GroupEvent>,
     ) -> Vec<GroupRecord> {
-        let mut causes = leaving.iter().map(|member_id| Cause::of(member_id, reason(member_id)));
-        let removed = |cause| GroupEvent::MemberRemoved { group: self.id.clone(), cause };
-        events.extend(causes.clone().map(removed));
-        let (group, generation) = (self.id.clone(), self.epoch.0);
-        events.extend(causes.next().map(|cause| GroupEvent::RebalanceStarted {
-            group,
-            generation,
-            cause,
-        }));
+        events.extend(removal_events(&self.id, self.epoch, &leaving, reason));
         let downgraded = self.downgrade(&leaving, topics, config, now);
         downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
     }

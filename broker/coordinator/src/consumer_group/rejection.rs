@@ -14,6 +14,10 @@ impl Rejection {
         Self { error_code, message: message.into() }
     }
 
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidRequest, message)
+    }
+
     pub(crate) fn error_code(&self) -> ErrorCode {
         self.error_code
     }

@@ -12,14 +12,13 @@ use super::{
     ConsumerGroup, Rejection,
     assignment::Assignment,
     assignor::Assignor,
-    current_assignment::State,
-    heartbeat::Sender,
-    member::Member,
+    member::{Member, Sender},
     regular_expressions::{RegularExpressions, resolve},
     target_assignment::{self, preferred_assignor},
 };
 use crate::{
     Cause, GroupEvent, Now,
+    membership::State,
     topics::{TopicAccess, Topics, metadata_hash},
 };
 

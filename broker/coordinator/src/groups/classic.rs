@@ -59,8 +59,12 @@ impl Groups {
         let (mut group, replaced) = match self.groups.remove(&group_id) {
             Some(Group::Classic(group)) => (group, None),
             Some(Group::Consumer(empty)) => {
-                let group = ClassicGroup::replacing(&empty, group_id.clone(), now.timestamp);
+                let group = ClassicGroup::replacing(empty.epoch(), group_id.clone(), now.timestamp);
                 (group, Some(Some(Group::Consumer(empty))))
+            }
+            Some(Group::Streams(empty)) => {
+                let group = ClassicGroup::replacing(empty.epoch(), group_id.clone(), now.timestamp);
+                (group, Some(Some(Group::Streams(empty))))
             }
             Some(Group::Share(_)) => unreachable!("check_join refuses the id of a share group"),
             None => (ClassicGroup::new(group_id.clone(), now.timestamp), Some(None)),
@@ -90,7 +94,12 @@ impl Groups {
         match self.groups.get(&request.group_id) {
             Some(Group::Consumer(group)) if !group.is_empty() => Ok(()),
             Some(Group::Share(_)) => Err(ErrorCode::InconsistentGroupProtocol),
-            Some(Group::Consumer(_)) | None if !is_new_member => Err(ErrorCode::UnknownMemberId),
+            Some(Group::Streams(group)) if !group.is_empty() => {
+                Err(ErrorCode::InconsistentGroupProtocol)
+            }
+            Some(Group::Consumer(_) | Group::Streams(_)) | None if !is_new_member => {
+                Err(ErrorCode::UnknownMemberId)
+            }
             _ => Ok(()),
         }
     }
@@ -119,7 +128,7 @@ impl Groups {
                 }
                 self.reschedule(&group_id);
             }
-            (Ok(()), Some(Group::Share(_)) | None) => {
+            (Ok(()), Some(Group::Share(_) | Group::Streams(_)) | None) => {
                 effects.respond(request_id, sync_error(ErrorCode::UnknownMemberId))
             }
         }
@@ -135,7 +144,7 @@ impl Groups {
                 Some(Group::Consumer(group)) => {
                     group.classic_heartbeat(request, &*self.topics, &effects.config, now)
                 }
-                Some(Group::Share(_)) | None => Err(ErrorCode::UnknownMemberId),
+                Some(Group::Share(_) | Group::Streams(_)) | None => Err(ErrorCode::UnknownMemberId),
             }
         });
         let error_code = result.err().unwrap_or_default();
@@ -181,7 +190,7 @@ impl Groups {
                 records.into_iter().for_each(|record| effects.append(record));
                 members
             }
-            Some(Group::Share(_)) | None => {
+            Some(Group::Share(_) | Group::Streams(_)) | None => {
                 members.into_iter().map(unknown_member_response).collect()
             }
         };

@@ -77,7 +77,7 @@ impl Groups {
                 records.iter().for_each(|record| new.replay(record, now, &effects.config));
                 &mut new
             }
-            Some(Group::Share(_)) if is_joining => {
+            Some(Group::Share(_) | Group::Streams(_)) if is_joining => {
                 let message = format!("Group {} is not a consumer group.", request.group_id);
                 return Err(Rejection::new(ErrorCode::GroupIdNotFound, message));
             }
@@ -141,6 +141,7 @@ impl Groups {
     ) -> Result<(), ErrorCode> {
         match self.groups.get(group_id) {
             Some(Group::Consumer(group)) => group.check_offset_fetch(member_epoch, member_id),
+            Some(Group::Streams(group)) => group.check_offset_fetch(member_epoch, member_id),
             _ => Ok(()),
         }
     }

@@ -1,14 +1,14 @@
 //! The keys of consumer groups and committed offsets.
 
 const GROUPS: &str = "Ottla's group coordinator has no such setting";
-const STREAMS: &str = "streams groups are not supported yet";
+const WARM_UPS: &str = "no warm-up tasks are assigned";
 
 metadata::config_keys! {
     /// Consumer groups and their offsets.
     pub(crate) GROUP;
 
-    /// The enabled rebalance protocols. `classic` is required, and `consumer` enables KIP-848;
-    /// `share` and `streams` have no effect.
+    /// The enabled rebalance protocols. `classic` is required, `consumer` enables KIP-848, and
+    /// `streams` enables Streams groups; `share` has no effect.
     "group.coordinator.rebalance.protocols": List = "classic,consumer,streams",
         subset_of(&["consumer", "classic", "share", "streams"]);
     /// The number of threads of Kafka's group coordinator.
@@ -66,25 +66,25 @@ metadata::config_keys! {
     /// The interval between checks for expired offsets, in milliseconds.
     "offsets.retention.check.interval.ms": Long = "600000", at_least(1), high;
     /// The session timeout of streams group members, in milliseconds.
-    "group.streams.session.timeout.ms": Int = "45000", at_least(1), ignored(STREAMS);
+    "group.streams.session.timeout.ms": Int = "45000", at_least(1);
     /// The minimum session timeout of a streams group, in milliseconds.
-    "group.streams.min.session.timeout.ms": Int = "45000", at_least(1), ignored(STREAMS);
+    "group.streams.min.session.timeout.ms": Int = "45000", at_least(1);
     /// The maximum session timeout of a streams group, in milliseconds.
-    "group.streams.max.session.timeout.ms": Int = "60000", at_least(1), ignored(STREAMS);
+    "group.streams.max.session.timeout.ms": Int = "60000", at_least(1);
     /// The heartbeat interval of streams group members, in milliseconds.
-    "group.streams.heartbeat.interval.ms": Int = "5000", at_least(1), ignored(STREAMS);
+    "group.streams.heartbeat.interval.ms": Int = "5000", at_least(1);
     /// The minimum heartbeat interval of a streams group, in milliseconds.
-    "group.streams.min.heartbeat.interval.ms": Int = "5000", at_least(1), ignored(STREAMS);
+    "group.streams.min.heartbeat.interval.ms": Int = "5000", at_least(1);
     /// The maximum heartbeat interval of a streams group, in milliseconds.
-    "group.streams.max.heartbeat.interval.ms": Int = "15000", at_least(1), ignored(STREAMS);
+    "group.streams.max.heartbeat.interval.ms": Int = "15000", at_least(1);
     /// The maximum number of members in a streams group.
-    "group.streams.max.size": Int = "2147483647", at_least(1), ignored(STREAMS);
-    /// The number of standby replicas of each streams task.
-    "group.streams.num.standby.replicas": Int = "0", at_least(0), ignored(STREAMS);
+    "group.streams.max.size": Int = "2147483647", at_least(1);
+    /// The number of standbys of each stateful streams task.
+    "group.streams.num.standby.replicas": Int = "0", at_least(0);
     /// The maximum number of standby replicas that a streams group may set.
-    "group.streams.max.standby.replicas": Int = "2", at_least(0), ignored(STREAMS);
+    "group.streams.max.standby.replicas": Int = "2", at_least(0);
     /// How long a new streams group waits for more members, in milliseconds.
-    "group.streams.initial.rebalance.delay.ms": Int = "3000", at_least(0), ignored(STREAMS);
+    "group.streams.initial.rebalance.delay.ms": Int = "3000", at_least(0);
     /// How many threads Kafka's group coordinator has for background work.
     "group.coordinator.background.threads": Int = "2", at_least(1), high, ignored(GROUPS);
     /// The largest write buffer that Kafka's group coordinator reuses, in bytes.
@@ -102,30 +102,30 @@ metadata::config_keys! {
         cluster_wide, ignored(GROUPS), internal;
     /// The shortest time between two assignments of a streams group, in milliseconds.
     "group.streams.assignment.interval.ms": Int = "1000",
-        at_least(0), cluster_wide, ignored(STREAMS);
+        at_least(0), cluster_wide;
     /// The lowest assignment interval that a group may set, in milliseconds.
-    "group.streams.min.assignment.interval.ms": Int = "0", at_least(0), ignored(STREAMS);
+    "group.streams.min.assignment.interval.ms": Int = "0", at_least(0);
     /// The highest assignment interval that a group may set, in milliseconds.
-    "group.streams.max.assignment.interval.ms": Int = "15000", at_least(0), ignored(STREAMS);
+    "group.streams.max.assignment.interval.ms": Int = "15000", at_least(0);
     /// Whether Kafka computes streams groups' assignments on a background thread.
     "group.streams.assignor.offload.enable": Boolean = "true",
-        cluster_wide, ignored(STREAMS), internal;
+        cluster_wide, ignored(GROUPS), internal;
     /// The task assignors of streams groups; the first is the default.
-    "group.streams.assignors": List = "sticky", ignored(STREAMS);
-    /// How many offsets a client may lag and still get an active task.
+    "group.streams.assignors": List = "sticky", ignored("streams groups use the sticky assignor");
+    /// The lag up to which a member considers a warm-up task caught up, in offsets.
     "group.streams.acceptable.recovery.lag": Long = "10000",
-        at_least(0), ignored(STREAMS), internal;
+        at_least(0), internal;
     /// How many warm-up tasks a streams group may have.
-    "group.streams.num.warmup.replicas": Int = "2", at_least(0), ignored(STREAMS), internal;
+    "group.streams.num.warmup.replicas": Int = "2", at_least(0), ignored(WARM_UPS), internal;
     /// The most warm-up tasks that a group may set.
-    "group.streams.max.warmup.replicas": Int = "20", at_least(0), ignored(STREAMS), internal;
+    "group.streams.max.warmup.replicas": Int = "20", at_least(0), ignored(WARM_UPS), internal;
     /// How often clients report their tasks' offsets, in milliseconds.
-    "group.streams.task.offset.interval.ms": Int = "60000", at_least(1), ignored(STREAMS), internal;
+    "group.streams.task.offset.interval.ms": Int = "60000", at_least(1), internal;
     /// The lowest reporting interval that a group may set, in milliseconds.
     "group.streams.min.task.offset.interval.ms": Int = "15000",
-        at_least(1), ignored(STREAMS), internal;
-    /// The client tags by which standby tasks are spread.
-    "group.streams.rack.aware.assignment.tags": List = "", low, ignored(STREAMS);
+        at_least(1), internal;
+    /// The client tags that members should have. A missing one is reported; the assignor ignores them.
+    "group.streams.rack.aware.assignment.tags": List = "", low;
     /// A Java class that stores descriptions of streams groups' topologies.
     "group.streams.topology.description.plugin.class": Class = null, plugin;
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use coordinator::{GroupConfig, GroupConfigs, ShareGroupConfig};
+use coordinator::{GroupConfig, GroupConfigs, ShareGroupConfig, StreamsGroupConfig};
 use metadata::{
     ClusterImage,
-    config::{GroupOverrides, ShareOverrides},
+    config::{GroupOverrides, ShareOverrides, StreamsOverrides},
 };
 use protocol::GroupId;
 
@@ -40,7 +40,30 @@ impl GroupConfigs for KnownGroupConfigs {
                     .unwrap_or(broker.share.assignment_interval),
                 ..broker.share
             },
+            streams: streams_config(StreamsOverrides::resolve(&layers), broker.streams),
             ..broker
         }
+    }
+
+    fn required_client_tags(&self, group_id: &GroupId) -> Vec<String> {
+        let layers = group_layers(&self.node, &self.image, group_id.as_str());
+        StreamsOverrides::required_client_tags(&layers)
+    }
+}
+
+fn streams_config(own: StreamsOverrides, broker: StreamsGroupConfig) -> StreamsGroupConfig {
+    StreamsGroupConfig {
+        session_timeout: own.session.0.unwrap_or(broker.session_timeout),
+        heartbeat_interval: own.session.1.unwrap_or(broker.heartbeat_interval),
+        assignment_interval: own.assignment_interval.unwrap_or(broker.assignment_interval),
+        initial_rebalance_delay: own
+            .initial_rebalance_delay
+            .unwrap_or(broker.initial_rebalance_delay),
+        standby_replicas: own.standby_replicas.unwrap_or(broker.standby_replicas),
+        task_offset_interval: own.task_offset_interval.unwrap_or(broker.task_offset_interval),
+        acceptable_recovery_lag: own
+            .acceptable_recovery_lag
+            .unwrap_or(broker.acceptable_recovery_lag),
+        ..broker
     }
 }

@@ -9,6 +9,13 @@ use super::streams_group_heartbeat::{Endpoint, KeyValue, TaskIds, TaskOffset, To
 use super::streams_group_topology_description_update::TopologyDescription;
 use crate::{ErrorCode, GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, TopicName};
 
+/// The request did not set `include_topology_description`.
+pub const DESCRIPTION_NOT_REQUESTED: i8 = 0;
+/// No member has sent a description of the topology.
+pub const DESCRIPTION_NOT_STORED: i8 = 1;
+/// The response has the description.
+pub const DESCRIPTION_AVAILABLE: i8 = 3;
+
 crate::api! {
     key StreamsGroupDescribe, versions 0..=1, flexible 0..;
 
@@ -37,6 +44,7 @@ crate::api! {
         /// A bit field (KIP-430); `i32::MIN` = not requested.
         authorized_operations: i32 { 0.., default i32::MIN },
         topology_description: Option<TopologyDescription> { 1.. },
+        /// A `DESCRIPTION_*` constant, or 2 if the broker could not read the description.
         topology_description_status: i8 { 1.. },
         assignor_name: Option<String> { 1.. },
     }

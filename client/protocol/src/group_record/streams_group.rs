@@ -1,6 +1,7 @@
 //! Types 17 and 19 to 23: Streams groups (KIP-1071).
 
 use crate::api::streams_group_heartbeat::{Endpoint, KeyValue, Subtopology};
+use crate::api::streams_group_topology_description_update::TopologyDescription;
 use crate::{GroupEpoch, GroupId, GroupInstanceId, MemberEpoch, MemberId, PartitionIndex};
 
 crate::versioned! {
@@ -86,6 +87,8 @@ crate::versioned! {
     struct StoredTaskIds {
         subtopology_id: String { 0.. },
         partitions: Vec<PartitionIndex> { 0.. },
+        /// The epoch since which the member has held each task. Only for current active tasks.
+        assignment_epochs: Option<Vec<MemberEpoch>> { 0.., tag 0 },
     }
 }
 
@@ -129,5 +132,7 @@ crate::versioned! {
     message StreamsGroupTopologyValue {
         epoch: i32 { 0.. },
         subtopologies: Vec<Subtopology> { 0.. },
+        /// An Ottla extension: Kafka passes the description to a plugin (KIP-1331).
+        description: Option<TopologyDescription> { 0.., tag 10000 },
     }
 }

@@ -70,10 +70,47 @@ crate::config_keys! {
     "ottla.share.redelivery.backoff.ms": Int = "0", at_least(0);
     /// The longest pause before a record is delivered again, in milliseconds.
     "ottla.share.redelivery.backoff.max.ms": Int = "300000", at_least(0);
+    /// The session timeout of a Streams group's members, in milliseconds.
+    "streams.session.timeout.ms": Int = "45000", at_least(1), from_broker(&[
+        BrokerSynonym("group.streams.session.timeout.ms", Unit::Same, Some("45000")),
+    ]);
+    /// The heartbeat interval of a Streams group's members, in milliseconds.
+    "streams.heartbeat.interval.ms": Int = "5000", at_least(1), from_broker(&[
+        BrokerSynonym("group.streams.heartbeat.interval.ms", Unit::Same, Some("5000")),
+    ]);
+    /// The number of standbys of each stateful task. A change starts a rebalance.
+    "streams.num.standby.replicas": Int = "0", at_least(0), from_broker(&[
+        BrokerSynonym("group.streams.num.standby.replicas", Unit::Same, Some("0")),
+    ]);
+    /// How long an empty Streams group waits for more members after the first, in milliseconds.
+    "streams.initial.rebalance.delay.ms": Int = "3000", at_least(0), from_broker(&[
+        BrokerSynonym("group.streams.initial.rebalance.delay.ms", Unit::Same, Some("3000")),
+    ]);
+    /// The shortest time between two target assignments of a Streams group, in milliseconds.
+    "streams.assignment.interval.ms": Int = "1000", at_least(0), from_broker(&[
+        BrokerSynonym("group.streams.assignment.interval.ms", Unit::Same, Some("1000")),
+    ]);
+    /// The client tags that members should have. A missing one is reported; the assignor ignores them.
+    "streams.rack.aware.assignment.tags": List = "", low, from_broker(&[
+        BrokerSynonym("group.streams.rack.aware.assignment.tags", Unit::Same, Some("")),
+    ]);
+    /// How often members report their tasks' offsets, in milliseconds.
+    "streams.task.offset.interval.ms": Int = "60000", at_least(1), from_broker(&[
+        BrokerSynonym("group.streams.task.offset.interval.ms", Unit::Same, Some("60000")),
+    ]), internal;
+    /// The lag up to which a member considers a warm-up task caught up, in offsets.
+    "streams.acceptable.recovery.lag": Long = "10000", at_least(0), from_broker(&[
+        BrokerSynonym("group.streams.acceptable.recovery.lag", Unit::Same, Some("10000")),
+    ]), internal;
+    /// The task assignor of a Streams group.
+    "streams.assignor.name": String = null, one_of(&["sticky"]);
+    /// How many warm-up tasks a Streams group may have.
+    "streams.num.warmup.replicas": Int = "2",
+        at_least(0), ignored("no warm-up tasks are assigned"), internal;
+    /// Whether Kafka computes a Streams group's assignments on a background thread.
+    "streams.assignor.offload.enable": Boolean = "true",
+        ignored("Ottla's group coordinator has no such setting"), internal;
 }
-
-/// The prefixes of Kafka's keys for the group types that Ottla lacks.
-const UNSUPPORTED_PREFIXES: [&str; 1] = ["streams."];
 
 /// A key of [`GROUP_KEYS`].
 pub(super) fn group_key(name: &str) -> &'static ConfigDef {
@@ -210,15 +247,13 @@ pub fn validate_group(layers: &Layers<'_>, changed: &[&str]) -> Result<(), Inval
     for (name, text) in changed.iter().filter_map(|name| layers.topic.get_key_value(*name)) {
         match GROUP_KEYS.iter().find(|def| def.name == name) {
             Some(def) => drop(def.parse(text)?),
-            None if UNSUPPORTED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) => {
-                return Err(InvalidConfig::UnsupportedGroupType(name.clone()));
-            }
             None => return Err(InvalidConfig::UnknownGroupConfig(name.clone())),
         }
     }
     let others = [ASSIGNMENT_INTERVAL];
     BoundedKey::validate(&SESSION_TIMEOUT, &HEARTBEAT_INTERVAL, &others, layers, changed)?;
-    super::share::validate(layers, changed)
+    super::share::validate(layers, changed)?;
+    super::streams::validate(layers, changed)
 }
 
 /// Describes a group's configuration for DescribeConfigs, sorted by key.

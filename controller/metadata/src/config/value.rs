@@ -41,9 +41,6 @@ pub enum InvalidConfig {
     /// The key is not a group key.
     #[error("Unknown group config name: {0}")]
     UnknownGroupConfig(String),
-    /// The key is one of Kafka's for share or streams groups.
-    #[error("{0} is not supported: Ottla has no share groups and no streams groups.")]
-    UnsupportedGroupType(String),
     /// A group's value is outside of the broker's bounds.
     #[error("{name} must be in the range {min} to {max} inclusive.")]
     OutOfBounds {

@@ -301,7 +301,7 @@ fn groups_and_subscriptions_are_validated() {
         (32, "", SESSION, "50000", InvalidRequest),
         (32, &long, SESSION, "50000", InvalidRequest),
         (32, "g", SESSION, "1000", InvalidConfig),
-        (32, "g", "streams.num.standby.replicas", "1", InvalidConfig),
+        (32, "g", "streams.num.standby.replicas", "3", InvalidConfig),
         (16, "", "metrics", "*", InvalidRequest),
         (16, "s", "colour", "red", InvalidRequest),
         (16, "s", "interval.ms", "99", InvalidRequest),
