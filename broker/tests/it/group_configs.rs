@@ -55,7 +55,8 @@ async fn group_has_its_own_heartbeat_interval_and_session_timeout() {
     assert_eq!(heartbeat_interval(&mut client, "g").await, 20);
     assert_eq!(heartbeat_interval(&mut client, "other").await, 5000);
     let described = describe(&mut client, 4, RESOURCE_GROUP, "g", None).await.configs;
-    let described = described.iter().map(|it| (it.value.as_deref().unwrap(), it.config_source));
+    let described = described.iter().filter(|it| it.name.starts_with("consumer."));
+    let described = described.map(|it| (it.value.as_deref().unwrap(), it.config_source));
     let expected = [("0", SOURCE_DEFAULT), ("20", SOURCE_GROUP), ("60000", SOURCE_STATIC_BROKER)];
     assert_eq!(Vec::from_iter(described), expected);
 

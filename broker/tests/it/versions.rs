@@ -10,6 +10,7 @@ use protocol::{
         alter_configs::AlterConfigsRequest,
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         alter_replica_log_dirs::AlterReplicaLogDirsRequest,
+        alter_share_group_offsets::AlterShareGroupOffsetsRequest,
         alter_user_scram_credentials::AlterUserScramCredentialsRequest,
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
@@ -21,6 +22,8 @@ use protocol::{
         delete_acls::DeleteAclsRequest,
         delete_groups::DeleteGroupsRequest,
         delete_records::DeleteRecordsRequest,
+        delete_share_group_offsets::DeleteShareGroupOffsetsRequest,
+        delete_share_group_state::DeleteShareGroupStateRequest,
         delete_topics::DeleteTopicsRequest,
         describe_acls::DescribeAclsRequest,
         describe_balancer::DescribeBalancerRequest,
@@ -33,6 +36,7 @@ use protocol::{
         describe_metadata::DescribeMetadataRequest,
         describe_quorum::DescribeQuorumRequest,
         describe_replicas::DescribeReplicasRequest,
+        describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
         describe_topic_partitions::DescribeTopicPartitionsRequest,
         describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
         discard_damage::DiscardDamageRequest,
@@ -44,6 +48,7 @@ use protocol::{
         heartbeat::HeartbeatRequest,
         incremental_alter_configs::IncrementalAlterConfigsRequest,
         init_producer_id::InitProducerIdRequest,
+        initialize_share_group_state::InitializeShareGroupStateRequest,
         join_group::JoinGroupRequest,
         leave_group::LeaveGroupRequest,
         list_groups::ListGroupsRequest,
@@ -56,13 +61,23 @@ use protocol::{
         offset_for_leader_epoch::OffsetForLeaderEpochRequest,
         produce::ProduceRequest,
         read_replica::ReadReplicaRequest,
+        read_share_group_state::ReadShareGroupStateRequest,
+        read_share_group_state_summary::ReadShareGroupStateSummaryRequest,
         remove_raft_voter::RemoveRaftVoterRequest,
         renew_delegation_token::RenewDelegationTokenRequest,
         scrub_replica::ScrubReplicaRequest,
+        share_acknowledge::ShareAcknowledgeRequest,
+        share_fetch::ShareFetchRequest,
+        share_group_describe::ShareGroupDescribeRequest,
+        share_group_heartbeat::ShareGroupHeartbeatRequest,
+        streams_group_describe::StreamsGroupDescribeRequest,
+        streams_group_heartbeat::StreamsGroupHeartbeatRequest,
+        streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest,
         sync_group::SyncGroupRequest,
         unregister_broker::UnregisterBrokerRequest,
         unregister_controller::UnregisterControllerRequest,
         update_features::UpdateFeaturesRequest,
+        write_share_group_state::WriteShareGroupStateRequest,
     },
 };
 
@@ -239,6 +254,21 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, DeleteGroupsRequest::default()).await;
     call_at_every_version(&mut c, ConsumerGroupHeartbeatRequest::default()).await;
     call_at_every_version(&mut c, ConsumerGroupDescribeRequest::default()).await;
+    call_at_every_version(&mut c, ShareGroupHeartbeatRequest::default()).await;
+    call_at_every_version(&mut c, ShareGroupDescribeRequest::default()).await;
+    call_at_every_version(&mut c, ShareFetchRequest::default()).await;
+    call_at_every_version(&mut c, ShareAcknowledgeRequest::default()).await;
+    call_at_every_version(&mut c, DescribeShareGroupOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, AlterShareGroupOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, DeleteShareGroupOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, StreamsGroupHeartbeatRequest::default()).await;
+    call_at_every_version(&mut c, StreamsGroupDescribeRequest::default()).await;
+    call_at_every_version(&mut c, StreamsGroupTopologyDescriptionUpdateRequest::default()).await;
+    call_at_every_version(&mut c, InitializeShareGroupStateRequest::default()).await;
+    call_at_every_version(&mut c, ReadShareGroupStateRequest::default()).await;
+    call_at_every_version(&mut c, WriteShareGroupStateRequest::default()).await;
+    call_at_every_version(&mut c, DeleteShareGroupStateRequest::default()).await;
+    call_at_every_version(&mut c, ReadShareGroupStateSummaryRequest::default()).await;
     call_at_every_version(&mut c, DescribeAclsRequest::default()).await;
     call_at_every_version(&mut c, CreateAclsRequest::default()).await;
     call_at_every_version(&mut c, DeleteAclsRequest::default()).await;

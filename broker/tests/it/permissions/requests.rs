@@ -23,6 +23,8 @@ use protocol::{
             OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         },
         offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic},
+        share_group_heartbeat::ShareGroupHeartbeatRequest,
+        streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology},
     },
     records::BatchOptions,
 };
@@ -165,4 +167,33 @@ pub(super) fn replace_config(
     let resource_name = name.to_owned();
     let resource = alter_configs::AlterConfigsResource { resource_type, resource_name, configs };
     new!(AlterConfigsRequest { resources: vec![resource] })
+}
+
+pub(super) fn join_share_group(
+    group: &str,
+    member: &str,
+    topic: &Topic,
+) -> ShareGroupHeartbeatRequest {
+    new!(ShareGroupHeartbeatRequest {
+        group_id: group.into(),
+        member_id: member.into(),
+        subscribed_topic_names: Some(vec![topic.name.clone()])
+    })
+}
+
+pub(super) fn join_streams_group(group: &str, topic: &Topic) -> StreamsGroupHeartbeatRequest {
+    let subtopology = new!(Subtopology {
+        subtopology_id: "0".to_owned(),
+        source_topics: vec![topic.name.clone()]
+    });
+    new!(StreamsGroupHeartbeatRequest {
+        group_id: group.into(),
+        member_id: "thread".into(),
+        rebalance_timeout_ms: 600_000,
+        process_id: Some("process".to_owned()),
+        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new())
+    })
 }

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod groups;
+mod share_and_streams;
 mod topics;
 mod transactions;
 
@@ -121,6 +122,23 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::AddRaftVoter => cluster::add_raft_voter(),
         ApiKey::RemoveRaftVoter => cluster::remove_raft_voter(),
         ApiKey::UnregisterController => cluster::unregister_controller(),
+        ApiKey::ShareGroupHeartbeat => share_and_streams::share_group_heartbeat(world),
+        ApiKey::ShareGroupDescribe => share_and_streams::share_group_describe(world),
+        ApiKey::ShareFetch => share_and_streams::share_fetch(world),
+        ApiKey::ShareAcknowledge => share_and_streams::share_acknowledge(world),
+        ApiKey::DescribeShareGroupOffsets => share_and_streams::describe_share_group_offsets(world),
+        ApiKey::AlterShareGroupOffsets => share_and_streams::alter_share_group_offsets(world),
+        ApiKey::DeleteShareGroupOffsets => share_and_streams::delete_share_group_offsets(world),
+        ApiKey::StreamsGroupHeartbeat => share_and_streams::streams_group_heartbeat(world),
+        ApiKey::StreamsGroupDescribe => share_and_streams::streams_group_describe(world),
+        ApiKey::StreamsGroupTopologyDescriptionUpdate => {
+            share_and_streams::streams_group_topology_description_update(world)
+        }
+        ApiKey::InitializeShareGroupState => share_and_streams::initialize(),
+        ApiKey::ReadShareGroupState => share_and_streams::read(),
+        ApiKey::WriteShareGroupState => share_and_streams::write(),
+        ApiKey::DeleteShareGroupState => share_and_streams::delete(),
+        ApiKey::ReadShareGroupStateSummary => share_and_streams::summary(),
         ApiKey::RaftAppend => between_nodes::<RaftAppendRequest>(),
         ApiKey::RaftVote => between_nodes::<RaftVoteRequest>(),
         ApiKey::RaftSnapshot => between_nodes::<RaftSnapshotRequest>(),

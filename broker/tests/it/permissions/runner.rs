@@ -79,6 +79,13 @@ pub(super) fn settings() -> Vec<String> {
         "transaction.state.log.num.partitions=1",
         "group.consumer.session.timeout.ms=900000",
         "group.consumer.max.session.timeout.ms=900000",
+        "share.coordinator.state.topic.num.partitions=1",
+        "share.coordinator.state.topic.replication.factor=1",
+        "share.coordinator.state.topic.min.isr=1",
+        "group.share.session.timeout.ms=900000",
+        "group.share.max.session.timeout.ms=900000",
+        "group.streams.session.timeout.ms=900000",
+        "group.streams.max.session.timeout.ms=900000",
     ];
     settings.extend(fixed.map(str::to_owned));
     settings
@@ -240,8 +247,17 @@ impl Runner<'_> {
 
     /// Whether a response has a name or an id that its request did not have.
     fn reveals(&self, request: &[u8], response: &[u8]) -> bool {
-        let World { topic, group, consumer_group, transaction } = self.world;
-        let names = [topic.name.as_str(), *group, *consumer_group, *transaction].map(str::as_bytes);
+        let World { topic, group, consumer_group, share_group, streams_group, transaction } =
+            self.world;
+        let names = [
+            topic.name.as_str(),
+            *group,
+            *consumer_group,
+            *share_group,
+            *streams_group,
+            *transaction,
+        ]
+        .map(str::as_bytes);
         let mut hidden = names.into_iter().chain([&topic.id.0[..]]);
         hidden.any(|it| contains(response, it) && !contains(request, it))
     }

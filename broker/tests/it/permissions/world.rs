@@ -23,6 +23,8 @@ pub(super) const TOPIC: &str = "table-topic";
 pub(super) const DOOMED_TOPIC: &str = "table-doomed";
 pub(super) const GROUP: &str = "table-group";
 pub(super) const CONSUMER_GROUP: &str = "table-consumers";
+const SHARE_GROUP: &str = "table-workers";
+const STREAMS_GROUP: &str = "table-streams";
 pub(super) const TRANSACTION: &str = "table-transaction";
 pub(super) const TOKEN_OWNER: &str = "table-owner";
 
@@ -33,6 +35,10 @@ pub(super) struct World {
     pub(super) group: &'static str,
     /// Has a member of the consumer protocol, to which `topic` is assigned.
     pub(super) consumer_group: &'static str,
+    /// Has a member to which `topic` is assigned.
+    pub(super) share_group: &'static str,
+    /// Has a member whose topology reads `topic`.
+    pub(super) streams_group: &'static str,
     /// Has an open transaction on `topic`.
     pub(super) transaction: &'static str,
 }
@@ -42,7 +48,14 @@ impl World {
     pub(super) fn missing() -> Self {
         let topic = Topic { name: "table-missing".into(), ..Topic::unknown() };
         let name = "table-missing";
-        Self { topic, group: name, consumer_group: name, transaction: name }
+        Self {
+            topic,
+            group: name,
+            consumer_group: name,
+            share_group: name,
+            streams_group: name,
+            transaction: name,
+        }
     }
 
     pub(super) async fn create(admin: &mut Client) -> Self {
@@ -66,13 +79,30 @@ impl World {
         })
         .await;
 
+        let heartbeat = requests::join_share_group(SHARE_GROUP, "member", &topic);
+        wait_for("the share group's member has an assignment", async || {
+            succeed(admin, 1, &heartbeat)
+                .await
+                .assignment
+                .filter(|it| !it.topic_partitions.is_empty())
+        })
+        .await;
+        succeed(admin, 0, &requests::join_streams_group(STREAMS_GROUP, &topic)).await;
+
         succeed(admin, 4, &requests::find(KEY_TRANSACTION, TRANSACTION)).await;
         let producer = succeed(admin, 4, &requests::init_transactions(TRANSACTION)).await;
         let producer = (producer.producer_id, producer.producer_epoch);
         succeed(admin, 3, &requests::add_partition(TRANSACTION, producer, &topic)).await;
 
         succeed(admin, 3, &token_for_owner()).await;
-        Self { topic, group: GROUP, consumer_group: CONSUMER_GROUP, transaction: TRANSACTION }
+        Self {
+            topic,
+            group: GROUP,
+            consumer_group: CONSUMER_GROUP,
+            share_group: SHARE_GROUP,
+            streams_group: STREAMS_GROUP,
+            transaction: TRANSACTION,
+        }
     }
 }
 

@@ -31,7 +31,7 @@ fn unsupported_level_is_rejected() {
     );
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
-            update_error(cluster, "share.version", 1, upgrade),
+            update_error(cluster, "kraft.version", 1, upgrade),
             "Invalid update version 1 for feature share.version. The controller does not support \
              this feature."
         );
@@ -49,7 +49,7 @@ fn downgrade_requires_a_downgrade_type() {
     assert!(message.contains("without setting the upgrade type"), "{message}");
     let message = update_error(&cluster, "metadata.version", 0, UpgradeType::UnsafeDowngrade);
     assert!(message.contains("only supports versions 1-5"), "{message}");
-    let message = update_error(&cluster, "share.version", 1, UpgradeType::SafeDowngrade);
+    let message = update_error(&cluster, "kraft.version", 1, UpgradeType::SafeDowngrade);
     assert!(message.contains("by a downgrade"), "{message}");
 }
 
