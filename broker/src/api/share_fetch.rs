@@ -1,8 +1,8 @@
 //! ShareFetch and ShareAcknowledge: a member of a share group acknowledges records and acquires further
 //! ones, within a share session (KIP-932).
 //!
-//! Acknowledgements are applied first. Their writes run during the fetch, and the response waits for
-//! both. As in Kafka, the leader does not check that the member belongs to the group.
+//! Acknowledgements are applied and stored first, so that no lock runs during their writes. As in
+//! Kafka, the leader does not check that the member belongs to the group.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -105,7 +105,7 @@ async fn try_fetch(
         is_renew_ack: request.is_renew_ack,
         requested: &requested,
     };
-    let started =
+    let mut started =
         start(broker, context, &common, check_fetch(&request, &requested), (&added, &forgotten))?;
     // The request's memory is not accounted for during the wait.
     drop((requested, forgotten, std::mem::take(&mut request.forgotten_topics_data)));
@@ -116,6 +116,11 @@ async fn try_fetch(
     };
     let mut partitions: BTreeMap<_, _> =
         added.iter().map(|key| (*key, empty_partition(*key))).collect();
+    for (key, result) in started.confirm().await {
+        let partition = partitions.entry(key).or_insert_with(|| empty_partition(key));
+        (partition.acknowledge_error_code, partition.acknowledge_error_message) =
+            Refusal::into_fields(result);
+    }
     let mut permit = MemoryPermit::default();
     // The quota comes first. Kafka acquires records and then drops them, which costs them an attempt.
     response.throttle_time_ms =
@@ -148,11 +153,6 @@ async fn try_fetch(
                 Err(error) => partition.error_code = error,
             }
         }
-    }
-    for (key, result) in started.confirm().await {
-        let partition = partitions.entry(key).or_insert_with(|| empty_partition(key));
-        (partition.acknowledge_error_code, partition.acknowledge_error_message) =
-            Refusal::into_fields(result);
     }
     let topic = |(topic_id, partitions)| ShareFetchableTopicResponse { topic_id, partitions };
     response.responses = by_topic(partitions).map(topic).collect();
@@ -187,7 +187,7 @@ pub(super) async fn acknowledge(
     let opens_session =
         Refusal::new(ErrorCode::InvalidShareSessionEpoch, "Only a ShareFetch opens a session.");
     let checked = if epoch == SESSION_EPOCH_INITIAL { Err(opens_session) } else { Ok(()) };
-    let started = match start(&broker, &context, &common, checked, (&[], &[])) {
+    let mut started = match start(&broker, &context, &common, checked, (&[], &[])) {
         Ok(started) => started,
         Err((error_code, error_message)) => {
             return ShareAcknowledgeResponse { error_code, error_message, ..Default::default() };
@@ -279,9 +279,9 @@ fn start(
 
 impl Started {
     /// Waits until the acknowledgements are stored, and returns each partition's result.
-    async fn confirm(self) -> Vec<(PartitionKey, Result<(), Refusal>)> {
+    async fn confirm(&mut self) -> Vec<(PartitionKey, Result<(), Refusal>)> {
         let mut results = Vec::with_capacity(self.writes.len());
-        for (key, write) in self.writes {
+        for (key, write) in self.writes.drain(..) {
             let result = match write {
                 Ok(write) => write.wait(self.writes_deadline).await.map_err(Refusal::from),
                 Err(refusal) => Err(refusal),

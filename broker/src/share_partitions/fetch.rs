@@ -202,9 +202,7 @@ impl Fetch<'_> {
     ) -> Result<Option<Fetched>, ErrorCode> {
         let (handle, config) = (&attachment.handle, &self.settings.delivery);
         // A deposed leader would deliver records whose accept its successor has confirmed.
-        if !bug!(DeposedLeaderDelivers)
-            && !handle.lease.confirm_since(self.limits.received_at).await
-        {
+        if !bug!(DeposedLeaderDelivers) && !handle.confirm_since(self.limits.received_at).await {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let mut record_bytes = handle.reading.lock().await;
@@ -239,7 +237,7 @@ impl Fetch<'_> {
     }
 
     /// Reads the batches of `offsets`, and few others. Only a read's size can be limited, so that is
-    /// estimated from the last read's bytes per record, and doubled if it falls short.
+    /// estimated from the last read's bytes per record, and raised if it falls short.
     async fn read(
         &self,
         handle: &SharePartitionHandle,
@@ -257,12 +255,11 @@ impl Fetch<'_> {
                 return Ok(read);
             };
             *record_bytes = read.bytes.len().div_ceil(span(first.offsets.start, end));
-            // A read that is far below its limit has reached the end of a segment.
-            if end >= offsets.end || bytes >= bytes_max || bytes / 4 > read.bytes.len() {
+            if end >= offsets.end || bytes >= bytes_max {
                 return Ok(read);
             }
             let estimate = record_bytes.saturating_mul(span(first.offsets.start, offsets.end));
-            bytes = estimate.max(bytes).max(read.bytes.len()).saturating_mul(2).min(bytes_max);
+            bytes = estimate.max(bytes).max(read.bytes.len()).saturating_mul(4).min(bytes_max);
         }
     }
 }

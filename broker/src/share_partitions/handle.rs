@@ -27,7 +27,7 @@ pub(super) struct SharePartitionHandle {
     pub(super) leader_epoch: LeaderEpoch,
     /// The high watermark when the first fetch arrived, which `latest` stands for.
     pub(super) first_high_watermark: Offset,
-    pub(super) lease: Lease,
+    lease: Lease,
     /// The origin of the state machine's times.
     pub(super) started_at: Instant,
     pub(super) state: Mutex<State>,
@@ -53,6 +53,8 @@ pub(super) struct State {
     pub(super) wake_at: Option<Duration>,
     /// The highest version that an attachment waits for.
     pub(super) awaited_version: u64,
+    /// When the last successful write was started.
+    pub(super) written_at: Option<Instant>,
     /// The fetches that found nothing to acquire.
     pub(super) waiters: FetchWaiters,
 }
@@ -135,6 +137,13 @@ impl SharePartitionHandle {
             self.timers_changed.notify_one();
         }
         Ok(Some(result))
+    }
+
+    /// Whether no successor had loaded this share-partition at `instant`. A later write shows that, since
+    /// the load would have fenced it, so a fetch with acknowledgements needs no further confirmation.
+    pub(super) async fn confirm_since(&self, instant: Instant) -> bool {
+        let is_written = lock(&self.state).written_at.is_some_and(|at| at >= instant);
+        is_written || self.lease.confirm_since(instant).await
     }
 
     /// Wakes `waiter` when there may be more to acquire, other than by an append.

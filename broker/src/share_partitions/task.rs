@@ -81,7 +81,7 @@ impl Task<'_> {
         let (handle, leader_epoch) = (self.handle, self.handle.leader_epoch);
         let state_epoch = self.load().await?;
         loop {
-            let mut version = 0;
+            let (mut version, started_at) = (0, Instant::now());
             let write = || {
                 let unstored = |it: &SharePartition| {
                     (!it.is_stored(it.version())).then(|| (it.version(), it.to_stored()))
@@ -94,6 +94,7 @@ impl Task<'_> {
             if version == 0 {
                 handle.version_raised.notified().await;
             } else {
+                lock(&handle.state).written_at = Some(started_at);
                 self.stored(version);
             }
         }

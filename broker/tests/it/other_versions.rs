@@ -180,8 +180,15 @@ async fn broker_without_the_finalized_metadata_version_is_rejected() {
     let mut controller = Client::connect(nodes[active].host().controller_port()).await;
     // A broker that is too old, one that is too new, one without transactions, and one that reports
     // no features.
-    let with_others =
-        |range| vec![up_to("group.version", 1), range, up_to("transaction.version", 2)];
+    let with_others = |range| {
+        vec![
+            up_to("group.version", 1),
+            range,
+            up_to("share.version", 2),
+            up_to("streams.version", 1),
+            up_to("transaction.version", 2),
+        ]
+    };
     for features in [
         with_others(range(1, latest - 1)),
         with_others(range(latest + 1, latest + 5)),
@@ -191,8 +198,10 @@ async fn broker_without_the_finalized_metadata_version_is_rejected() {
         let response = controller.call(4, &registration(42, features)).await;
         assert_eq!(response.error_code, ErrorCode::UnsupportedVersion);
     }
-    let finalized =
-        format!("finalized=\"group.version=1, metadata.version={latest}, transaction.version=2\"");
+    let finalized = format!(
+        "finalized=\"group.version=1, metadata.version={latest}, share.version=2, \
+             streams.version=1, transaction.version=2\""
+    );
     let words = ["WARN", "broker=42", "broker registration rejected", &finalized];
     nodes[active].log().wait_for_line(&words).await;
     // A newer broker that still supports the finalized level is accepted.
@@ -270,7 +279,7 @@ async fn broker_rejected_for_its_version_reports_its_feature_ranges() {
     let expected = format!(
         "the controller refuses to register this broker: the cluster has finalized features that \
          this version of ottla lacks: it supports group.version 0 to 1, metadata.version {min} to \
-         {latest}, transaction.version 0 to 2"
+         {latest}, share.version 0 to 2, streams.version 0 to 1, transaction.version 0 to 2"
     );
     assert!(line.starts_with(&expected), "{line}");
 }

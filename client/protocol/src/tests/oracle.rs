@@ -116,7 +116,10 @@ where
     {
         names.truncate(at);
     }
-    assert_eq!(field_names(&theirs), names, "{name}: field names");
+    let mut their_names = field_names(&theirs);
+    // Only the withdrawn version 0 has this field.
+    their_names.retain(|name| Ours::KEY != ApiKey::ShareFetch || name != "partition_max_bytes");
+    assert_eq!(their_names, names, "{name}: field names");
 
     let mut again = BytesMut::new();
     theirs.encode(&mut again, version).unwrap();

@@ -32,7 +32,7 @@ fn unsupported_level_is_rejected() {
     for cluster in [&cluster, &TestCluster::empty()] {
         assert_eq!(
             update_error(cluster, "kraft.version", 1, upgrade),
-            "Invalid update version 1 for feature share.version. The controller does not support \
+            "Invalid update version 1 for feature kraft.version. The controller does not support \
              this feature."
         );
     }
