@@ -93,6 +93,10 @@ async fn try_alter(
         let topic_name = requested.topic_name;
         responses.push(AlterShareGroupOffsetsResponseTopic { topic_name, topic_id, partitions });
     }
+    // A request whose partitions are all refused must not create the group.
+    if offsets.is_empty() {
+        return Ok(responses);
+    }
     let step = ShareStateStep::AlterOffsets(offsets);
     broker
         .groups

@@ -35,7 +35,7 @@ const SILENCE: Duration = Duration::from_millis(100);
 const EXCEEDED: ErrorCode = ErrorCode::ThrottlingQuotaExceeded;
 
 /// The client id of the raw test client.
-fn this_client() -> QuotaEntity {
+pub(crate) fn this_client() -> QuotaEntity {
     QuotaEntity::client_id("it")
 }
 
@@ -51,7 +51,7 @@ async fn alter(
     client.call(1, &request).await.entries[0].error_code
 }
 
-async fn set(node: &TestNode, entity: &QuotaEntity, key: QuotaKey, limit: Option<f64>) {
+pub(crate) async fn set(node: &TestNode, entity: &QuotaEntity, key: QuotaKey, limit: Option<f64>) {
     assert_eq!(alter(&mut node.connect().await, entity, key, limit).await, ErrorCode::None);
 }
 

@@ -10,10 +10,12 @@ use protocol::{
         },
         delete_groups::DeleteGroupsRequest,
         delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic},
+        delete_topics::DeleteTopicsRequest,
         describe_configs::{RESOURCE_GROUP, RESOURCE_TOPIC},
         describe_share_group_offsets::{
             DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
         },
+        read_share_group_state_summary::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData},
         share_fetch::{
             ACKNOWLEDGE_ACCEPT as ACCEPT, ACKNOWLEDGE_REJECT as REJECT,
             ACKNOWLEDGE_RELEASE as RELEASE, ACQUIRE_MODE_RECORD_LIMIT, AcknowledgementBatch,
@@ -22,6 +24,7 @@ use protocol::{
         share_group_heartbeat::ShareGroupHeartbeatRequest,
         update_features::{FeatureUpdate, SAFE_DOWNGRADE, UpdateFeaturesRequest},
     },
+    quota::QuotaKey::ConsumerByteRate,
     records::{BatchBuilder, BatchOptions},
 };
 
@@ -31,6 +34,7 @@ use crate::{
     dynamic_keys::change,
     groups::wait_for_coordinator,
     node::TestNode,
+    quotas,
     records::{batch, now, records},
 };
 
@@ -290,6 +294,48 @@ async fn deleted_records_leave_the_lag_and_are_not_delivered() {
     client.call(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 }).await;
     wait_for_position(&mut client, (2, 1)).await;
     assert_eq!(Session::new(&node, &topic, "one").await.fetch(&[]).await, [(2, 2, 1)]);
+}
+
+#[tokio::test]
+async fn state_is_deleted_with_its_topic() {
+    let (_node, mut client, topic) = queue(&[], &[]).await;
+    assert_eq!(alter(&mut client, &topic, 0).await, ErrorCode::None);
+    let topics =
+        vec![ReadStateSummaryData { topic_id: topic.id, partitions: vec![Default::default()] }];
+    let request = ReadShareGroupStateSummaryRequest { group_id: GROUP.into(), topics };
+    let start_offset = async |client: &mut Client| {
+        let summary = client.call(1, &request).await.results.remove(0).partitions.remove(0);
+        assert_eq!(summary.error_code, ErrorCode::None);
+        summary.start_offset
+    };
+    assert_eq!(start_offset(&mut client).await, Offset(0));
+    let delete = DeleteTopicsRequest {
+        topic_names: vec![topic.name],
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(client.call(5, &delete).await.responses[0].error_code, ErrorCode::None);
+    wait_for("the state is deleted", async || {
+        (start_offset(&mut client).await == Offset(-1)).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn throttled_fetch_costs_no_record_an_attempt() {
+    let (node, mut client, topic) = queue(&["quota.window.num=100"], &[EARLIEST]).await;
+    for _ in 0..2 {
+        client.append(&topic, batch(&[&"x".repeat(100_000)])).await;
+    }
+    quotas::set(&node, &quotas::this_client(), ConsumerByteRate, Some(10.0)).await;
+    let mut session = Session::new(&node, &topic, "one").await;
+    assert_eq!(session.fetch(&[]).await, [(0, 0, 1)]);
+    let throttled = session.call(&[(0, 0, ACCEPT)]).await;
+    let partition = &throttled.responses[0].partitions[0];
+    assert!(throttled.throttle_time_ms > 0 && partition.acquired_records.is_empty());
+    assert_eq!(partition.acknowledge_error_code, ErrorCode::None);
+    quotas::set(&node, &quotas::this_client(), ConsumerByteRate, None).await;
+    assert_eq!(session.fetch(&[]).await, [(1, 1, 1)]);
 }
 
 #[tokio::test]

@@ -71,9 +71,9 @@ impl ShareStateSender {
     }
 
     /// Whether a topic that the metadata lacks is deleted. A previous coordinator may have known a newer
-    /// topic, and metadata after a disaster recovery may lack a topic whose logs are kept.
+    /// topic, and a disaster recovery may yet adopt one.
     async fn knows_deleted_topics(&self) -> bool {
-        !self.cluster.metadata.image().generation().is_recovered()
+        !self.cluster.metadata.image().recovery().is_open
             && ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await.is_ok()
     }
 }

@@ -8,6 +8,9 @@ use protocol::{
             AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
         },
         alter_configs::{self, AlterConfigsRequest},
+        alter_share_group_offsets::{
+            AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic,
+        },
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
         create_topics::{CreatableTopic, CreateTopicsRequest},
         delete_topics::{DeleteTopicState, DeleteTopicsRequest},
@@ -179,6 +182,12 @@ pub(super) fn join_share_group(
         member_id: member.into(),
         subscribed_topic_names: Some(vec![topic.name.clone()])
     })
+}
+
+pub(super) fn alter_share_offset(group: &str, topic: &Topic) -> AlterShareGroupOffsetsRequest {
+    let (topic_name, partitions) = (topic.name.clone(), vec![Default::default()]);
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name, partitions }];
+    AlterShareGroupOffsetsRequest { group_id: group.into(), topics }
 }
 
 pub(super) fn join_streams_group(group: &str, topic: &Topic) -> StreamsGroupHeartbeatRequest {

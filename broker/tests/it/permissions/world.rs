@@ -24,6 +24,7 @@ pub(super) const DOOMED_TOPIC: &str = "table-doomed";
 pub(super) const GROUP: &str = "table-group";
 pub(super) const CONSUMER_GROUP: &str = "table-consumers";
 const SHARE_GROUP: &str = "table-workers";
+pub(super) const EMPTY_SHARE_GROUP: &str = "table-former-workers";
 const STREAMS_GROUP: &str = "table-streams";
 pub(super) const TRANSACTION: &str = "table-transaction";
 pub(super) const TOKEN_OWNER: &str = "table-owner";
@@ -87,6 +88,7 @@ impl World {
                 .filter(|it| !it.topic_partitions.is_empty())
         })
         .await;
+        succeed(admin, 0, &requests::alter_share_offset(EMPTY_SHARE_GROUP, &topic)).await;
         succeed(admin, 0, &requests::join_streams_group(STREAMS_GROUP, &topic)).await;
 
         succeed(admin, 4, &requests::find(KEY_TRANSACTION, TRANSACTION)).await;

@@ -16,14 +16,11 @@ use protocol::{
 use crate::permissions::{
     requests::{self, FIRST},
     row::{Row, row},
-    world::{TOPIC, World},
+    world::{EMPTY_SHARE_GROUP, TOPIC, World},
 };
 
 /// A member that no group has.
 const NOBODY: &str = "nobody";
-
-/// A group that a row may create.
-const OTHER_GROUP: &str = "table-other-workers";
 
 pub(super) fn share_group_heartbeat(world: &World) -> Vec<Row> {
     let mut request = requests::join_share_group(world.share_group, NOBODY, &world.topic);
@@ -85,15 +82,7 @@ pub(super) fn describe_share_group_offsets(world: &World) -> Vec<Row> {
 }
 
 pub(super) fn alter_share_group_offsets(world: &World) -> Vec<Row> {
-    use api::alter_share_group_offsets::{
-        AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic,
-    };
-    let topic_name = world.topic.name.clone();
-    let topics = vec![AlterShareGroupOffsetsRequestTopic {
-        topic_name,
-        partitions: vec![Default::default()],
-    }];
-    let request = AlterShareGroupOffsetsRequest { group_id: OTHER_GROUP.into(), topics };
+    let request = requests::alter_share_offset(EMPTY_SHARE_GROUP, &world.topic);
     vec![row("", request).needs(Read, Group).needs(Read, Topic).may_fail()]
 }
 
@@ -102,7 +91,7 @@ pub(super) fn delete_share_group_offsets(world: &World) -> Vec<Row> {
         DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
     };
     let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: world.topic.name.clone() }];
-    let request = DeleteShareGroupOffsetsRequest { group_id: OTHER_GROUP.into(), topics };
+    let request = DeleteShareGroupOffsetsRequest { group_id: EMPTY_SHARE_GROUP.into(), topics };
     vec![row("", request).needs(Delete, Group).needs(Read, Topic).may_fail()]
 }
 
