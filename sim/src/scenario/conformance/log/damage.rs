@@ -28,6 +28,11 @@ const INDEXES: [&str; 3] = ["index", "timeindex", "txnindex"];
 type Files = BTreeMap<String, Vec<u8>>;
 
 impl Run {
+    pub(super) fn segment_count(&self) -> Result<usize> {
+        let entries = self.client.world.single_machine().files().list(&directory())?;
+        Ok(entries.iter().filter(|entry| entry.name.ends_with(".log")).count())
+    }
+
     pub(super) async fn restart_with_damage(&mut self) -> Result<()> {
         let machine = self.client.world.single_machine();
         let is_clean = task_rng().gen_bool(0.4);
@@ -134,9 +139,11 @@ fn add_torn_tail(files: &mut Files, end: i64, epoch: protocol::LeaderEpoch) -> R
         Vec::new(),
     ];
     let tail = tails.choose(&mut task_rng()).context("no tail")?;
-    if let Some((_, last)) = files.iter_mut().rfind(|(name, _)| name.ends_with(".log")) {
-        last.extend(tail);
-    }
+    // A log without a record has no segment file, and so neither a tail nor a later segment.
+    let Some((_, last)) = files.iter_mut().rfind(|(name, _)| name.ends_with(".log")) else {
+        return Ok(());
+    };
+    last.extend(tail);
     if tail.is_empty() || task_rng().gen_bool(0.3) {
         // A later segment whose predecessor has lost its end.
         let next = end + if tail.is_empty() && task_rng().gen_bool(0.5) { 1 << 31 } else { 1 };

@@ -46,8 +46,13 @@ impl Run {
     async fn check_fetch(&self, offset: i64) -> Result<()> {
         let (model, mut response) = (&self.model, self.fetch(offset, 1).await?);
         let stable = model.last_stable_offset();
-        if offset < stable && response.records.as_ref().is_none_or(|it| it.is_empty()) {
-            // A transaction index without a checksum is verified at its first use.
+        let is_empty = response.records.as_ref().is_none_or(|it| it.is_empty());
+        let segments = if offset < stable && is_empty { self.segment_count()? } else { 0 };
+        // A transaction index without a checksum is verified at its first use, one in each fetch.
+        for _ in 0..segments {
+            if response.records.as_ref().is_some_and(|it| !it.is_empty()) {
+                break;
+            }
             super::super::raw_client::sleep_ms(500).await;
             response = self.fetch(offset, 1).await?;
         }
