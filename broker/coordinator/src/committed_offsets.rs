@@ -2,7 +2,7 @@
 
 use protocol::{
     GroupId, TopicPartition,
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
 use crate::PendingOffsets;
@@ -54,7 +54,10 @@ pub(crate) fn only_pending<'a>(
 }
 
 /// The record that deletes an offset, and any that are pending for the partition.
-pub(crate) fn tombstone(group_id: &GroupId, partition: TopicPartition) -> GroupRecord {
+pub(crate) fn tombstone(group_id: &GroupId, partition: TopicPartition) -> CoordinatorRecord {
     let TopicPartition { topic, partition } = partition;
-    GroupRecord::OffsetCommit(OffsetCommitKey { group: group_id.clone(), topic, partition }, None)
+    CoordinatorRecord::OffsetCommit(
+        OffsetCommitKey { group: group_id.clone(), topic, partition },
+        None,
+    )
 }

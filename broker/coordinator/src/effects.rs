@@ -10,7 +10,7 @@ use protocol::{
         streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateResponse,
         sync_group::SyncGroupResponse, txn_offset_commit::TxnOffsetCommitResponse,
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use crate::{
@@ -114,7 +114,7 @@ pub struct Effects {
 #[must_use]
 pub struct Write {
     /// Appended atomically as one batch, unless [`Write::is_divisible`] is set.
-    pub records: Vec<GroupRecord>,
+    pub records: Vec<CoordinatorRecord>,
     /// Whether the records may be split, in order, into several batches if they don't fit into one.
     /// They all belong to a deletion, and a partial one is retried.
     pub is_divisible: bool,
@@ -182,7 +182,7 @@ impl EffectsBuilder {
         }
     }
 
-    pub(crate) fn append(&mut self, record: GroupRecord) {
+    pub(crate) fn append(&mut self, record: CoordinatorRecord) {
         self.write.records.push(record);
     }
 
@@ -196,7 +196,7 @@ impl EffectsBuilder {
         &mut self,
         pending_change: PendingChange,
         group_id: GroupId,
-        record: GroupRecord,
+        record: CoordinatorRecord,
     ) {
         assert!(self.write.pending_change.is_none(), "a write has at most one pending change");
         self.append(record);

@@ -8,7 +8,7 @@ use protocol::{
         list_groups::ListedGroup, offset_commit::OffsetCommitRequest,
         txn_offset_commit::TxnOffsetCommitRequest,
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use crate::{
@@ -159,7 +159,7 @@ impl Group {
     }
 
     /// The records that delete an empty group.
-    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones(&self) -> Vec<CoordinatorRecord> {
         match self {
             Self::Classic(group) => vec![group.tombstone()],
             Self::Consumer(group) => group.tombstones(),

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use protocol::{ErrorCode, GroupId, Offset, Timestamp, group_record::GroupRecord};
+use protocol::{ErrorCode, GroupId, Offset, Timestamp, group_record::CoordinatorRecord};
 
 use crate::{
     AddressedResponse, Effects, GroupConfig, GroupConfigs, Now, PendingOffsets, Topics, Write,
@@ -71,9 +71,9 @@ impl Groups {
 
     /// Applies a record during loading. The latest record of each key is enough, and any one of a
     /// group's offsets, which shows that the group exists.
-    pub fn replay(&mut self, record: &GroupRecord) {
+    pub fn replay(&mut self, record: &CoordinatorRecord) {
         match record {
-            GroupRecord::GroupMetadata(key, Some(value)) => {
+            CoordinatorRecord::GroupMetadata(key, Some(value)) => {
                 let group = ClassicGroup::from_record(key.group.clone(), value);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
@@ -130,21 +130,21 @@ impl Groups {
 
     /// Applies an appended record. A consumer group changes only through its records. A classic
     /// group has already changed when it writes one, and offsets are stored by the caller.
-    fn replay_appended(&mut self, record: &GroupRecord, now: Now) {
+    fn replay_appended(&mut self, record: &CoordinatorRecord, now: Now) {
         match record {
-            GroupRecord::GroupMetadata(key, None) => {
+            CoordinatorRecord::GroupMetadata(key, None) => {
                 if self.is_classic(&key.group) {
                     self.groups.remove(&key.group);
                     self.reschedule(&key.group);
                 }
             }
-            GroupRecord::GroupMetadata(key, Some(value)) if !self.is_classic(&key.group) => {
+            CoordinatorRecord::GroupMetadata(key, Some(value)) if !self.is_classic(&key.group) => {
                 let mut effects = EffectsBuilder::new(now, self.config);
                 let group = ClassicGroup::downgraded(key.group.clone(), value, &mut effects);
                 self.groups.insert(key.group.clone(), Group::Classic(group));
             }
             // A commit from a non-member creates a group that only stores offsets.
-            GroupRecord::OffsetCommit(key, Some(value))
+            CoordinatorRecord::OffsetCommit(key, Some(value))
                 if !self.groups.contains_key(&key.group) =>
             {
                 let group = ClassicGroup::new(key.group.clone(), value.commit_timestamp);
@@ -167,18 +167,18 @@ impl Groups {
         matches!(self.groups.get(group_id), Some(Group::Classic(_)))
     }
 
-    fn replay_consumer_group(&mut self, group_id: &GroupId, record: &GroupRecord, now: Now) {
+    fn replay_consumer_group(&mut self, group_id: &GroupId, record: &CoordinatorRecord, now: Now) {
         let config = self.configs.of(group_id, self.config);
         match (self.groups.get_mut(group_id), record) {
-            (Some(Group::Consumer(_)), GroupRecord::ConsumerGroupMetadata(_, None)) => {
+            (Some(Group::Consumer(_)), CoordinatorRecord::ConsumerGroupMetadata(_, None)) => {
                 self.groups.remove(group_id);
             }
             (Some(Group::Consumer(group)), _) => group.replay(record, now.elapsed, &config),
             // A classic group has replaced the consumer group.
             (
                 _,
-                GroupRecord::ConsumerGroupMetadata(_, None)
-                | GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, None),
+                CoordinatorRecord::ConsumerGroupMetadata(_, None)
+                | CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(_, None),
             ) => {}
             _ => {
                 let mut group = ConsumerGroup::new(group_id.clone());

@@ -20,7 +20,7 @@ use protocol::{
         sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse},
         txn_offset_commit::TxnOffsetCommitRequest,
     },
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
 };
 
 use crate::{
@@ -50,8 +50,9 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    fn apply(&mut self, record: &GroupRecord, producer_id: Option<ProducerId>) {
-        let GroupRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) = record
+    fn apply(&mut self, record: &CoordinatorRecord, producer_id: Option<ProducerId>) {
+        let CoordinatorRecord::OffsetCommit(OffsetCommitKey { group, topic, partition }, value) =
+            record
         else {
             return;
         };
@@ -114,7 +115,7 @@ pub(crate) struct Scenario {
     pub(crate) config: GroupConfig,
     pub(crate) cluster: Cluster,
     pub(crate) now: Now,
-    pub(crate) log: Vec<GroupRecord>,
+    pub(crate) log: Vec<CoordinatorRecord>,
     /// The number of committed records.
     high_watermark: usize,
     pub(crate) offsets: Offsets,
@@ -177,7 +178,7 @@ impl Scenario {
             self.responses.insert(addressed.request_id, addressed.response);
         }
         let Some(write) = effects.write else { return };
-        let size = |record: &GroupRecord| {
+        let size = |record: &CoordinatorRecord| {
             let (key, value) = record.to_bytes();
             key.len() + value.map_or(0, |value| value.len())
         };
@@ -233,11 +234,11 @@ impl Scenario {
 
     /// Loads the groups as a new coordinator would, from the latest record of each key.
     pub(crate) fn load(&self) -> Groups {
-        let latest: BTreeMap<_, _> = self.log.iter().map(GroupRecord::to_bytes).collect();
+        let latest: BTreeMap<_, _> = self.log.iter().map(CoordinatorRecord::to_bytes).collect();
         let mut groups = Groups::new(self.config);
         groups.topics_changed(Arc::new(self.cluster.clone()));
         for (key, value) in latest.into_iter().filter(|(_, value)| value.is_some()) {
-            groups.replay(&GroupRecord::from_bytes(key, value).unwrap());
+            groups.replay(&CoordinatorRecord::from_bytes(key, value).unwrap());
         }
         groups.on_loaded(self.now);
         groups

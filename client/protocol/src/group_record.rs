@@ -29,15 +29,28 @@ pub use self::{
 };
 use crate::{DecodeError, Reader, Timestamp, Versioned};
 
-macro_rules! group_records {
-    ($($(#[$meta:meta])* $name:ident($key:ident, $value:ident),)*) => {
-        /// A record's key and value; `None` is a tombstone.
+macro_rules! record_enum {
+    (
+        $(#[$enum_meta:meta])* $enum:ident:
+        $($(#[$meta:meta])* $name:ident($key:ident, $value:ident),)*
+    ) => {
+        $(#[$enum_meta])*
         #[derive(Clone, Debug, PartialEq)]
-        pub enum GroupRecord {
+        pub enum $enum {
             $( $(#[$meta])* $name($key, Option<$value>), )*
         }
 
-        impl GroupRecord {
+        impl $enum {
+            fn value_version(&self) -> i16 {
+                match self {
+                    // Only version 1 has `expire_timestamp`.
+                    Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != Timestamp(-1) => 1,
+                    Self::OffsetCommit(..) => 4,
+                    Self::GroupMetadata(..) => 3,
+                    _ => 0,
+                }
+            }
+
             /// Encodes the key and value at the versions that Kafka 4.2 writes.
             #[must_use]
             pub fn to_bytes(&self) -> (Bytes, Option<Bytes>) {
@@ -69,113 +82,122 @@ macro_rules! group_records {
     };
 }
 
-group_records! {
-    /// A group's committed offset for one partition.
-    OffsetCommit(OffsetCommitKey, OffsetCommitValue),
-    /// A classic group's metadata and members.
-    GroupMetadata(GroupMetadataKey, GroupMetadataValue),
-    /// A consumer group's epoch.
-    ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue),
-    /// A consumer group's subscribed topic metadata, written before Kafka 4.1.
-    ConsumerGroupPartitionMetadata(
-        ConsumerGroupPartitionMetadataKey,
-        ConsumerGroupPartitionMetadataValue
-    ),
-    /// A consumer group member's metadata and subscription.
-    ConsumerGroupMemberMetadata(
-        ConsumerGroupMemberMetadataKey,
-        ConsumerGroupMemberMetadataValue
-    ),
-    /// The group epoch of a consumer group's target assignment.
-    ConsumerGroupTargetAssignmentMetadata(
-        ConsumerGroupTargetAssignmentMetadataKey,
-        ConsumerGroupTargetAssignmentMetadataValue
-    ),
-    /// A member's target assignment.
-    ConsumerGroupTargetAssignmentMember(
-        ConsumerGroupTargetAssignmentMemberKey,
-        ConsumerGroupTargetAssignmentMemberValue
-    ),
-    /// A member's current assignment.
-    ConsumerGroupCurrentMemberAssignment(
-        ConsumerGroupCurrentMemberAssignmentKey,
-        ConsumerGroupCurrentMemberAssignmentValue
-    ),
-    /// The topics that match a subscribed regular expression.
-    ConsumerGroupRegularExpression(
-        ConsumerGroupRegularExpressionKey,
-        ConsumerGroupRegularExpressionValue
-    ),
-    /// A share group member's metadata and subscription.
-    ShareGroupMemberMetadata(
-        ShareGroupMemberMetadataKey,
-        ShareGroupMemberMetadataValue
-    ),
-    /// A share group's epoch.
-    ShareGroupMetadata(
-        ShareGroupMetadataKey,
-        ShareGroupMetadataValue
-    ),
-    /// The group epoch of a share group's target assignment.
-    ShareGroupTargetAssignmentMetadata(
-        ShareGroupTargetAssignmentMetadataKey,
-        ShareGroupTargetAssignmentMetadataValue
-    ),
-    /// A share group member's target assignment.
-    ShareGroupTargetAssignmentMember(
-        ShareGroupTargetAssignmentMemberKey,
-        ShareGroupTargetAssignmentMemberValue
-    ),
-    /// A share group member's current assignment.
-    ShareGroupCurrentMemberAssignment(
-        ShareGroupCurrentMemberAssignmentKey,
-        ShareGroupCurrentMemberAssignmentValue
-    ),
-    /// The partitions for which a share group has state at the share coordinator.
-    ShareGroupStatePartitionMetadata(
-        ShareGroupStatePartitionMetadataKey,
-        ShareGroupStatePartitionMetadataValue
-    ),
-    /// A Streams group's epoch.
-    StreamsGroupMetadata(
-        StreamsGroupMetadataKey,
-        StreamsGroupMetadataValue
-    ),
-    /// A Streams group member's metadata.
-    StreamsGroupMemberMetadata(
-        StreamsGroupMemberMetadataKey,
-        StreamsGroupMemberMetadataValue
-    ),
-    /// The group epoch of a Streams group's target assignment.
-    StreamsGroupTargetAssignmentMetadata(
-        StreamsGroupTargetAssignmentMetadataKey,
-        StreamsGroupTargetAssignmentMetadataValue
-    ),
-    /// A Streams group member's target tasks.
-    StreamsGroupTargetAssignmentMember(
-        StreamsGroupTargetAssignmentMemberKey,
-        StreamsGroupTargetAssignmentMemberValue
-    ),
-    /// A Streams group member's current tasks.
-    StreamsGroupCurrentMemberAssignment(
-        StreamsGroupCurrentMemberAssignmentKey,
-        StreamsGroupCurrentMemberAssignmentValue
-    ),
-    /// A Streams group's topology.
-    StreamsGroupTopology(
-        StreamsGroupTopologyKey,
-        StreamsGroupTopologyValue
-    ),
+/// [`GroupRecord`] is released and can be matched exhaustively, so further types join only
+/// [`CoordinatorRecord`].
+macro_rules! group_records {
+    (both { $($both:tt)* } further { $($further:tt)* }) => {
+        record_enum! {
+            /// The key and value of an offset, a classic group or a consumer group; `None` is a
+            /// tombstone. [`CoordinatorRecord`] has the other types too.
+            GroupRecord: $($both)*
+        }
+        record_enum! {
+            /// A record's key and value; `None` is a tombstone.
+            #[non_exhaustive]
+            CoordinatorRecord: $($both)* $($further)*
+        }
+    };
 }
 
-impl GroupRecord {
-    fn value_version(&self) -> i16 {
-        match self {
-            // Only version 1 has `expire_timestamp`.
-            Self::OffsetCommit(_, Some(value)) if value.expire_timestamp != Timestamp(-1) => 1,
-            Self::OffsetCommit(..) => 4,
-            Self::GroupMetadata(..) => 3,
-            _ => 0,
-        }
+group_records! {
+    both {
+        /// A group's committed offset for one partition.
+        OffsetCommit(OffsetCommitKey, OffsetCommitValue),
+        /// A classic group's metadata and members.
+        GroupMetadata(GroupMetadataKey, GroupMetadataValue),
+        /// A consumer group's epoch.
+        ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue),
+        /// A consumer group's subscribed topic metadata, written before Kafka 4.1.
+        ConsumerGroupPartitionMetadata(
+            ConsumerGroupPartitionMetadataKey,
+            ConsumerGroupPartitionMetadataValue
+        ),
+        /// A consumer group member's metadata and subscription.
+        ConsumerGroupMemberMetadata(
+            ConsumerGroupMemberMetadataKey,
+            ConsumerGroupMemberMetadataValue
+        ),
+        /// The group epoch of a consumer group's target assignment.
+        ConsumerGroupTargetAssignmentMetadata(
+            ConsumerGroupTargetAssignmentMetadataKey,
+            ConsumerGroupTargetAssignmentMetadataValue
+        ),
+        /// A member's target assignment.
+        ConsumerGroupTargetAssignmentMember(
+            ConsumerGroupTargetAssignmentMemberKey,
+            ConsumerGroupTargetAssignmentMemberValue
+        ),
+        /// A member's current assignment.
+        ConsumerGroupCurrentMemberAssignment(
+            ConsumerGroupCurrentMemberAssignmentKey,
+            ConsumerGroupCurrentMemberAssignmentValue
+        ),
+        /// The topics that match a subscribed regular expression.
+        ConsumerGroupRegularExpression(
+            ConsumerGroupRegularExpressionKey,
+            ConsumerGroupRegularExpressionValue
+        ),
+    }
+    further {
+        /// A share group member's metadata and subscription.
+        ShareGroupMemberMetadata(
+            ShareGroupMemberMetadataKey,
+            ShareGroupMemberMetadataValue
+        ),
+        /// A share group's epoch.
+        ShareGroupMetadata(
+            ShareGroupMetadataKey,
+            ShareGroupMetadataValue
+        ),
+        /// The group epoch of a share group's target assignment.
+        ShareGroupTargetAssignmentMetadata(
+            ShareGroupTargetAssignmentMetadataKey,
+            ShareGroupTargetAssignmentMetadataValue
+        ),
+        /// A share group member's target assignment.
+        ShareGroupTargetAssignmentMember(
+            ShareGroupTargetAssignmentMemberKey,
+            ShareGroupTargetAssignmentMemberValue
+        ),
+        /// A share group member's current assignment.
+        ShareGroupCurrentMemberAssignment(
+            ShareGroupCurrentMemberAssignmentKey,
+            ShareGroupCurrentMemberAssignmentValue
+        ),
+        /// The partitions for which a share group has state at the share coordinator.
+        ShareGroupStatePartitionMetadata(
+            ShareGroupStatePartitionMetadataKey,
+            ShareGroupStatePartitionMetadataValue
+        ),
+        /// A Streams group's epoch.
+        StreamsGroupMetadata(
+            StreamsGroupMetadataKey,
+            StreamsGroupMetadataValue
+        ),
+        /// A Streams group member's metadata.
+        StreamsGroupMemberMetadata(
+            StreamsGroupMemberMetadataKey,
+            StreamsGroupMemberMetadataValue
+        ),
+        /// The group epoch of a Streams group's target assignment.
+        StreamsGroupTargetAssignmentMetadata(
+            StreamsGroupTargetAssignmentMetadataKey,
+            StreamsGroupTargetAssignmentMetadataValue
+        ),
+        /// A Streams group member's target tasks.
+        StreamsGroupTargetAssignmentMember(
+            StreamsGroupTargetAssignmentMemberKey,
+            StreamsGroupTargetAssignmentMemberValue
+        ),
+        /// A Streams group member's current tasks.
+        StreamsGroupCurrentMemberAssignment(
+            StreamsGroupCurrentMemberAssignmentKey,
+            StreamsGroupCurrentMemberAssignmentValue
+        ),
+        /// A Streams group's topology.
+        StreamsGroupTopology(
+            StreamsGroupTopologyKey,
+            StreamsGroupTopologyValue
+        ),
     }
 }

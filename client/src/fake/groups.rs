@@ -27,7 +27,7 @@ use protocol::{
         },
         sync_group::SyncGroupRequest,
     },
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
 };
 use tokio::time::{Instant, sleep};
 
@@ -128,7 +128,7 @@ impl GroupCoordinator {
 
     fn append(&mut self, write: Write) -> Effects {
         for record in &write.records {
-            let GroupRecord::OffsetCommit(key, value) = record else { continue };
+            let CoordinatorRecord::OffsetCommit(key, value) = record else { continue };
             let partition = TopicPartition { topic: key.topic.clone(), partition: key.partition };
             let key = (key.group.clone(), partition);
             match value {
@@ -152,7 +152,7 @@ impl GroupCoordinator {
         for ((group, at), value) in &self.offsets.committed {
             let TopicPartition { topic, partition } = at.clone();
             let key = OffsetCommitKey { group: group.clone(), topic, partition };
-            self.groups.replay(&GroupRecord::OffsetCommit(key, Some(value.clone())));
+            self.groups.replay(&CoordinatorRecord::OffsetCommit(key, Some(value.clone())));
         }
         self.groups.topics_changed(Arc::new(self.topics.clone()));
         self.groups.on_loaded(self.now());

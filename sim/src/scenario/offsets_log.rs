@@ -11,7 +11,7 @@ use bytes::Bytes;
 use client::{Admin, ConsumerRecord, admin::MemberDescription};
 use protocol::{
     ErrorCode, GroupId, MemberId, Offset, PartitionIndex, TopicPartition, Versioned,
-    consumer_protocol::ConsumerProtocolAssignment, group_record::GroupRecord,
+    consumer_protocol::ConsumerProtocolAssignment, group_record::CoordinatorRecord,
 };
 use tokio::time::timeout;
 
@@ -196,7 +196,8 @@ fn replay_offset_commit(
     key: Bytes,
     value: Option<Bytes>,
 ) -> Result<()> {
-    if let GroupRecord::OffsetCommit(key, value) = GroupRecord::from_bytes(key, value)? {
+    if let CoordinatorRecord::OffsetCommit(key, value) = CoordinatorRecord::from_bytes(key, value)?
+    {
         let at = TopicPartition { topic: key.topic, partition: key.partition };
         let group = offsets.entry(key.group).or_default();
         match value {
@@ -258,18 +259,18 @@ fn replay_assignments(group: &GroupId, log: Vec<ConsumerRecord>) -> Result<Assig
     let mut assignments = Assignments::new();
     for record in log {
         let key = record.key.context("a record without a key")?;
-        match GroupRecord::from_bytes(key, record.value)? {
-            GroupRecord::GroupMetadata(key, value) if key.group == *group => {
+        match CoordinatorRecord::from_bytes(key, record.value)? {
+            CoordinatorRecord::GroupMetadata(key, value) if key.group == *group => {
                 let members = value.map(|value| value.members).unwrap_or_default();
                 let members = members.into_iter().map(|member| {
                     anyhow::Ok((member.member_id, partitions_of(member.assignment)?))
                 });
                 assignments = members.collect::<Result<_>>()?;
             }
-            GroupRecord::ConsumerGroupMemberMetadata(key, None) if key.group_id == *group => {
+            CoordinatorRecord::ConsumerGroupMemberMetadata(key, None) if key.group_id == *group => {
                 assignments.remove(&key.member_id);
             }
-            GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value))
+            CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key, Some(value))
                 if key.group_id == *group =>
             {
                 let topics = value.assigned_partitions.into_iter();

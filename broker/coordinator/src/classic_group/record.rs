@@ -6,7 +6,7 @@ use bytes::Bytes;
 use protocol::{
     GroupId, MemberId,
     api::join_group::JoinGroupRequestProtocol,
-    group_record::{GroupMetadataKey, GroupMetadataValue, GroupRecord, MemberMetadata},
+    group_record::{CoordinatorRecord, GroupMetadataKey, GroupMetadataValue, MemberMetadata},
 };
 
 use super::{ClassicGroup, Member, rebalance::State};
@@ -14,9 +14,9 @@ use crate::effects::EffectsBuilder;
 
 impl ClassicGroup {
     /// The record of the group's current state.
-    pub(crate) fn to_record(&self) -> GroupRecord {
+    pub(crate) fn to_record(&self) -> CoordinatorRecord {
         let key = GroupMetadataKey { group: self.id.clone() };
-        GroupRecord::GroupMetadata(key, Some(self.to_value()))
+        CoordinatorRecord::GroupMetadata(key, Some(self.to_value()))
     }
 
     fn to_value(&self) -> GroupMetadataValue {
@@ -72,8 +72,8 @@ impl ClassicGroup {
     }
 
     /// The record that deletes the group.
-    pub(crate) fn tombstone(&self) -> GroupRecord {
-        GroupRecord::GroupMetadata(GroupMetadataKey { group: self.id.clone() }, None)
+    pub(crate) fn tombstone(&self) -> CoordinatorRecord {
+        CoordinatorRecord::GroupMetadata(GroupMetadataKey { group: self.id.clone() }, None)
     }
 
     /// Restores a group from its record. Sessions start in `on_loaded`.

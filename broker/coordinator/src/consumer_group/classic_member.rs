@@ -16,7 +16,7 @@ use protocol::{
     },
     consumer_protocol::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription},
     group_record::{
-        ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue, GroupRecord,
+        ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue, CoordinatorRecord,
     },
 };
 
@@ -45,7 +45,7 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
         events: &mut Vec<GroupEvent>,
-    ) -> Result<(Vec<GroupRecord>, JoinGroupResponse), JoinGroupResponse> {
+    ) -> Result<(Vec<CoordinatorRecord>, JoinGroupResponse), JoinGroupResponse> {
         let error = |error_code, member_id: &MemberId| JoinGroupResponse {
             error_code,
             member_id: member_id.clone(),
@@ -232,7 +232,7 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
         events: &mut Vec<GroupEvent>,
-    ) -> (Vec<GroupRecord>, Vec<MemberResponse>) {
+    ) -> (Vec<CoordinatorRecord>, Vec<MemberResponse>) {
         let mut leaving = BTreeSet::new();
         let mut responses = Vec::with_capacity(members.len());
         for MemberIdentity { member_id, group_instance_id, .. } in members {

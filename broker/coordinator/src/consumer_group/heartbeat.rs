@@ -7,7 +7,7 @@ use protocol::{
         ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
     },
     bug,
-    group_record::{ConsumerGroupMemberMetadataValue, GroupRecord},
+    group_record::{ConsumerGroupMemberMetadataValue, CoordinatorRecord},
 };
 
 use super::{
@@ -75,7 +75,8 @@ pub(crate) fn check_heartbeat(
 }
 
 /// The result of a heartbeat: the records, and the response to send once they are committed.
-pub(super) type Outcome = Result<(Vec<GroupRecord>, ConsumerGroupHeartbeatResponse), Rejection>;
+pub(super) type Outcome =
+    Result<(Vec<CoordinatorRecord>, ConsumerGroupHeartbeatResponse), Rejection>;
 
 impl ConsumerGroup {
     /// Handles a validated heartbeat.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use protocol::{GroupEpoch, MemberId, group_record::GroupRecord};
+use protocol::{GroupEpoch, MemberId, group_record::CoordinatorRecord};
 
 use super::{ConsumerGroup, member::Member};
 use crate::topics::{Topics, metadata_hash};
@@ -14,8 +14,8 @@ impl ConsumerGroup {
         &self,
         leaving: &BTreeSet<&MemberId>,
         topics: &dyn Topics,
-    ) -> Vec<GroupRecord> {
-        let mut records: Vec<GroupRecord> =
+    ) -> Vec<CoordinatorRecord> {
+        let mut records: Vec<CoordinatorRecord> =
             leaving.iter().flat_map(|member_id| self.member_tombstones(member_id)).collect();
         let remaining = || {
             let members = self.members.iter();

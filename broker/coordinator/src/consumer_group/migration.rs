@@ -7,8 +7,8 @@ use protocol::{
     DecodeError, ErrorCode, GenerationId, GroupEpoch, GroupId, MemberEpoch, MemberId, Versioned,
     consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription},
     group_record::{
-        ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue, GroupMetadataKey,
-        GroupMetadataValue, GroupRecord, MemberMetadata,
+        ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue,
+        CoordinatorRecord, GroupMetadataKey, GroupMetadataValue, MemberMetadata,
     },
 };
 
@@ -73,7 +73,7 @@ pub(crate) fn upgrade(
     group: &ClassicGroup,
     topics: &dyn Topics,
     config: &GroupConfig,
-) -> Result<Vec<GroupRecord>, Rejection> {
+) -> Result<Vec<CoordinatorRecord>, Rejection> {
     let reject = |reason: &str| {
         let message =
             format!("Cannot upgrade classic group {group_id} to a consumer group: {reason}.");
@@ -227,7 +227,7 @@ impl ConsumerGroup {
         config: &GroupConfig,
         now: Now,
         events: &mut Vec<GroupEvent>,
-    ) -> Vec<GroupRecord> {
+    ) -> Vec<CoordinatorRecord> {
         events.extend(removal_events(&self.id, self.epoch, &leaving, reason));
         let downgraded = self.downgrade(&leaving, topics, config, now);
         downgraded.unwrap_or_else(|| self.removal_records(&leaving, topics))
@@ -237,11 +237,11 @@ impl ConsumerGroup {
     /// member has restarted with the classic protocol.
     pub(super) fn downgrade_after(
         &self,
-        records: &[GroupRecord],
+        records: &[CoordinatorRecord],
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
-    ) -> Vec<GroupRecord> {
+    ) -> Vec<CoordinatorRecord> {
         let mut updated = self.clone();
         records.iter().for_each(|record| updated.replay(record, now.elapsed, config));
         updated.downgrade(&BTreeSet::new(), topics, config, now).unwrap_or_default()
@@ -253,7 +253,7 @@ impl ConsumerGroup {
         topics: &dyn Topics,
         config: &GroupConfig,
         now: Now,
-    ) -> Option<Vec<GroupRecord>> {
+    ) -> Option<Vec<CoordinatorRecord>> {
         let remaining: Vec<(&MemberId, &Member)> =
             self.members.iter().filter(|(member_id, _)| !leaving.contains(member_id)).collect();
         let (_, first) = remaining.first()?;
@@ -285,19 +285,19 @@ impl ConsumerGroup {
             members: members.collect(),
         };
         let members = self.members.keys();
-        let mut records: Vec<GroupRecord> =
+        let mut records: Vec<CoordinatorRecord> =
             members.flat_map(|member_id| self.member_tombstones(member_id)).collect();
         let patterns = self.regular_expressions.patterns();
         records.extend(patterns.map(|pattern| self.pattern_record(pattern, None)));
         records.extend(self.tombstones());
         let key = GroupMetadataKey { group: self.id.clone() };
-        records.push(GroupRecord::GroupMetadata(key, Some(value)));
+        records.push(CoordinatorRecord::GroupMetadata(key, Some(value)));
         let bytes: usize = records.iter().map(size_in_bytes).sum();
         (bytes <= DOWNGRADE_BYTES_MAX).then_some(records)
     }
 }
 
-fn size_in_bytes(record: &GroupRecord) -> usize {
+fn size_in_bytes(record: &CoordinatorRecord) -> usize {
     let (key, value) = record.to_bytes();
     key.len() + value.map_or(0, |value| value.len())
 }

@@ -10,7 +10,7 @@ use protocol::{
         ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
         ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue,
         ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue,
-        GroupRecord,
+        CoordinatorRecord,
     },
 };
 
@@ -22,14 +22,14 @@ use super::{
 use crate::GroupConfig;
 
 /// The id of the consumer group that a record belongs to, if any.
-pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
+pub(crate) fn consumer_group_of(record: &CoordinatorRecord) -> Option<&GroupId> {
     match record {
-        GroupRecord::ConsumerGroupMetadata(key, _) => Some(&key.group_id),
-        GroupRecord::ConsumerGroupMemberMetadata(key, _) => Some(&key.group_id),
-        GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, _) => Some(&key.group_id),
-        GroupRecord::ConsumerGroupTargetAssignmentMember(key, _) => Some(&key.group_id),
-        GroupRecord::ConsumerGroupCurrentMemberAssignment(key, _) => Some(&key.group_id),
-        GroupRecord::ConsumerGroupRegularExpression(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupMetadata(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupMemberMetadata(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupTargetAssignmentMember(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key, _) => Some(&key.group_id),
+        CoordinatorRecord::ConsumerGroupRegularExpression(key, _) => Some(&key.group_id),
         // This includes ConsumerGroupPartitionMetadata: Kafka before 4.1 stored the topic metadata
         // instead of its hash. The hash then doesn't match, so the topics are resolved again.
         _ => None,
@@ -38,38 +38,43 @@ pub(crate) fn consumer_group_of(record: &GroupRecord) -> Option<&GroupId> {
 
 impl ConsumerGroup {
     /// Applies a record written at `now`. The latest record of each key is enough, in any order.
-    pub(crate) fn replay(&mut self, record: &GroupRecord, now: Duration, config: &GroupConfig) {
+    pub(crate) fn replay(
+        &mut self,
+        record: &CoordinatorRecord,
+        now: Duration,
+        config: &GroupConfig,
+    ) {
         match record {
-            GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
+            CoordinatorRecord::ConsumerGroupMetadata(_, Some(value)) => {
                 self.epoch = value.epoch;
                 self.metadata_hash = value.metadata_hash;
             }
-            GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, Some(value)) => {
+            CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(_, Some(value)) => {
                 self.assignment_epoch = value.assignment_epoch;
                 self.assigned_at = Some(now);
             }
-            GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
+            CoordinatorRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();
                 member.metadata = value.clone();
                 member.renew_session(now, config);
             }
-            GroupRecord::ConsumerGroupMemberMetadata(key, None) => {
+            CoordinatorRecord::ConsumerGroupMemberMetadata(key, None) => {
                 self.replay_current_assignment(&key.member_id, CurrentAssignment::default(), now);
                 self.members.remove(&key.member_id);
             }
-            GroupRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
+            CoordinatorRecord::ConsumerGroupTargetAssignmentMember(key, value) => {
                 let target = value.as_ref().map(|value| from_record(&value.topic_partitions));
                 self.members.entry(key.member_id.clone()).or_default().target =
                     target.unwrap_or_default();
             }
-            GroupRecord::ConsumerGroupCurrentMemberAssignment(key, value) => {
+            CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key, value) => {
                 let current = value.as_ref().map(CurrentAssignment::from_record);
                 self.replay_current_assignment(&key.member_id, current.unwrap_or_default(), now);
             }
-            GroupRecord::ConsumerGroupRegularExpression(key, Some(value)) => {
+            CoordinatorRecord::ConsumerGroupRegularExpression(key, Some(value)) => {
                 self.regular_expressions.insert(key.regular_expression.clone(), value.clone());
             }
-            GroupRecord::ConsumerGroupRegularExpression(key, None) => {
+            CoordinatorRecord::ConsumerGroupRegularExpression(key, None) => {
                 self.regular_expressions.remove(&key.regular_expression);
             }
             _ => {}
@@ -96,24 +101,27 @@ impl ConsumerGroup {
         member.schedule_revocation_timeout(now);
     }
 
-    pub(super) fn epoch_record(&self, epoch: GroupEpoch, metadata_hash: i64) -> GroupRecord {
+    pub(super) fn epoch_record(&self, epoch: GroupEpoch, metadata_hash: i64) -> CoordinatorRecord {
         let key = ConsumerGroupMetadataKey { group_id: self.id.clone() };
         let value = ConsumerGroupMetadataValue { epoch, metadata_hash };
-        GroupRecord::ConsumerGroupMetadata(key, Some(value))
+        CoordinatorRecord::ConsumerGroupMetadata(key, Some(value))
     }
 
-    pub(super) fn assignment_epoch_record(&self, assignment_epoch: GroupEpoch) -> GroupRecord {
+    pub(super) fn assignment_epoch_record(
+        &self,
+        assignment_epoch: GroupEpoch,
+    ) -> CoordinatorRecord {
         let key = ConsumerGroupTargetAssignmentMetadataKey { group_id: self.id.clone() };
         let value = ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch };
-        GroupRecord::ConsumerGroupTargetAssignmentMetadata(key, Some(value))
+        CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(key, Some(value))
     }
 
     pub(super) fn metadata_record(
         &self,
         member_id: &MemberId,
         metadata: &ConsumerGroupMemberMetadataValue,
-    ) -> GroupRecord {
-        GroupRecord::ConsumerGroupMemberMetadata(
+    ) -> CoordinatorRecord {
+        CoordinatorRecord::ConsumerGroupMemberMetadata(
             self.metadata_key(member_id),
             Some(metadata.clone()),
         )
@@ -123,47 +131,56 @@ impl ConsumerGroup {
         &self,
         member_id: &MemberId,
         target: &Assignment,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let topic_partitions = to_record(target);
         let value = ConsumerGroupTargetAssignmentMemberValue { topic_partitions };
-        GroupRecord::ConsumerGroupTargetAssignmentMember(self.target_key(member_id), Some(value))
+        CoordinatorRecord::ConsumerGroupTargetAssignmentMember(
+            self.target_key(member_id),
+            Some(value),
+        )
     }
 
     pub(super) fn current_assignment_record(
         &self,
         member_id: &MemberId,
         current: &CurrentAssignment,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let key = self.current_key(member_id);
-        GroupRecord::ConsumerGroupCurrentMemberAssignment(key, Some(current.to_record()))
+        CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(key, Some(current.to_record()))
     }
 
     pub(super) fn pattern_record(
         &self,
         pattern: &str,
         resolved: Option<ConsumerGroupRegularExpressionValue>,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let (group_id, regular_expression) = (self.id.clone(), pattern.to_owned());
         let key = ConsumerGroupRegularExpressionKey { group_id, regular_expression };
-        GroupRecord::ConsumerGroupRegularExpression(key, resolved)
+        CoordinatorRecord::ConsumerGroupRegularExpression(key, resolved)
     }
 
     /// The records that delete a member.
-    pub(super) fn member_tombstones(&self, member_id: &MemberId) -> [GroupRecord; 3] {
+    pub(super) fn member_tombstones(&self, member_id: &MemberId) -> [CoordinatorRecord; 3] {
         [
-            GroupRecord::ConsumerGroupCurrentMemberAssignment(self.current_key(member_id), None),
-            GroupRecord::ConsumerGroupTargetAssignmentMember(self.target_key(member_id), None),
-            GroupRecord::ConsumerGroupMemberMetadata(self.metadata_key(member_id), None),
+            CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(
+                self.current_key(member_id),
+                None,
+            ),
+            CoordinatorRecord::ConsumerGroupTargetAssignmentMember(
+                self.target_key(member_id),
+                None,
+            ),
+            CoordinatorRecord::ConsumerGroupMemberMetadata(self.metadata_key(member_id), None),
         ]
     }
 
     /// The records that delete an empty group.
-    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones(&self) -> Vec<CoordinatorRecord> {
         let group_id = self.id.clone();
         let assignment = ConsumerGroupTargetAssignmentMetadataKey { group_id: group_id.clone() };
         vec![
-            GroupRecord::ConsumerGroupTargetAssignmentMetadata(assignment, None),
-            GroupRecord::ConsumerGroupMetadata(ConsumerGroupMetadataKey { group_id }, None),
+            CoordinatorRecord::ConsumerGroupTargetAssignmentMetadata(assignment, None),
+            CoordinatorRecord::ConsumerGroupMetadata(ConsumerGroupMetadataKey { group_id }, None),
         ]
     }
 

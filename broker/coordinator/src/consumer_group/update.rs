@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, time::Duration};
 
 use protocol::{
     GroupEpoch, MemberEpoch, MemberId,
-    group_record::{ConsumerGroupMemberMetadataValue, GroupRecord},
+    group_record::{ConsumerGroupMemberMetadataValue, CoordinatorRecord},
 };
 
 use super::{
@@ -36,7 +36,7 @@ pub(super) struct Update<'a> {
     subscription_changed: bool,
     /// Whether the member's `server_assignor` has changed.
     assignor_changed: bool,
-    pub(super) records: Vec<GroupRecord>,
+    pub(super) records: Vec<CoordinatorRecord>,
 }
 
 impl<'a> Update<'a> {

@@ -6,7 +6,7 @@ use protocol::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
         OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     },
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
     sometimes,
 };
 
@@ -77,7 +77,7 @@ impl Groups {
                     expire_timestamp,
                     topic_id: topic.topic_id,
                 };
-                effects.append(GroupRecord::OffsetCommit(key, Some(value)));
+                effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
             }
         }
         response

@@ -6,7 +6,7 @@ use protocol::{
         share_group_describe::DescribedGroup,
         share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use super::{Groups, classic::check_group_id};
@@ -182,12 +182,12 @@ impl Groups {
     pub(super) fn replay_share_group(
         &mut self,
         group_id: &GroupId,
-        record: &GroupRecord,
+        record: &CoordinatorRecord,
         now: Now,
     ) {
         let config = self.configs.of(group_id, self.config);
         match (self.groups.get_mut(group_id), record) {
-            (Some(Group::Share(_)), GroupRecord::ShareGroupMetadata(_, None)) => {
+            (Some(Group::Share(_)), CoordinatorRecord::ShareGroupMetadata(_, None)) => {
                 self.groups.remove(group_id);
             }
             (Some(Group::Share(group)), _) => group.replay(record, now.elapsed, &config),

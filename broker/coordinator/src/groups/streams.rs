@@ -10,7 +10,7 @@ use protocol::{
             StreamsGroupTopologyDescriptionUpdateResponse,
         },
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use super::{Groups, classic::check_group_id};
@@ -157,12 +157,12 @@ impl Groups {
     pub(super) fn replay_streams_group(
         &mut self,
         (group_id, is_tombstone): (&GroupId, bool),
-        record: &GroupRecord,
+        record: &CoordinatorRecord,
         now: Now,
     ) {
         let config = self.configs.of(group_id, self.config);
         match (self.groups.get_mut(group_id), record) {
-            (Some(Group::Streams(_)), GroupRecord::StreamsGroupMetadata(_, None)) => {
+            (Some(Group::Streams(_)), CoordinatorRecord::StreamsGroupMetadata(_, None)) => {
                 self.groups.remove(group_id);
             }
             (Some(Group::Streams(group)), _) => group.replay(record, now.elapsed, &config),

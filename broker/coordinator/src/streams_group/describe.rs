@@ -12,7 +12,7 @@ use protocol::{
         streams_group_heartbeat::TopicInfo,
         streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest,
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use super::{
@@ -134,7 +134,7 @@ impl StreamsGroup {
     pub(crate) fn update_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
-    ) -> Result<Option<GroupRecord>, Rejection> {
+    ) -> Result<Option<CoordinatorRecord>, Rejection> {
         self.members.member(&self.id, &request.member_id, None)?;
         let epoch = request.topology_epoch;
         let Some(topology) = self.topology.as_deref().filter(|it| it.epoch == epoch) else {

@@ -10,7 +10,7 @@ use protocol::{
         STATUS_MISSING_INTERNAL_TOPICS, STATUS_SHUTDOWN_APPLICATION, STATUS_STALE_TOPOLOGY, Status,
         StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TaskOffset, TopicInfo,
     },
-    group_record::{GroupRecord, StreamsGroupMemberMetadataValue},
+    group_record::{CoordinatorRecord, StreamsGroupMemberMetadataValue},
 };
 
 use super::{
@@ -59,7 +59,7 @@ impl StreamsGroup {
         request: &StreamsGroupHeartbeatRequest,
         topics: &dyn Topics,
         required_tags: &[String],
-        replaced: Option<GroupRecord>,
+        replaced: Option<CoordinatorRecord>,
         effects: &mut EffectsBuilder,
     ) -> Result<StreamsHeartbeat, Rejection> {
         if request.member_epoch < JOIN_GROUP_MEMBER_EPOCH {

@@ -6,7 +6,7 @@ use protocol::{
     GroupEpoch, GroupId, MemberEpoch, MemberId,
     api::streams_group_topology_description_update::TopologyDescription,
     group_record::{
-        GroupRecord, StoredTaskIds, StreamsGroupCurrentMemberAssignmentKey,
+        CoordinatorRecord, StoredTaskIds, StreamsGroupCurrentMemberAssignmentKey,
         StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataKey,
         StreamsGroupMemberMetadataValue, StreamsGroupMetadataKey, StreamsGroupMetadataValue,
         StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue,
@@ -30,8 +30,8 @@ const UNREVOKED_TASKS: i8 = 2;
 const UNRELEASED_TASKS: i8 = 3;
 
 /// The id of the Streams group that a record belongs to, if any, and whether it is a tombstone.
-pub(crate) fn streams_group_of(record: &GroupRecord) -> Option<(&GroupId, bool)> {
-    use GroupRecord::*;
+pub(crate) fn streams_group_of(record: &CoordinatorRecord) -> Option<(&GroupId, bool)> {
+    use CoordinatorRecord::*;
     match record {
         StreamsGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),
         StreamsGroupMemberMetadata(key, value) => Some((&key.group_id, value.is_none())),
@@ -46,32 +46,39 @@ pub(crate) fn streams_group_of(record: &GroupRecord) -> Option<(&GroupId, bool)>
 impl StreamsGroup {
     /// Applies a record written at `now`. The latest record of each key is enough, in any order: the
     /// group keeps no index of owners that the order could corrupt (KAFKA-19862).
-    pub(crate) fn replay(&mut self, record: &GroupRecord, now: Duration, config: &GroupConfig) {
+    pub(crate) fn replay(
+        &mut self,
+        record: &CoordinatorRecord,
+        now: Duration,
+        config: &GroupConfig,
+    ) {
         self.endpoint_epoch = None;
         match record {
-            GroupRecord::StreamsGroupMetadata(_, Some(value)) => self.metadata = value.clone(),
-            GroupRecord::StreamsGroupTargetAssignmentMetadata(_, Some(value)) => {
+            CoordinatorRecord::StreamsGroupMetadata(_, Some(value)) => {
+                self.metadata = value.clone()
+            }
+            CoordinatorRecord::StreamsGroupTargetAssignmentMetadata(_, Some(value)) => {
                 (self.assignment_epoch, self.assigned_at) = (value.assignment_epoch, Some(now));
             }
-            GroupRecord::StreamsGroupMemberMetadata(key, Some(value)) => {
+            CoordinatorRecord::StreamsGroupMemberMetadata(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();
                 member.metadata = value.clone();
                 member.renew_session(now, config);
             }
-            GroupRecord::StreamsGroupMemberMetadata(key, None) => {
+            CoordinatorRecord::StreamsGroupMemberMetadata(key, None) => {
                 self.members.remove(&key.member_id);
                 self.task_offsets.remove(&key.member_id);
             }
-            GroupRecord::StreamsGroupTargetAssignmentMember(key, Some(value)) => {
+            CoordinatorRecord::StreamsGroupTargetAssignmentMember(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();
                 member.target = from_record(&value.active_tasks, &value.standby_tasks);
             }
-            GroupRecord::StreamsGroupCurrentMemberAssignment(key, Some(value)) => {
+            CoordinatorRecord::StreamsGroupCurrentMemberAssignment(key, Some(value)) => {
                 let member = self.members.entry(key.member_id.clone()).or_default();
                 member.current = current_from_record(value);
                 member.schedule_revocation_timeout(now);
             }
-            GroupRecord::StreamsGroupTopology(_, value) => {
+            CoordinatorRecord::StreamsGroupTopology(_, value) => {
                 let value = value.as_ref();
                 self.topology =
                     value.map(|it| Arc::new(Topology::new(it.epoch, it.subtopologies.clone())));
@@ -83,47 +90,50 @@ impl StreamsGroup {
         }
     }
 
-    pub(super) fn group_record(&self, value: Option<StreamsGroupMetadataValue>) -> GroupRecord {
+    pub(super) fn group_record(
+        &self,
+        value: Option<StreamsGroupMetadataValue>,
+    ) -> CoordinatorRecord {
         let key = StreamsGroupMetadataKey { group_id: self.id.clone() };
-        GroupRecord::StreamsGroupMetadata(key, value)
+        CoordinatorRecord::StreamsGroupMetadata(key, value)
     }
 
-    pub(super) fn assignment_epoch_record(&self, epoch: Option<GroupEpoch>) -> GroupRecord {
+    pub(super) fn assignment_epoch_record(&self, epoch: Option<GroupEpoch>) -> CoordinatorRecord {
         let key = StreamsGroupTargetAssignmentMetadataKey { group_id: self.id.clone() };
         let value =
             |assignment_epoch| StreamsGroupTargetAssignmentMetadataValue { assignment_epoch };
-        GroupRecord::StreamsGroupTargetAssignmentMetadata(key, epoch.map(value))
+        CoordinatorRecord::StreamsGroupTargetAssignmentMetadata(key, epoch.map(value))
     }
 
     pub(super) fn topology_record(
         &self,
         topology: Option<&Topology>,
         description: Option<TopologyDescription>,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let value = topology.map(|topology| StreamsGroupTopologyValue {
             epoch: topology.epoch,
             subtopologies: topology.subtopologies.clone(),
             description,
         });
         let key = StreamsGroupTopologyKey { group_id: self.id.clone() };
-        GroupRecord::StreamsGroupTopology(key, value)
+        CoordinatorRecord::StreamsGroupTopology(key, value)
     }
 
     pub(super) fn member_record(
         &self,
         member_id: &MemberId,
         value: Option<StreamsGroupMemberMetadataValue>,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let (group_id, member_id) = (self.id.clone(), member_id.clone());
         let key = StreamsGroupMemberMetadataKey { group_id, member_id };
-        GroupRecord::StreamsGroupMemberMetadata(key, value)
+        CoordinatorRecord::StreamsGroupMemberMetadata(key, value)
     }
 
     pub(super) fn target_record(
         &self,
         member_id: &MemberId,
         target: Option<&Tasks>,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let (group_id, member_id) = (self.id.clone(), member_id.clone());
         let value = target.map(|target| StreamsGroupTargetAssignmentMemberValue {
             active_tasks: to_record(target, Role::Active, |_| None),
@@ -131,21 +141,21 @@ impl StreamsGroup {
             warmup_tasks: Vec::new(),
         });
         let key = StreamsGroupTargetAssignmentMemberKey { group_id, member_id };
-        GroupRecord::StreamsGroupTargetAssignmentMember(key, value)
+        CoordinatorRecord::StreamsGroupTargetAssignmentMember(key, value)
     }
 
     pub(super) fn current_record(
         &self,
         member_id: &MemberId,
         current: Option<&CurrentAssignment<Task>>,
-    ) -> GroupRecord {
+    ) -> CoordinatorRecord {
         let (group_id, member_id) = (self.id.clone(), member_id.clone());
         let key = StreamsGroupCurrentMemberAssignmentKey { group_id, member_id };
-        GroupRecord::StreamsGroupCurrentMemberAssignment(key, current.map(current_to_record))
+        CoordinatorRecord::StreamsGroupCurrentMemberAssignment(key, current.map(current_to_record))
     }
 
     /// The records that delete a member.
-    pub(super) fn member_tombstones(&self, member_id: &MemberId) -> [GroupRecord; 3] {
+    pub(super) fn member_tombstones(&self, member_id: &MemberId) -> [CoordinatorRecord; 3] {
         [
             self.current_record(member_id, None),
             self.target_record(member_id, None),
@@ -154,7 +164,7 @@ impl StreamsGroup {
     }
 
     /// The records that delete an empty group.
-    pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
+    pub(crate) fn tombstones(&self) -> Vec<CoordinatorRecord> {
         let topology = self.topology_record(None, None);
         vec![topology, self.assignment_epoch_record(None), self.group_record(None)]
     }

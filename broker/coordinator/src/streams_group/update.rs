@@ -7,7 +7,7 @@ use protocol::{
     GroupEpoch, MemberEpoch, MemberId, Versioned,
     api::streams_group_heartbeat::{KeyValue, TaskOffset},
     bug,
-    group_record::{GroupRecord, StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue},
+    group_record::{CoordinatorRecord, StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue},
 };
 
 use super::{
@@ -34,7 +34,7 @@ pub(super) struct Update<'a> {
     /// The reason for a new group epoch.
     cause: Option<Cause>,
     have_topics_changed: bool,
-    pub(super) records: Vec<GroupRecord>,
+    pub(super) records: Vec<CoordinatorRecord>,
 }
 
 impl<'a> Update<'a> {
@@ -192,7 +192,7 @@ impl<'a> Update<'a> {
         });
         let targets = assignor::assign(candidates.collect(), configuration.tasks(), standbys);
         let changed = members().filter(|(member_id, member)| member.target != targets[member_id]);
-        let records: Vec<GroupRecord> = changed
+        let records: Vec<CoordinatorRecord> = changed
             .map(|(member_id, _)| self.group.target_record(member_id, Some(&targets[member_id])))
             .collect();
         self.member.target = targets[&self.member_id].clone();

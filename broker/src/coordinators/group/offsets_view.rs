@@ -7,7 +7,7 @@ use bytes::Bytes;
 use coordinator::{GroupConfig, Groups};
 use protocol::{
     GroupId, TopicPartition, Versioned,
-    group_record::{GroupMetadataKey, GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, GroupMetadataKey, OffsetCommitKey, OffsetCommitValue},
 };
 use store::Error;
 
@@ -75,9 +75,10 @@ impl OffsetsView {
             Some(last) => [&offset_key(group, last)[..], &[0]].concat(),
         };
         self.records(&from, Some(&prefix_end(prefix)), SCAN_MAX).filter_map(|record| match record {
-            Ok(GroupRecord::OffsetCommit(OffsetCommitKey { topic, partition, .. }, value)) => {
-                Some(Ok((TopicPartition { topic, partition }, value?)))
-            }
+            Ok(CoordinatorRecord::OffsetCommit(
+                OffsetCommitKey { topic, partition, .. },
+                value,
+            )) => Some(Ok((TopicPartition { topic, partition }, value?))),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
         })
@@ -92,7 +93,7 @@ impl OffsetsView {
         let mut from = Vec::new();
         while let Some(record) = self.records(&from, Some(&offsets_end), 1).next() {
             let record = record?;
-            let GroupRecord::OffsetCommit(key, _) = &record else { break };
+            let CoordinatorRecord::OffsetCommit(key, _) = &record else { break };
             from = prefix_end(offsets_prefix(&key.group));
             groups.replay(&record);
         }
@@ -108,9 +109,11 @@ impl OffsetsView {
         from: &[u8],
         until: Option<&[u8]>,
         page_size: usize,
-    ) -> impl Iterator<Item = Result<GroupRecord, Error>> + use<'a> {
+    ) -> impl Iterator<Item = Result<CoordinatorRecord, Error>> + use<'a> {
         self.0.scan(from, until, page_size).filter_map(|entry| {
-            entry.map(|(key, value)| GroupRecord::from_bytes(key, Some(value)).ok()).transpose()
+            entry
+                .map(|(key, value)| CoordinatorRecord::from_bytes(key, Some(value)).ok())
+                .transpose()
         })
     }
 }

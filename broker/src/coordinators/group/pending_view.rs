@@ -14,7 +14,7 @@ use bytes::Bytes;
 use coordinator::PendingOffsets;
 use protocol::{
     Offset, ProducerId, Stored, TopicPartition, bug,
-    group_record::{GroupRecord, OffsetCommitKey},
+    group_record::{CoordinatorRecord, OffsetCommitKey},
 };
 use store::Error;
 
@@ -96,8 +96,8 @@ pub(super) fn load(view: &View) -> Result<PendingOffsets, Error> {
         let PendingRecord { position, value } = decode(record)?;
         let state: PendingKey = decode(view.get_auxiliary(&by_key(key))?.ok_or_else(corruption)?)?;
         if position > state.deleted_at
-            && let Ok(GroupRecord::OffsetCommit(key, Some(value))) =
-                GroupRecord::from_bytes(entry_key.slice_ref(key), Some(value))
+            && let Ok(CoordinatorRecord::OffsetCommit(key, Some(value))) =
+                CoordinatorRecord::from_bytes(entry_key.slice_ref(key), Some(value))
         {
             let OffsetCommitKey { group, topic, partition } = key;
             let partition = TopicPartition { topic, partition };

@@ -9,7 +9,7 @@ use std::{
 use arc_swap::ArcSwap;
 use coordinator::{GroupConfig, Groups, Now, RequestId, Response, ShareStateStep, Write};
 use protocol::{
-    ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition, group_record::GroupRecord,
+    ErrorCode, GroupId, LeaderEpoch, Offset, TopicPartition, group_record::CoordinatorRecord,
 };
 
 use super::{
@@ -87,7 +87,7 @@ impl StateMachine for GroupShard {
     const WRITES_WAIT_FOR_VIEW: bool = false;
 
     type Config = GroupShardConfig;
-    type Record = GroupRecord;
+    type Record = CoordinatorRecord;
     type Write = GroupWrite;
     type Response = Response;
 
@@ -122,11 +122,11 @@ impl StateMachine for GroupShard {
         })
     }
 
-    fn encode(record: &GroupRecord) -> RawRecord {
+    fn encode(record: &CoordinatorRecord) -> RawRecord {
         record.to_bytes()
     }
 
-    fn records(write: &GroupWrite) -> &[GroupRecord] {
+    fn records(write: &GroupWrite) -> &[CoordinatorRecord] {
         &write.write.records
     }
 
@@ -143,7 +143,7 @@ impl StateMachine for GroupShard {
         self.groups.configs_changed(self.configs.load_full());
     }
 
-    fn batch_appended(&mut self, write: &GroupWrite, records: &[GroupRecord], end: Offset) {
+    fn batch_appended(&mut self, write: &GroupWrite, records: &[CoordinatorRecord], end: Offset) {
         self.groups.set_log_end_offset(end);
         match write.kind {
             BatchKind::Plain => self.uncommitted.appended(records, None, end),

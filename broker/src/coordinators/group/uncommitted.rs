@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use coordinator::{PendingOffsets, ResolvedOffset};
 use protocol::{
     GroupId, Offset, ProducerId, TopicPartition, bug,
-    group_record::{GroupRecord, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitValue},
 };
 
 /// The latest change for each partition of each group, with the end offset of its batch in the log.
@@ -34,14 +34,14 @@ impl UncommittedOffsets {
     /// the batch is transactional.
     pub(super) fn appended(
         &mut self,
-        records: &[GroupRecord],
+        records: &[CoordinatorRecord],
         producer_id: Option<ProducerId>,
         end: Offset,
     ) {
         // Only the order of batches matters, so their last offset stands for all of their records.
         let position = end.plus(-1);
         for record in records {
-            let GroupRecord::OffsetCommit(key, value) = record else { continue };
+            let CoordinatorRecord::OffsetCommit(key, value) = record else { continue };
             let group = &key.group;
             let partition = TopicPartition { topic: key.topic.clone(), partition: key.partition };
             match (value, producer_id) {

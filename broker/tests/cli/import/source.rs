@@ -10,7 +10,7 @@ use std::{
 
 use protocol::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence, Timestamp,
-    group_record::{GroupRecord, OffsetCommitKey, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitKey, OffsetCommitValue},
     records::{BatchBuilder, BatchOptions, ControlRecord, EndTransactionMarker},
 };
 use tempfile::TempDir;
@@ -128,6 +128,6 @@ pub(super) fn commit(group: &str, offset: i64, epoch: i32) -> Vec<u8> {
         ..OffsetCommitValue::default()
     };
     let key = OffsetCommitKey { group: group.into(), topic, partition };
-    let (key, value) = GroupRecord::OffsetCommit(key, Some(value)).to_bytes();
+    let (key, value) = CoordinatorRecord::OffsetCommit(key, Some(value)).to_bytes();
     build(&options(0, 0), Some(&key), value.as_deref())
 }

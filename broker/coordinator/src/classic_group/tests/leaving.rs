@@ -1,6 +1,6 @@
 //! Tests of LeaveGroup.
 
-use protocol::{ErrorCode, GenerationId, MemberId, group_record::GroupRecord};
+use protocol::{ErrorCode, GenerationId, MemberId, group_record::CoordinatorRecord};
 
 use super::two_members;
 use crate::scenario::{Client, Scenario};
@@ -31,7 +31,7 @@ fn batch_leave_returns_a_result_per_member() {
             (b.member_id, ErrorCode::None),
         ]
     );
-    let Some(GroupRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
+    let Some(CoordinatorRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
         panic!("expected a GroupMetadata record")
     };
     assert!(last.members.is_empty());
@@ -51,7 +51,7 @@ fn last_leave_bumps_the_generation() {
     let (mut group, a, b) = two_members();
     group.leave(&a);
     group.leave(&b);
-    let Some(GroupRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
+    let Some(CoordinatorRecord::GroupMetadata(_, Some(last))) = group.log.last() else {
         panic!("expected a GroupMetadata record")
     };
     assert_eq!((last.generation, last.members.len()), (GenerationId(2), 0));

@@ -5,7 +5,7 @@ use protocol::{
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use crate::{
@@ -88,7 +88,7 @@ fn a_partition_keeps_its_epoch_until_it_is_revoked() {
 fn a_record_without_assignment_epochs_allows_only_its_member_epoch() {
     let (mut group, mut a) = member_of_two_epochs();
     for record in &mut group.log {
-        if let GroupRecord::ConsumerGroupCurrentMemberAssignment(_, Some(value)) = record {
+        if let CoordinatorRecord::ConsumerGroupCurrentMemberAssignment(_, Some(value)) = record {
             value.assigned_partitions.iter_mut().for_each(|topic| topic.assignment_epochs = None);
         }
     }

@@ -2,7 +2,7 @@
 
 use protocol::{
     ErrorCode, GroupId, MemberEpoch, api::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use super::SECOND;
@@ -79,8 +79,8 @@ fn regex_subscription_picks_up_new_topics() {
     b.regex = Some("((a{100}){100}){100}".to_owned());
     assert_eq!(group.consumer_heartbeat(&mut b), ErrorCode::InvalidRegularExpression);
     group.leave_with_epoch(&a, -1);
-    let is_tombstone = |record: &GroupRecord| {
-        matches!(record, GroupRecord::ConsumerGroupRegularExpression(_, None))
+    let is_tombstone = |record: &CoordinatorRecord| {
+        matches!(record, CoordinatorRecord::ConsumerGroupRegularExpression(_, None))
     };
     assert!(group.log.iter().any(is_tombstone), "the unused pattern must be deleted");
 }
@@ -98,7 +98,7 @@ fn java_quoted_sections_match_literally() {
         let mut a = Consumer::new("a").with_regex(pattern);
         assert_eq!(group.consumer_heartbeat(&mut a), ErrorCode::None, "{pattern}");
         let found = group.log.iter().rev().find_map(|record| match record {
-            GroupRecord::ConsumerGroupRegularExpression(_, found) => found.as_ref(),
+            CoordinatorRecord::ConsumerGroupRegularExpression(_, found) => found.as_ref(),
             _ => None,
         });
         let found: Vec<_> = found.unwrap().topics.iter().map(|topic| topic.as_str()).collect();

@@ -8,7 +8,7 @@ use protocol::{
             OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
         },
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use crate::{
@@ -98,7 +98,7 @@ fn only_an_empty_group_is_deleted_with_its_offsets() {
     group.leave(&a);
     assert_eq!(delete(&mut group), ErrorCode::None);
     assert_eq!((group.committed("orders"), group.committed("payments")), (None, None));
-    assert!(matches!(group.log.last(), Some(GroupRecord::GroupMetadata(_, None))));
+    assert!(matches!(group.log.last(), Some(CoordinatorRecord::GroupMetadata(_, None))));
     assert_eq!(delete(&mut group), ErrorCode::GroupIdNotFound);
 }
 

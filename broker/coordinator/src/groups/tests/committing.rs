@@ -7,7 +7,7 @@ use protocol::{
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
-    group_record::{GroupRecord, OffsetCommitValue},
+    group_record::{CoordinatorRecord, OffsetCommitValue},
 };
 
 use crate::scenario::{Client, GROUP, Scenario};
@@ -118,7 +118,7 @@ fn oversized_metadata_fails_only_its_partition() {
     };
     let results = response.topics[0].partitions.iter().map(|partition| partition.error_code);
     assert_eq!(results.collect::<Vec<_>>(), [ErrorCode::None, ErrorCode::OffsetMetadataTooLarge]);
-    let [GroupRecord::OffsetCommit(_, Some(value))] = group.log.as_slice() else {
+    let [CoordinatorRecord::OffsetCommit(_, Some(value))] = group.log.as_slice() else {
         panic!("expected exactly one offset record: {:?}", group.log)
     };
     let expected = OffsetCommitValue {

@@ -7,7 +7,7 @@ use protocol::{
     api::offset_commit::{
         OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     },
-    group_record::GroupRecord,
+    group_record::CoordinatorRecord,
 };
 
 use crate::scenario::{Client, GROUP, Scenario};
@@ -24,7 +24,7 @@ fn stay_alive(group: &mut Scenario, member: &Client, time: Duration) {
 }
 
 fn is_deleted(group: &Scenario) -> bool {
-    matches!(group.log.last(), Some(GroupRecord::GroupMetadata(_, None)))
+    matches!(group.log.last(), Some(CoordinatorRecord::GroupMetadata(_, None)))
 }
 
 #[test]

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use protocol::{
     ErrorCode, GenerationId, MemberId, Timestamp,
     api::join_group::JoinGroupResponse,
-    group_record::{GroupMetadataValue, GroupRecord},
+    group_record::{CoordinatorRecord, GroupMetadataValue},
 };
 
 use crate::{
@@ -249,9 +249,10 @@ impl Model {
 
     /// Checks that the last record matches the group, if both are in the same generation.
     fn check_log(&mut self) {
-        let is_group = |record: &&GroupRecord| matches!(record, GroupRecord::GroupMetadata(..));
+        let is_group =
+            |record: &&CoordinatorRecord| matches!(record, CoordinatorRecord::GroupMetadata(..));
         let last = self.group.log.iter().rfind(is_group);
-        let (Some(GroupRecord::GroupMetadata(key, Some(value))), Some(now)) =
+        let (Some(CoordinatorRecord::GroupMetadata(key, Some(value))), Some(now)) =
             (last, self.current_value())
         else {
             return;
@@ -265,7 +266,7 @@ impl Model {
 }
 
 fn record_value(group: &ClassicGroup) -> GroupMetadataValue {
-    let GroupRecord::GroupMetadata(_, Some(value)) = group.to_record() else {
+    let CoordinatorRecord::GroupMetadata(_, Some(value)) = group.to_record() else {
         panic!("expected a GroupMetadata record")
     };
     GroupMetadataValue { current_state_timestamp: Timestamp(0), ..value }

@@ -16,7 +16,7 @@ fn topic_partition(topic: &str, partition: i32) -> TopicPartition {
     TopicPartition { topic: TopicName::from(topic), partition: PartitionIndex(partition) }
 }
 
-fn commit(group: &str, partition: &TopicPartition, offset: Option<i64>) -> GroupRecord {
+fn commit(group: &str, partition: &TopicPartition, offset: Option<i64>) -> CoordinatorRecord {
     let TopicPartition { topic, partition } = partition.clone();
     let key = OffsetCommitKey { group: GroupId::from(group), topic, partition };
     let value = |offset| OffsetCommitValue {
@@ -24,11 +24,11 @@ fn commit(group: &str, partition: &TopicPartition, offset: Option<i64>) -> Group
         expire_timestamp: protocol::Timestamp(-1),
         ..Default::default()
     };
-    GroupRecord::OffsetCommit(key, offset.map(value))
+    CoordinatorRecord::OffsetCommit(key, offset.map(value))
 }
 
-fn apply(view: &OffsetsView, end: i64, records: &[GroupRecord]) {
-    view.0.commit(end, records.iter().map(GroupRecord::to_bytes).collect());
+fn apply(view: &OffsetsView, end: i64, records: &[CoordinatorRecord]) {
+    view.0.commit(end, records.iter().map(CoordinatorRecord::to_bytes).collect());
 }
 
 fn offsets(view: &OffsetsView, group: &str) -> Vec<(TopicPartition, i64)> {
@@ -86,7 +86,7 @@ fn group_loads_from_its_metadata_or_any_offset() {
     let view = view();
     let many = (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1)
         .map(|i| commit("a", &topic_partition("t", i), Some(1)));
-    let metadata = GroupRecord::GroupMetadata(
+    let metadata = CoordinatorRecord::GroupMetadata(
         GroupMetadataKey { group: GroupId::from("c") },
         Some(GroupMetadataValue { protocol_type: "consumer".to_owned(), ..Default::default() }),
     );

@@ -51,7 +51,7 @@ impl Entry {
         }
     }
 
-    fn record(self, position: i64) -> GroupRecord {
+    fn record(self, position: i64) -> CoordinatorRecord {
         let partition = PartitionIndex(self.partition().unwrap());
         let key = OffsetCommitKey { group: GROUP.into(), topic: "orders".into(), partition };
         let value = OffsetCommitValue {
@@ -59,7 +59,10 @@ impl Entry {
             expire_timestamp: Timestamp(-1),
             ..Default::default()
         };
-        GroupRecord::OffsetCommit(key, (!matches!(self, Self::Tombstone { .. })).then_some(value))
+        CoordinatorRecord::OffsetCommit(
+            key,
+            (!matches!(self, Self::Tombstone { .. })).then_some(value),
+        )
     }
 }
 
