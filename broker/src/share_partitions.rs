@@ -34,6 +34,7 @@ use crate::{
 pub(crate) use fetch::FetchLimits;
 pub(crate) use handle::PendingWrite;
 use handle::{Attachment, SharePartitionHandle};
+pub(crate) use read::LogRead;
 use sessions::ShareSessions;
 pub(crate) use sessions::{SessionRequest, ShareSession};
 

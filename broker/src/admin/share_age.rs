@@ -8,11 +8,11 @@ use metadata::{ClusterImage, config::ShareDelivery};
 use protocol::{
     BrokerId, GroupId, Offset, Timestamp, TopicPartition,
     api::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData},
-    records::{Batches, RecordStream},
+    records::{BatchHeader, RecordStream},
 };
 use tokio::time::sleep;
 
-use crate::{api::Broker, config::group_layers, runtime::blocking};
+use crate::{api::Broker, config::group_layers, runtime::blocking, share_partitions::LogRead};
 
 /// The limit on one lookup's time. The ages that it has not found by then are unknown.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -108,27 +108,18 @@ async fn age<F: Future<Output = Option<FetchResponse>>>(
 
 /// Looks for the first deliverable record at or after `from`. `None` if a batch is malformed. Blocks.
 fn search(data: PartitionData, from: Offset) -> Option<Search> {
-    let (bytes, mut next) = (data.records.unwrap_or_default(), from);
-    let mut aborted = data.aborted_transactions.unwrap_or_default();
-    for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
-        let transaction = aborted.iter().position(|it| {
-            it.producer_id == header.producer_id && it.first_offset <= header.last_offset()
-        });
-        if header.attributes.is_control() {
-            if let Some(ended) = transaction {
-                aborted.swap_remove(ended);
-            }
-        } else if transaction.is_none() || !header.attributes.is_transactional() {
-            for record in RecordStream::stored(&header, batch).ok()? {
-                let record = record.ok()?;
-                if record.offset >= from {
-                    return Some(Search::Found(record.timestamp));
-                }
+    let aborted = data.aborted_transactions.unwrap_or_default();
+    let read = LogRead::new(data.records.unwrap_or_default(), aborted);
+    for batch in read.deliverable() {
+        let header = BatchHeader::parse(batch).ok()?;
+        for record in RecordStream::stored(&header, batch).ok()? {
+            let record = record.ok()?;
+            if record.offset >= from {
+                return Some(Search::Found(record.timestamp));
             }
         }
-        next = header.next_offset();
     }
-    Some(Search::Continue(next))
+    Some(Search::Continue(read.end_offset().unwrap_or(from)))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::replica_manager::{
 
 /// Whole batches, from the one that contains the requested offset.
 #[derive(Debug, Default)]
-pub(super) struct LogRead {
+pub(crate) struct LogRead {
     pub(super) bytes: Bytes,
     pub(super) batches: Vec<LogBatch>,
     /// The position of each batch in `bytes`.
@@ -24,7 +24,7 @@ pub(super) struct LogRead {
 impl LogRead {
     /// A ShareFetch response has no list of aborted transactions, so the broker filters their batches,
     /// as a consumer would.
-    fn new(bytes: Bytes, mut aborted: Vec<AbortedTransaction>) -> Self {
+    pub(crate) fn new(bytes: Bytes, mut aborted: Vec<AbortedTransaction>) -> Self {
         aborted.sort_unstable_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         let (mut batches, mut positions, mut position) = (Vec::new(), Vec::new(), 0);
         let mut aborting = BTreeSet::new();
@@ -48,8 +48,14 @@ impl LogRead {
         Self { bytes, batches, positions }
     }
 
+    /// The bytes of each deliverable batch.
+    pub(crate) fn deliverable(&self) -> impl Iterator<Item = &[u8]> {
+        let batches = self.batches.iter().zip(&self.positions);
+        batches.filter(|(batch, _)| batch.is_deliverable).map(|(_, at)| &self.bytes[at.clone()])
+    }
+
     /// The offset after the last batch.
-    pub(super) fn end_offset(&self) -> Option<Offset> {
+    pub(crate) fn end_offset(&self) -> Option<Offset> {
         self.batches.last().map(|batch| batch.offsets.end)
     }
 

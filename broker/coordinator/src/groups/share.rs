@@ -1,7 +1,7 @@
 //! Routes the requests of share groups (KIP-932) to their group.
 
 use protocol::{
-    ErrorCode, GroupEpoch, GroupId, MemberEpoch, Offset, PartitionIndex, TopicId,
+    ErrorCode, GroupEpoch, GroupId, Offset, PartitionIndex, TopicId,
     api::{
         share_group_describe::DescribedGroup,
         share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse},
@@ -15,11 +15,9 @@ use crate::{
     consumer_group::Rejection,
     effects::EffectsBuilder,
     group::Group,
+    membership::{JOIN_GROUP_MEMBER_EPOCH, NAME_BYTES_MAX},
     share_group::{ShareGroup, check_heartbeat},
 };
-
-/// The longest string that a record key can hold.
-const GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A step in the change of a share group's state at the share coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +67,7 @@ impl Groups {
                 Some(Group::Share(group)) => group,
                 // A member of a deleted group gets UNKNOWN_MEMBER_ID, and rejoins.
                 None => &mut new,
-                Some(_) if request.member_epoch != MemberEpoch(0) => &mut new,
+                Some(_) if request.member_epoch != JOIN_GROUP_MEMBER_EPOCH => &mut new,
                 Some(_) => {
                     let message = format!("Group {group_id} is not a share group.");
                     return Err(Rejection::new(ErrorCode::GroupIdNotFound, message));
@@ -174,7 +172,7 @@ impl Groups {
         check_group_id(group_id)?;
         match self.groups.get(group_id) {
             Some(Group::Share(group)) => Ok(group),
-            None if group_id.as_str().len() > GROUP_ID_BYTES_MAX => Err(ErrorCode::InvalidGroupId),
+            None if group_id.as_str().len() > NAME_BYTES_MAX => Err(ErrorCode::InvalidGroupId),
             _ => Err(ErrorCode::GroupIdNotFound),
         }
     }

@@ -48,7 +48,7 @@ impl<M: MemberMetadata> Member<M> {
 }
 
 impl<M: MemberMetadata> Members<M> {
-    /// Starts all timeouts anew.
+    /// Restarts all session and rebalance timeouts.
     pub(crate) fn start_sessions(&mut self, now: Duration, config: &GroupConfig) {
         for member in self.values_mut() {
             member.renew_session(now, config);

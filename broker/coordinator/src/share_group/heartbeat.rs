@@ -19,14 +19,11 @@ use crate::{
         assignment::{Assignment, to_response},
     },
     effects::EffectsBuilder,
+    membership::{
+        JOIN_GROUP_MEMBER_EPOCH as JOIN, LEAVE_GROUP_MEMBER_EPOCH as LEAVE, NAME_BYTES_MAX,
+    },
     topics::hash_partition_counts,
 };
-
-const JOIN: MemberEpoch = MemberEpoch(0);
-const LEAVE: MemberEpoch = MemberEpoch(-1);
-
-/// The longest string that a record key can hold.
-const GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Clients generate a UUID.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -41,7 +38,7 @@ pub(crate) fn check_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<()
     let has_topics = request.subscribed_topic_names.as_ref().is_some_and(|it| !it.is_empty());
     let message = if !fits(request.member_id.as_str(), MEMBER_ID_BYTES_MAX) {
         "MemberId must have 1 to 36 characters."
-    } else if !fits(request.group_id.as_str(), GROUP_ID_BYTES_MAX) {
+    } else if !fits(request.group_id.as_str(), NAME_BYTES_MAX) {
         "GroupId can't be empty, or longer than 32767 bytes."
     } else if request.rack_id.as_deref().is_some_and(|rack| rack.trim().is_empty()) {
         "RackId can't be empty."
