@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The crates that perform no I/O.
-const PURE: [&str; 9] = [
+const PURE: [&str; 10] = [
     "properties",
     "protocol",
     "sasl",
@@ -17,6 +17,7 @@ const PURE: [&str; 9] = [
     "replica",
     "coordinator",
     "storage",
+    "tiering",
     "simdisk",
     "jepsen",
 ];

@@ -22,6 +22,9 @@ pub struct LogConfig {
     pub compact: bool,
     /// Whether `cleanup.policy` includes `delete`, which enables retention by time and size.
     pub delete: bool,
+    /// Whether the topic is tiered. The log then has no retention of its own: the leader moves the log start
+    /// offset past the records that the bucket has.
+    pub is_tiered: bool,
     /// `min.cleanable.dirty.ratio`: the dirty ratio, from 0 to 1, above which the log is cleaned.
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: the minimum age of a record before it is compacted.
@@ -57,6 +60,7 @@ impl Default for LogConfig {
             retention_bytes: None,
             compact: false,
             delete: true,
+            is_tiered: false,
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,

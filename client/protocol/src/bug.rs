@@ -254,6 +254,36 @@ bugs! {
     FailedDeadLetterDropped,
     /// A leader acquires records without confirming its leadership.
     DeposedLeaderDelivers,
+    /// Size retention counts a segment in both tiers (KAFKA-20732).
+    SizeRetentionCountsCopiesTwice,
+    /// Local retention deletes segments that are not in the bucket.
+    LocalRetentionIgnoresTieredOffset,
+    /// A leader copies a segment that ends above the last stable offset.
+    CopyPassesLastStableOffset,
+    /// A copy leaves out a segment's last batch.
+    CopyOmitsLastBatch,
+    /// A remote segment lists only the aborted transactions whose marker it has (KAFKA-17801).
+    RemoteAbortedListOmitsLaterMarkers,
+    /// A leader takes its manifest as confirmed without the read barrier.
+    ManifestSkipsReadBarrier,
+    /// A leader takes a manifest as stored although the write has failed.
+    FailedManifestWriteIsConfirmed,
+    /// A leader deletes the objects of a later leader as orphans.
+    SweepDeletesLaterEpochs,
+    /// An uncleanly elected replica leads without comparing its log with the bucket (KAFKA-15241).
+    UncleanLeaderIgnoresManifest,
+    /// A replica that starts at the tiered offset has no producer state.
+    TieredStartOmitsProducers,
+    /// DeleteRecords is acknowledged before the bucket has the log start offset (KAFKA-15351).
+    DeleteRecordsSkipsManifest,
+    /// A search by timestamp finds remote records below the log start offset.
+    RemoteSearchIgnoresLogStart,
+    /// OffsetForLeaderEpoch ignores the leader epochs of remote segments.
+    EpochEndIgnoresRemoteEpochs,
+    /// A read skips a remote segment that is missing.
+    MissingRemoteSegmentIsSkipped,
+    /// A read does not verify the batches that it has downloaded.
+    RemoteChunkNotVerified,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

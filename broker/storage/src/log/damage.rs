@@ -116,7 +116,7 @@ impl Log {
 
     /// A check needs the producer snapshot at its segment's start, and writes the one at its end. So
     /// the segments since the last snapshot are checked too. A hole among them has to be repaired first.
-    fn verify_txn_index(&mut self, base_offset: Offset) {
+    pub(super) fn verify_txn_index(&mut self, base_offset: Offset) {
         let mut needed = Vec::new();
         for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
             if self.has_holes_in(base_offset) {

@@ -228,9 +228,10 @@ impl Log {
                 break;
             }
             let is_excess = segment.size > 0 && segment.size <= excess;
-            // The log start offset alone never deletes the active segment, which holds the log end
-            // offset.
-            let before_start = end <= self.log_start_offset && !is_active;
+            // As in Kafka, the log start offset alone never deletes the active segment. In a tiered
+            // log it stands for retention, which does.
+            let before_start =
+                end <= self.log_start_offset && (!is_active || self.config.is_tiered);
             if !(self.is_expired(segment, now)? || is_excess || before_start) {
                 break;
             }

@@ -1,0 +1,27 @@
+#![doc = include_str!("../README.md")]
+
+mod batches;
+mod key;
+mod lineage;
+mod manifest;
+mod retention;
+mod sealed;
+mod segment_index;
+mod store;
+mod sweep;
+#[cfg(test)]
+mod test_data;
+
+pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
+pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
+pub use lineage::{
+    FollowerLog, FollowerStart, Lineage, LocalLog, SnapshotLocation, TieredStart, follower_start,
+};
+pub use manifest::{
+    ConfigEntry, Entry, EpochStart, Location, Manifest, Origin, Page, TopicDescription,
+};
+pub use retention::{CopyLag, Retention, copy_backlog, is_roll_due, local_start, next_to_copy};
+pub use sealed::{Damaged, seal, unseal};
+pub use segment_index::{AbortedRange, CHUNKS_PER_PART, Chunk, SegmentIndex};
+pub use store::{DELETE_KEYS_MAX, Listing, ObjectStore, StoreError, StoreErrorKind, StoreFuture};
+pub use sweep::{Sweep, SweepScope, Verdict};
