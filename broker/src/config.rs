@@ -28,6 +28,7 @@ mod peers;
 mod providers;
 mod quorum;
 mod quotas;
+pub(crate) mod remote_storage;
 mod replica_selector;
 mod reserve;
 mod restrictions;
@@ -84,6 +85,7 @@ pub use share::ShareSettings;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
 
+pub(crate) use remote_storage::RemoteStorageConfig;
 pub(crate) use reserve::Reserve;
 pub(crate) use system::read_text;
 
@@ -187,6 +189,8 @@ pub struct BrokerConfig {
     pub producer_id_expiration: Duration,
     /// The interval between checks for expired producer ids.
     pub producer_id_expiration_check_interval: Duration,
+    /// The settings of tiered storage. `None` if it is off, or the node is no broker.
+    pub(crate) remote_storage: Option<RemoteStorageConfig>,
 
     /// The size limit of a request.
     pub socket_request_bytes_max: usize,
@@ -411,6 +415,7 @@ impl BrokerConfig {
             producer_id_expiration: settings.millis("producer.id.expiration.ms")?,
             producer_id_expiration_check_interval: settings
                 .millis("producer.id.expiration.check.interval.ms")?,
+            remote_storage: RemoteStorageConfig::from_settings(settings, roles)?,
 
             socket_request_bytes_max: settings.count("socket.request.max.bytes")?,
             connections_max: settings.count("max.connections")?,

@@ -23,6 +23,25 @@ pub(crate) struct DynamicValues {
     pub(crate) connections: ConnectionLimits,
     pub(crate) recovery_threads_per_data_dir: usize,
     pub(crate) producer_id_expiration: Duration,
+    pub(crate) remote: RemoteSettings,
+}
+
+/// The keys of tiered storage that are not topic defaults. A "thread" is a concurrent task here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RemoteSettings {
+    pub(crate) copier_threads: usize,
+    pub(crate) expiration_threads: usize,
+    pub(crate) reader_threads: usize,
+    /// `None` is no limit.
+    pub(crate) copy_bytes_per_second_max: Option<u64>,
+    /// `None` is no limit.
+    pub(crate) fetch_bytes_per_second_max: Option<u64>,
+    /// `remote.fetch.max.wait.ms`.
+    pub(crate) fetch_wait_max: Duration,
+    /// `remote.list.offsets.request.timeout.ms`.
+    pub(crate) list_offsets_timeout: Duration,
+    /// `follower.fetch.last.tiered.offset.enable`.
+    pub(crate) follower_skips_tiered: bool,
 }
 
 /// The `log.cleaner.` keys that are not topic defaults.
@@ -75,11 +94,37 @@ impl Lookup<'_> {
         self.count(name).map(|ms| Duration::from_millis(ms).min(FOREVER))
     }
 
+    /// The dynamic or static value.
+    fn configured(&self, name: &str) -> Option<ConfigValue> {
+        self.dynamic(name).or_else(|| parse(name, self.config.static_overrides.get(name)?))
+    }
+
     /// The dynamic or static value of a limit whose default is `i32::MAX`.
     fn limit<T: TryFrom<i64>>(&self, name: &str) -> Option<T> {
-        let fixed = || parse(name, self.config.static_overrides.get(name)?);
-        let limit = self.dynamic(name).or_else(fixed)?.number();
+        let limit = self.configured(name)?.number();
         limit.try_into().ok().filter(|_| limit < i64::from(i32::MAX))
+    }
+
+    fn remote(&self) -> RemoteSettings {
+        let value = |name: &str| {
+            let default = || keys::key(name)?.default_value();
+            self.configured(name).or_else(default).expect("the key has a default")
+        };
+        // The range of each of these numbers starts at 1.
+        let number = |name: &str| value(name).number().unsigned_abs();
+        let count = |name: &str| usize::try_from(number(name)).unwrap_or(usize::MAX);
+        let rate = |name: &str| Some(number(name)).filter(|&rate| rate < i64::MAX.unsigned_abs());
+        let millis = |name: &str| Duration::from_millis(number(name)).min(FOREVER);
+        RemoteSettings {
+            copier_threads: count("remote.log.manager.copier.thread.pool.size"),
+            expiration_threads: count("remote.log.manager.expiration.thread.pool.size"),
+            reader_threads: count("remote.log.reader.threads"),
+            copy_bytes_per_second_max: rate("remote.log.manager.copy.max.bytes.per.second"),
+            fetch_bytes_per_second_max: rate("remote.log.manager.fetch.max.bytes.per.second"),
+            fetch_wait_max: millis("remote.fetch.max.wait.ms"),
+            list_offsets_timeout: millis("remote.list.offsets.request.timeout.ms"),
+            follower_skips_tiered: value("follower.fetch.last.tiered.offset.enable").boolean(),
+        }
     }
 
     fn cleaners(&self) -> CleanerSettings {
@@ -149,6 +194,7 @@ impl DynamicValues {
             producer_id_expiration: lookup
                 .millis("producer.id.expiration.ms")
                 .unwrap_or(config.producer_id_expiration),
+            remote: lookup.remote(),
         }
     }
 }
@@ -184,6 +230,9 @@ impl DynamicConfig {
         }
         if values.connections != before.connections {
             info!(limits = ?values.connections, "connection limits reconfigured");
+        }
+        if values.remote != before.remote {
+            info!(settings = ?values.remote, "tiered storage reconfigured");
         }
         self.values.store(Arc::new(values));
         self.changed.notify_waiters();
@@ -271,6 +320,14 @@ mod tests {
             ("listener.name.plaintext.max.connection.creation.rate", ["2", "3", "4"]),
             ("num.recovery.threads.per.data.dir", ["5", "3", "4"]),
             ("producer.id.expiration.ms", ["2", "3", "4"]),
+            ("remote.log.manager.copier.thread.pool.size", ["2", "3", "4"]),
+            ("remote.log.manager.expiration.thread.pool.size", ["2", "3", "4"]),
+            ("remote.log.reader.threads", ["2", "3", "4"]),
+            ("remote.log.manager.copy.max.bytes.per.second", ["2", "3", "4"]),
+            ("remote.log.manager.fetch.max.bytes.per.second", ["2", "3", "4"]),
+            ("remote.fetch.max.wait.ms", ["2", "3", "4"]),
+            ("remote.list.offsets.request.timeout.ms", ["2", "3", "4"]),
+            ("follower.fetch.last.tiered.offset.enable", ["true", "false", "true"]),
         ] {
             let def = keys::key(listener_limit_key(key).unwrap_or(key)).unwrap();
             assert_eq!(def.update, Update::ClusterWide, "{key}");

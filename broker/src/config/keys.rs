@@ -15,6 +15,8 @@ mod transaction;
 
 use metadata::config::ConfigDef;
 
+use super::remote_storage::OPTION_PREFIX;
+
 /// The tables of keys, each with its heading in `docs/reference/configuration.md`.
 pub(super) const TABLES: [(&str, &[ConfigDef]); 13] = [
     ("Node", server::SERVER),
@@ -41,6 +43,8 @@ pub(crate) enum KeyKind {
     ListenerOverride(&'static ConfigDef),
     /// The class or a parameter of a config provider.
     ProviderSetting,
+    /// An option of the object store's client.
+    StoreOption,
     /// A key that only a plugin would read.
     PluginSetting,
     /// A key that Kafka 4 removed, with the reason.
@@ -99,6 +103,9 @@ pub(crate) fn lookup(name: &str) -> Option<KeyKind> {
     }
     if name.starts_with("config.providers.") {
         return Some(KeyKind::ProviderSetting);
+    }
+    if name.starts_with(OPTION_PREFIX) {
+        return Some(KeyKind::StoreOption);
     }
     if PLUGINS.iter().any(|prefix| name.starts_with(prefix)) {
         return Some(KeyKind::PluginSetting);

@@ -20,6 +20,7 @@ use super::{
     ConfigError, Origin, defaults, environment, image_secrets,
     keys::{self, KeyKind},
     providers::Providers,
+    remote_storage::{OPTION_PREFIX, StoreOptions},
     restrictions::is_restriction,
 };
 
@@ -55,17 +56,22 @@ pub(super) struct Assignment {
 
 impl Assignment {
     fn new(key: &str, text: &str, origin: Origin) -> Self {
-        Self { key: key.to_owned(), text: text.to_owned(), origin }
+        // The underscores of an option's name have become dots in the key of an environment variable.
+        let key = match key.strip_prefix(OPTION_PREFIX) {
+            Some(name) => format!("{OPTION_PREFIX}{}", name.replace('.', "_").to_lowercase()),
+            None => key.to_owned(),
+        };
+        Self { key, text: text.to_owned(), origin }
     }
 }
 
 impl fmt::Display for Assignment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.text.trim();
-        let is_secret = matches!(
-            keys::lookup(&self.key),
-            Some(KeyKind::Key(def) | KeyKind::ListenerOverride(def)) if def.is_sensitive()
-        );
+        let is_secret = match keys::lookup(&self.key) {
+            Some(KeyKind::Key(def) | KeyKind::ListenerOverride(def)) => def.is_sensitive(),
+            kind => matches!(kind, Some(KeyKind::StoreOption)),
+        };
         // A config provider's variable only says where the secret is.
         let is_variable = text.starts_with("${") && text.find('}') == Some(text.len() - 1);
         let text = if is_secret && !is_variable { "[hidden]" } else { text };
@@ -111,6 +117,8 @@ pub(crate) struct Settings {
     settings: BTreeMap<&'static str, Setting>,
     /// The connection limits and security settings of single listeners, by their prefixed keys.
     listener_overrides: Overrides,
+    /// The keys under `ottla.remote.storage.option.`.
+    pub(super) store_options: StoreOptions,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
     /// Whether the node has no configuration file.
@@ -269,6 +277,17 @@ impl Settings {
                     _ => "per-listener settings are not supported yet".to_owned(),
                 }
             }
+            Some(KeyKind::StoreOption) => {
+                let unresolved = |reason| ConfigError::Rule(format!("{assignment}: {reason}"));
+                let resolved = providers.resolve(text).map_err(unresolved)?;
+                let value = resolved.as_ref().unwrap_or(text).trim();
+                // Templates leave a key empty to mean that it is not set.
+                if !value.is_empty() {
+                    let name = key[OPTION_PREFIX.len()..].to_owned();
+                    self.store_options.0.insert(name, value.to_owned());
+                }
+                return Ok(());
+            }
             Some(KeyKind::ProviderSetting) => {
                 "no file, directory or environment provider in config.providers reads it".to_owned()
             }
@@ -330,6 +349,11 @@ impl Settings {
             self.settings.remove(name);
         }
         self.set_default_from(name, text, origin)
+    }
+
+    /// Returns a key to its default.
+    pub(super) fn unset(&mut self, name: &str) {
+        self.settings.remove(name);
     }
 
     /// Adds an item to a key's comma-separated value.

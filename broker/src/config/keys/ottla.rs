@@ -65,6 +65,24 @@ metadata::config_keys! {
     /// The limit on the bytes per second that the scrub reads from each log directory. The default
     /// covers 10 TB in a week.
     "ottla.scrub.bytes.per.second": Long = "16777216", at_least(1);
+    /// The object store of tiered storage, the same on every broker: `s3://BUCKET/PREFIX`,
+    /// `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///DIRECTORY` for a directory that all
+    /// brokers share. The store's own options are keys of the form
+    /// `ottla.remote.storage.option.NAME`, such as `ottla.remote.storage.option.aws_region`. Their
+    /// values are never shown.
+    "ottla.remote.storage.url": String = null, high;
+    /// The memory in which a broker caches chunks and indexes of remote segments, in bytes.
+    "ottla.remote.cache.bytes": Long = "268435456", at_least(1);
+    /// The interval between uploads of the groups' committed offsets, in milliseconds. A restored
+    /// cluster gets the offsets of the last upload.
+    "ottla.remote.offsets.interval.ms": Long = "60000", at_least(1);
+    /// The size of the chunks in which a remote segment is verified, read and cached, in bytes.
+    "ottla.remote.chunk.bytes": Int = "4194304", at_least(1), low, internal;
+    /// The number of remote segments in one page of a manifest.
+    "ottla.remote.page.segments": Int = "256", at_least(1), low, internal;
+    /// The time after an election or a failed write until a leader searches for orphaned objects, in
+    /// milliseconds.
+    "ottla.remote.orphan.grace.ms": Long = "600000", at_least(0), low, internal;
     /// The timeout of a controlled shutdown, in milliseconds, after which the node stops anyway.
     "ottla.controlled.shutdown.max.ms": Long = "30000", at_least(0);
     /// The ids of the broker-only nodes that must be up, and have no data, before the controllers of
