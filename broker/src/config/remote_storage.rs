@@ -70,6 +70,12 @@ pub(crate) struct StoreUrl {
 }
 
 impl StoreUrl {
+    /// The directory of a `file://` URL.
+    #[cfg(feature = "object-stores")]
+    pub(crate) fn directory(&self) -> std::path::PathBuf {
+        format!("/{}", self.path).into()
+    }
+
     /// The error never quotes the text, which may hold a password.
     fn parse(text: &str) -> Result<Self, &'static str> {
         let kinds = [StoreKind::S3, StoreKind::Gcs, StoreKind::Azure, StoreKind::Directory];

@@ -2,6 +2,7 @@ mod docs;
 mod images;
 mod peers;
 mod providers;
+mod remote_storage;
 mod restrictions;
 
 use std::{collections::BTreeSet, path::Path};

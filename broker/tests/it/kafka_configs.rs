@@ -34,8 +34,12 @@ const UNLISTED: [&str; 3] = [
 ];
 
 /// The keys with another default than Kafka's.
-const OTHER_DEFAULTS: [&str; 3] =
-    ["controller.quorum.election.timeout.ms", "group.consumer.assignment.interval.ms", "log.dir"];
+const OTHER_DEFAULTS: [&str; 4] = [
+    "controller.quorum.election.timeout.ms",
+    "follower.fetch.last.tiered.offset.enable",
+    "group.consumer.assignment.interval.ms",
+    "log.dir",
+];
 
 /// Kafka changes these at run time. `docs/reference/differences.md` says why Ottla does not.
 fn needs_restart(key: &str) -> bool {
