@@ -1,7 +1,9 @@
 //! `ottla doctor`: checks a machine and a node's configuration, with the node running or stopped.
 //!
 //! Each submodule gathers facts, and has pure rules that turn them into findings. No check changes
-//! a directory or the cluster, and none connects to an address that the configuration lacks.
+//! a directory or the cluster, and none connects to an address that the configuration lacks. The
+//! exception is the object store: its check writes and deletes a probe, and gets credentials as the
+//! node does.
 #![allow(clippy::disallowed_methods)] // The checks inspect the real machine, and are not simulated.
 
 mod certificates;
@@ -14,6 +16,7 @@ mod fsync;
 mod limits;
 mod listeners;
 mod lock;
+mod object_store;
 mod resolver;
 mod upgrade;
 
@@ -122,10 +125,11 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
 
     let peers = Box::pin(PeerNets::for_command(config, &client::Env::system())).await;
-    let (syncs, listeners, (controllers, skews)) = tokio::join!(
+    let (syncs, listeners, (controllers, skews), store) = tokio::join!(
         join_all(inspected.iter().map(|dir| fsync::check(dir))),
         listeners::check(config, &node, peers.as_ref().ok()),
         controllers::check(config, &node, peers.as_ref()),
+        Box::pin(object_store::check(config, &node)),
     );
     let mut findings = check_configuration(loaded);
     findings.extend(limits::check(config, pid));
@@ -135,7 +139,7 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     findings.extend(directories.iter().filter_map(|dir| dir.as_ref().err().cloned()));
     findings.extend(clock::check(last_write, environment, &skews));
     findings.extend(Box::pin(certificates::check(config)).await);
-    findings.extend(listeners.into_iter().chain(controllers));
+    findings.extend(listeners.into_iter().chain(controllers).chain(store));
     findings
 }
 

@@ -1,5 +1,7 @@
 //! `ottla doctor`. The tests assert only findings that do not depend on the machine.
 
+mod object_store;
+
 use std::{fs, net::TcpListener, path::Path};
 
 use serde_json::Value;
