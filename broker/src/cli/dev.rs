@@ -7,6 +7,7 @@ mod client_settings;
 mod credentials;
 mod layout;
 mod printer;
+mod tiered;
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -25,12 +26,13 @@ use super::{
     logging::LogFormat,
     start::{console_url, example_commands},
 };
-use crate::{Env, node::identity, runtime::blocking};
+use crate::{Env, config::BrokerConfig, node::identity, runtime::blocking};
 
 const EXAMPLES: &str = "\
 Examples:
   ottla dev
   ottla dev --secure
+  ottla dev --tiered
   ottla dev -n 5 --dir /tmp/cluster --base-port 19092
   ottla dev --set log.flush.interval.messages=1
   ottla dev --ephemeral -n 1 -o json
@@ -62,6 +64,10 @@ pub(super) struct Dev {
     /// kept in DIR/secure, with the settings for clients. Brokers also listen 3000 higher.
     #[arg(long)]
     secure: bool,
+    /// Enable tiered storage, with DIR/bucket as the object store and with short intervals. The
+    /// cluster keeps it at later starts.
+    #[arg(long)]
+    tiered: bool,
     /// Set a key on all nodes. May be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
@@ -102,6 +108,9 @@ impl Dev {
         let config = layout::config(cluster.node(1))?;
         let admin = config.admin_listener.as_ref().filter(|_| config.console.is_enabled);
         let console = admin.map(|admin| console_url(&config, admin));
+        if self.tiered {
+            tiered::create_bucket(dir).map_err(failed)?;
+        }
         if let Some(credentials) = &credentials {
             client_settings::write(credentials, &cluster.bootstrap())?;
         }
@@ -144,8 +153,8 @@ impl Dev {
                     let announced = match self.output {
                         Format::Json => print_json(&mut process, status, credentials.as_ref()),
                         Format::Text => {
-                            let console = console.as_deref();
-                            print_welcome(&mut process, &status, dir, console, credentials.as_ref())
+                            let (console, secure) = (console.as_deref(), credentials.as_ref());
+                            print_welcome(&mut process, &status, dir, console, secure, &config)
                         }
                     };
                     let announced = announced.inspect_err(|_| supervisor.stop());
@@ -243,6 +252,7 @@ fn print_welcome(
     dir: &std::path::Path,
     console: Option<&str>,
     credentials: Option<&Credentials>,
+    config: &BrokerConfig,
 ) -> Result<(), Error> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let nodes = status["nodes"].as_array().map_or(&[][..], Vec::as_slice);
@@ -261,17 +271,20 @@ fn print_welcome(
         }
         None => example_commands(&bootstrap, program),
     };
+    let tiering = config.remote_storage.as_ref();
+    let tiering = tiering.map(|remote| tiered::welcome(&remote.url, &bootstrap, program));
     writeln!(
         output,
         "\nOttla's {} nodes are ready on {bootstrap}, with their data in {}. Ctrl-C stops them.\n\
          Their process ids are {}: kill -9 one to see a failover.\n\
-         Their metrics are on {}.\n{}{}{examples}",
+         Their metrics are on {}.\n{}{}{examples}{}",
         nodes.len(),
         dir.display(),
         list("pid", ""),
         list("admin", "/metrics"),
         console.unwrap_or_default(),
         control.unwrap_or_default(),
+        tiering.unwrap_or_default(),
     )?;
     Ok(output.flush()?)
 }

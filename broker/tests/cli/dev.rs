@@ -4,6 +4,7 @@ mod balancing;
 mod ephemeral;
 mod faults;
 mod secure;
+mod tiered;
 
 use std::{
     fs::{self, File},

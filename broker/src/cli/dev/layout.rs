@@ -9,9 +9,9 @@ use super::{
     super::Error,
     Dev,
     credentials::{AUTHORITY_FILE, Credentials, KEY_STORE_FILE, NODE_SUBJECT, USER},
-    failed,
+    failed, tiered,
 };
-use crate::config::{BrokerConfig, ConfigError, Sources};
+use crate::config::{BrokerConfig, ConfigError, Sources, remote_storage::OPTION_PREFIX};
 
 const NODES_DEFAULT: u16 = 3;
 
@@ -53,6 +53,7 @@ pub(super) fn of(flags: &Dev, dir: &Path) -> Result<(Layout, Option<Credentials>
     layout.settings = Properties::of(["ottla.balancer.enable=true"]);
     layout.settings.extend(EPHEMERAL_SETTINGS.iter().filter(|_| flags.ephemeral));
     layout.settings.extend(credentials.iter().flat_map(security_settings));
+    layout.settings.extend(tiered::settings(flags.tiered, &absolute));
     Ok((layout.with(&flags.sets), credentials))
 }
 
@@ -62,9 +63,10 @@ pub(super) fn config(node: &Node) -> Result<BrokerConfig, Error> {
     Ok(BrokerConfig::load(&sources)?.config)
 }
 
-/// Whether a `key=value` line holds the user's password.
+/// Whether a `key=value` line holds the user's password, or an option of the object store.
 pub(super) fn is_secret(line: &str) -> bool {
-    line.split_once('=').is_some_and(|(key, _)| [PLAIN_USERS_KEY, SCRAM_USERS_KEY].contains(&key))
+    let key = line.split_once('=').map_or(line, |(key, _)| key);
+    [PLAIN_USERS_KEY, SCRAM_USERS_KEY].contains(&key) || key.starts_with(OPTION_PREFIX)
 }
 
 /// The cluster in a directory.
