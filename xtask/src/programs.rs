@@ -94,6 +94,11 @@ pub(crate) fn install_conda(
     Ok(path)
 }
 
+/// The S3 server of [`testkit::object_store::Minio`].
+pub(crate) fn minio(context: &mut StepContext<'_>) -> Result<PathBuf> {
+    install_conda(context, "minio-server", "minio")
+}
+
 /// Whether this is a CI machine on which the tests run as root.
 fn may_change_system() -> bool {
     let user = Command::new("id").arg("-u").output();

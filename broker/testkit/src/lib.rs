@@ -7,6 +7,8 @@ mod cluster;
 mod layout;
 mod metadata;
 mod node;
+#[cfg(feature = "object-store")]
+pub mod object_store;
 mod port;
 mod process;
 mod program;
