@@ -47,6 +47,7 @@ mod step;
 mod step_log;
 mod test;
 mod tidy;
+mod tiered_storage;
 mod toolchain;
 mod upgrade;
 mod verify;

@@ -1,8 +1,8 @@
 //! The nodes of a run: three processes of Ottla or of Apache Kafka, each a broker and a controller,
-//! under the fault library.
+//! under the fault library. A tiered run also has MinIO.
 
 use super::fault::Kind;
-use super::network::Network;
+use super::network::{CLIENTS, Network};
 use super::options::Options;
 use super::plan::Plan;
 use super::preload::{self, Preload};
@@ -10,12 +10,14 @@ use super::volume::Volume;
 use crate::cluster::{FAST_GROUP_SETTINGS, NODES};
 use crate::kafka::Kafka;
 use crate::namespace::run;
+use crate::tiered_storage::FAST_TIERING_SETTINGS;
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use testkit::object_store::Minio;
 use testkit::{Cli, DIE_WITH_PARENT, Layout, Listener, Metadata, Quorum, Signal};
 
 /// The timeout of one `ottla` command. It is short, so that a retry can reach another node.
@@ -50,6 +52,14 @@ const SHARE_SETTINGS: [&str; 6] = [
     "group.share.heartbeat.interval.ms=500",
 ];
 
+/// The workloads write little. With these sizes a segment still has several chunks, and reads miss
+/// the cache.
+const TIERED_SETTINGS: [&str; 2] =
+    ["ottla.remote.chunk.bytes=2048", "ottla.remote.cache.bytes=65536"];
+
+/// The port of the object store in the clients' network namespace.
+const STORE_PORT: u16 = 9000;
+
 /// The disk of a node, and the state of its faults.
 #[derive(Debug)]
 pub(super) struct Node {
@@ -70,6 +80,8 @@ pub(super) struct Node {
 pub(super) struct Cluster {
     /// Declared first, so that the processes end before their volumes and namespaces.
     processes: testkit::Cluster,
+    /// `None` without `--tiered`.
+    pub(super) store: Option<Minio>,
     /// `None` on loopback.
     pub(super) network: Option<Network>,
     pub(super) ottla: PathBuf,
@@ -98,6 +110,18 @@ impl Cluster {
             .with(SHARE_SETTINGS);
         if !layout.program.is_kafka() {
             layout.settings.set("ottla.log.dir.free.bytes.min", RESERVE_BYTES);
+        }
+        let start_store = |minio: &Path| match &network {
+            Some(network) => {
+                let address = (network.address(CLIENTS), STORE_PORT).into();
+                Minio::start_at(minio, &scratch.join("minio"), address)
+            }
+            None => Minio::start(minio, &scratch.join("minio")),
+        };
+        let store = plan.minio.as_deref().map(start_store).transpose()?;
+        if let Some(store) = &store {
+            layout =
+                layout.with(store.settings()).with(FAST_TIERING_SETTINGS).with(TIERED_SETTINGS);
         }
         (layout.quorum, layout.first_port) = (Quorum::InitialControllers, plan.first_port);
         if let Some(network) = &network {
@@ -132,7 +156,7 @@ impl Cluster {
         for (node, process) in nodes.iter_mut().zip(processes.nodes()) {
             node.directory_id = process.directory_id()?;
         }
-        Ok(Self { processes, network, ottla, nodes })
+        Ok(Self { processes, store, network, ottla, nodes })
     }
 
     pub(super) fn is_kafka(&self) -> bool {
@@ -210,6 +234,7 @@ impl Cluster {
     /// Ends every fault, whatever state an error has left it in.
     pub(super) fn heal(&mut self) -> Result<()> {
         self.network.as_ref().map_or(Ok(()), Network::remove_all_rules)?;
+        self.store.as_ref().map_or(Ok(()), |store| store.set_outage(None))?;
         for id in 1..=NODES {
             self.reap(id)?;
             let node = self.node(id);
@@ -231,13 +256,23 @@ impl Cluster {
         self.processes.nodes().filter_map(first_panic).collect()
     }
 
-    /// Stops the nodes, and copies their files into `directory`.
+    /// The number of objects and ranges that the nodes have requested. `None` without `--tiered`.
+    pub(super) fn store_reads(&self) -> Option<u64> {
+        self.store.as_ref().map(|store| store.requests().remove("GET").unwrap_or(0))
+    }
+
+    /// Stops the nodes and the object store, and copies their files into `directory`.
     pub(super) fn keep_data(&mut self, directory: &Path) -> Result<()> {
         self.kill(&Vec::from_iter(1..=NODES))?;
         fs::create_dir(directory).context("creating the directory for the nodes' data")?;
         for (id, node) in (1..).zip(&self.nodes) {
             let mut copy = Command::new("cp");
             copy.arg("-a").arg(&node.disk).arg(directory.join(format!("node-{id}")));
+            run(copy, "--sparse=always")?;
+        }
+        if self.store.take().is_some() {
+            let mut copy = Command::new("cp");
+            copy.arg("-a").arg(self.ottla.with_file_name("minio")).arg(directory);
             run(copy, "--sparse=always")?;
         }
         Ok(())

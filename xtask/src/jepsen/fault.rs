@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::fmt;
+use testkit::object_store::Outage;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -23,9 +24,10 @@ pub(super) enum Kind {
     Reassign,
     Voters,
     PowerLossAll,
+    StoreOutage,
 }
 
-const NAMES: [(Kind, &str); 18] = [
+const NAMES: [(Kind, &str); 19] = [
     (Kind::Kill, "kill"),
     (Kind::KillLeader, "kill-leader"),
     (Kind::KillLastIsr, "kill-last-isr"),
@@ -44,12 +46,15 @@ const NAMES: [(Kind, &str); 18] = [
     (Kind::Reassign, "reassign"),
     (Kind::Voters, "voters"),
     (Kind::PowerLossAll, "power-loss-all"),
+    (Kind::StoreOutage, "store-outage"),
 ];
 
 impl Kind {
-    /// The kinds that leave an in-sync replica and a majority of the controllers undamaged.
+    /// The kinds that leave an in-sync replica and a majority of the controllers undamaged, and
+    /// that need no object store.
     pub(super) fn tolerable() -> Vec<Self> {
-        NAMES.iter().map(|(kind, _)| *kind).filter(|kind| *kind != Self::PowerLossAll).collect()
+        let kinds = NAMES.iter().map(|(kind, _)| *kind);
+        kinds.filter(|kind| !matches!(kind, Self::PowerLossAll | Self::StoreOutage)).collect()
     }
 
     /// Parses the value of `--nemesis`. A kind that is named twice is injected twice as often.
@@ -80,7 +85,10 @@ impl Kind {
 
     /// Whether the fault may hit a cluster that has not yet recovered from the previous one.
     pub(super) fn may_interrupt(self) -> bool {
-        matches!(self, Self::Kill | Self::Pause | Self::Partition | Self::OneWay)
+        matches!(
+            self,
+            Self::Kill | Self::Pause | Self::Partition | Self::OneWay | Self::StoreOutage
+        )
     }
 
     /// Whether a fault that [may interrupt](Self::may_interrupt) can happen during this one.
@@ -89,7 +97,7 @@ impl Kind {
         matches!(
             self,
             Partition | OneWay | PacketLoss | Delay | Clock | DiskSlow | Reassign | Voters
-        )
+        ) || self == Self::StoreOutage
     }
 
     pub(super) fn drops_packets(self) -> bool {
@@ -130,6 +138,7 @@ pub(super) enum Fault {
     Reassign { seed: u64 },
     Voters { node: u16 },
     PowerLossAll { seed: u64 },
+    StoreOutage { outage: Outage },
 }
 
 /// The hosts that a partition separates from a node.
@@ -163,6 +172,7 @@ impl Fault {
             Self::Reassign { .. } => Kind::Reassign,
             Self::Voters { .. } => Kind::Voters,
             Self::PowerLossAll { .. } => Kind::PowerLossAll,
+            Self::StoreOutage { .. } => Kind::StoreOutage,
         }
     }
 }
@@ -205,6 +215,8 @@ impl fmt::Display for Fault {
             Self::RollingRestart { first } => write!(f, "from node {first} on"),
             Self::Reassign { .. } => f.write_str("every partition of a topic"),
             Self::PowerLossAll { .. } => f.write_str("all nodes"),
+            Self::StoreOutage { outage: Outage::Refuse } => f.write_str("connections are refused"),
+            Self::StoreOutage { outage: Outage::Hang } => f.write_str("requests hang"),
         }
     }
 }
@@ -221,10 +233,10 @@ mod tests {
     }
 
     #[test]
-    fn all_leaves_out_the_power_loss_of_all_nodes() {
+    fn all_leaves_out_the_power_loss_of_all_nodes_and_the_store() {
         let all = Kind::parse_list("all").unwrap();
-        assert_eq!(all.len(), NAMES.len() - 1);
-        assert!(!all.contains(&Kind::PowerLossAll));
+        assert_eq!(all.len(), NAMES.len() - 2);
+        assert!(!all.contains(&Kind::PowerLossAll) && !all.contains(&Kind::StoreOutage));
     }
 
     #[test]

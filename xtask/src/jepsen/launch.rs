@@ -60,6 +60,7 @@ pub(super) fn prepare(
         sources: context.project.root.join("xtask/faults"),
         ottla: ottla(context, options)?,
         client: client(context, options.client)?,
+        minio: options.is_tiered.then(|| programs::minio(context)).transpose()?,
         kafka_class_path: kafka.map(|kafka| kafka.class_path().to_owned()),
         host_namespace: host_namespace.map(|path| path.display().to_string()),
         nft: if is_isolated { nft(context)? } else { Vec::new() },

@@ -121,6 +121,7 @@ impl<'a> Nemesis<'a> {
             Fault::PowerLossAll { seed } => {
                 self.lose_power(&Vec::from_iter(1..=NODES), seed, during)
             }
+            Fault::StoreOutage { outage } => self.interrupt_store(outage, during),
         }
     }
 

@@ -27,8 +27,10 @@ pub(crate) struct Options {
     passes: Option<NonZeroUsize>,
     /// kill, kill-leader, kill-last-isr, pause, partition, one-way, packet-loss, delay, clock,
     /// disk-slow, disk-stall, disk-full, file-damage, power-loss, rolling-restart, reassign, voters;
-    /// `all` of these; `none`; and power-loss-all, which loses records without --flush.
+    /// `all` of these; `none`; and power-loss-all, which loses records without --flush; and
+    /// store-outage, which --tiered adds to the default.
     #[arg(long, value_name = "FAULT,..", default_value = "all", value_parser = Kind::parse_list)]
+    #[arg(default_value_if("is_tiered", "true", "all,store-outage"))]
     nemesis: Kinds,
     /// The seed of the faults and the operations. [default: random]
     #[arg(long, value_name = "N")]
@@ -48,6 +50,9 @@ pub(crate) struct Options {
     /// Set flush.messages=1 on all topics, including the internal ones.
     #[arg(long)]
     flush: bool,
+    /// Tier the topics to MinIO, and keep only their active segments on the nodes.
+    #[arg(long = "tiered", conflicts_with = "is_kafka")]
+    pub(super) is_tiered: bool,
     /// A setting of every node. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     set: Vec<String>,
@@ -131,6 +136,11 @@ impl Options {
             ("unclean.leader.election.enable=true", self.unclean),
             ("min.insync.replicas=1", self.unclean),
             ("flush.messages=1", self.flush),
+            ("remote.storage.enable=true", self.is_tiered),
+            // The workloads take minutes to fill the smallest `segment.bytes`.
+            ("segment.ms=3000", self.is_tiered),
+            ("local.retention.bytes=1", self.is_tiered),
+            ("file.delete.delay.ms=1000", self.is_tiered),
         ];
         let configs = configs.into_iter().filter(|(_, is_set)| *is_set);
         let configs = configs.map(|(config, _)| format!("--topic-config={config}"));
@@ -156,6 +166,18 @@ mod tests {
         let expected = "--acks=1 --topic-config=flush.messages=1 --rate 5";
         assert_eq!(options.verify_arguments().join(" "), expected);
         assert_eq!(Vec::from_iter(options.settings()), ["log.flush.interval.messages=1"]);
+    }
+
+    #[test]
+    fn tiered_run_has_store_outages_unless_the_faults_are_named() {
+        let has_outages = |line| parse(line).unwrap().kinds().contains(&Kind::StoreOutage);
+        assert_eq!(
+            ["--tiered", "", "--tiered --nemesis all"].map(has_outages),
+            [true, false, false]
+        );
+        let arguments = parse("--tiered").unwrap().verify_arguments();
+        assert_eq!(arguments[0], "--topic-config=remote.storage.enable=true");
+        assert!(parse("--tiered --kafka").is_err());
     }
 
     #[test]

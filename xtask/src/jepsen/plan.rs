@@ -17,6 +17,8 @@ pub(super) struct Plan {
     pub(super) ottla: PathBuf,
     /// The third-party client.
     pub(super) client: Option<PathBuf>,
+    /// The object store of a tiered run.
+    pub(super) minio: Option<PathBuf>,
     /// Set if the nodes are Apache Kafka's.
     pub(super) kafka_class_path: Option<String>,
     /// The network namespace that the run must leave. `None` for a run on loopback.
@@ -33,8 +35,9 @@ impl Plan {
         let text = |path: &Path| path.to_str().map(str::to_owned).context("a path is not UTF-8");
         let paths = [text(&self.directory)?, text(&self.sources)?, text(&self.ottla)?];
         let client = self.client.as_deref().map(text).transpose()?;
+        let minio = self.minio.as_deref().map(text).transpose()?;
         let Self { kafka_class_path, host_namespace, nft, seed, first_port, .. } = self;
-        Ok(json!([paths, client, kafka_class_path, host_namespace, nft, seed, first_port])
+        Ok(json!([paths, client, minio, kafka_class_path, host_namespace, nft, seed, first_port])
             .to_string())
     }
 
@@ -45,17 +48,19 @@ impl Plan {
         let (
             [directory, sources, ottla],
             client,
+            minio,
             kafka_class_path,
             host_namespace,
             nft,
             seed,
             first_port,
-        ): ([PathBuf; 3], _, _, _, _, _, _) = fields;
+        ): ([PathBuf; 3], _, _, _, _, _, _, _) = fields;
         Ok(Self {
             directory,
             sources,
             ottla,
             client,
+            minio,
             kafka_class_path,
             host_namespace,
             nft,
@@ -78,6 +83,8 @@ impl Plan {
             Some("it needs nftables: install nft, and use a kernel that supports it")
         } else if kind == Kind::Delay && !can_open("/dev/net/tun") {
             Some("it needs /dev/net/tun")
+        } else if kind == Kind::StoreOutage && self.minio.is_none() {
+            Some("it needs --tiered")
         } else {
             None
         }

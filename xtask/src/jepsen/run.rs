@@ -79,7 +79,10 @@ impl Run<'_> {
         }
         nemesis.injections.iter().for_each(|injection| self.summary.count(injection));
         self.say("the faults have ended")?;
+        let reads_before = nemesis.cluster().store_reads();
         self.summary.verdict = nemesis.verify.take().context("no workloads")?.finish()?;
+        let reads = nemesis.cluster().store_reads().zip(reads_before);
+        self.summary.final_store_reads = reads.map(|(after, before)| after - before);
         nemesis.cluster().ensure_running()
     }
 
@@ -88,9 +91,10 @@ impl Run<'_> {
         let mut features = description["features"].as_array().into_iter().flatten();
         let version = features.find(|it| it["name"] == "transaction.version");
         Ok(format!(
-            "{NODES} nodes of {} {}, transaction.version {}, {} client, seed {}",
+            "{NODES} nodes of {} {}{}, transaction.version {}, {} client, seed {}",
             if cluster.is_kafka() { "Apache Kafka" } else { "Ottla" },
             if cluster.network.is_some() { "in network namespaces" } else { "on loopback" },
+            if cluster.store.is_some() { " with MinIO" } else { "" },
             version.and_then(|it| it["level"].as_u64()).unwrap_or(0),
             if self.plan.client.is_some() { "franz-go" } else { "Ottla's" },
             self.plan.seed,

@@ -9,6 +9,7 @@ use crate::cluster::NODES;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use testkit::Random;
+use testkit::object_store::Outage;
 
 /// Long enough for the active controller to resign, which it does after 5 s.
 const STALL_DURATION: Duration = Duration::from_secs(8);
@@ -135,6 +136,9 @@ impl Schedule {
             Kind::Reassign => Fault::Reassign { seed },
             Kind::Voters => Fault::Voters { node },
             Kind::PowerLossAll => Fault::PowerLossAll { seed },
+            Kind::StoreOutage => Fault::StoreOutage {
+                outage: if *count % 2 == 1 { Outage::Refuse } else { Outage::Hang },
+            },
         }
     }
 
@@ -165,7 +169,7 @@ fn with_others(random: &mut Random, node: u16) -> Vec<u16> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Fault, Kind, Roles, Round, Schedule};
+    use super::{Fault, Kind, Outage, Roles, Round, Schedule};
 
     const ROLES: Roles = Roles { controller: Some(2), leader: Some(3) };
 
@@ -202,6 +206,13 @@ mod tests {
         let rounds = rounds(7, vec![Kind::DiskStall], 2);
         assert_eq!(rounds[0].fault, Fault::DiskStall { node: 2 });
         assert!(matches!(rounds[1].fault, Fault::DiskStall { node: 1 | 3 }));
+    }
+
+    #[test]
+    fn store_refuses_and_then_hangs() {
+        let faults = rounds(7, vec![Kind::StoreOutage], 2).into_iter().map(|round| round.fault);
+        let expected = [Outage::Refuse, Outage::Hang].map(|outage| Fault::StoreOutage { outage });
+        assert_eq!(Vec::from_iter(faults), expected);
     }
 
     #[test]

@@ -14,6 +14,9 @@ const SLICE: &str = "--nemesis kill,pause,partition,power-loss,disk-stall,disk-s
 const ALL_FAULTS: &str =
     "--nemesis all --passes 2 --workload assign,subscribe,transactions,offsets,configs,share";
 
+/// One outage refuses connections, and one hangs. The register workloads store no records.
+const TIERED: &str = "--tiered --passes 2 --workload assign,subscribe,transactions,share";
+
 /// The runs that show that the checkers can fail, and whether each must lose writes.
 const DEMONSTRATIONS: [(&str, &str, bool); 4] = [
     ("acks-1", "--nemesis kill-leader --acks 1 --passes 3", true),
@@ -28,6 +31,10 @@ pub(crate) fn slice(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 pub(crate) fn all_faults(context: &mut StepContext<'_>) -> Result<Outcome> {
     outcome(check(context, "all-faults", ALL_FAULTS, false))
+}
+
+pub(crate) fn tiered(context: &mut StepContext<'_>) -> Result<Outcome> {
+    outcome(check(context, "tiered", TIERED, false))
 }
 
 pub(crate) fn lost_writes(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -93,12 +100,13 @@ fn check(
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL_FAULTS, DEMONSTRATIONS, Options, SLICE};
+    use super::{ALL_FAULTS, DEMONSTRATIONS, Options, SLICE, TIERED};
 
     /// Most of them run only with `--full`.
     #[test]
     fn command_lines_parse() {
-        for line in DEMONSTRATIONS.map(|(_, line, _)| line).into_iter().chain([SLICE, ALL_FAULTS]) {
+        let demonstrations = DEMONSTRATIONS.map(|(_, line, _)| line);
+        for line in demonstrations.into_iter().chain([SLICE, ALL_FAULTS, TIERED]) {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
             assert!(Options::from_words(&arguments).unwrap().passes().is_some(), "{line}");
         }

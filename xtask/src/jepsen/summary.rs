@@ -26,6 +26,8 @@ pub(super) struct Summary {
     pub(super) verdict: Value,
     /// Crashes, and recoveries that did not end.
     pub(super) errors: Vec<String>,
+    /// The GET requests to the object store during the final reads of a tiered run.
+    pub(super) final_store_reads: Option<u64>,
     faults: BTreeMap<Kind, Tally>,
 }
 
@@ -40,13 +42,15 @@ impl Summary {
         tally.effective += u32::from(injection.effect.is_proven);
     }
 
-    /// A valid history says nothing about a fault that never took effect.
+    /// A valid history says nothing about a fault that never took effect, or about a bucket that
+    /// was not read.
     pub(super) fn exit_code(&self) -> u8 {
         let has_no_effect = |tally: &Tally| tally.injected > 0 && tally.effective == 0;
         let has_no_fault = !self.faults.is_empty() && self.effective() == 0;
         match exit_code(&self.verdict) {
             0 | INCONCLUSIVE if !self.errors.is_empty() => FAILED,
             0 if has_no_fault || self.faults.values().any(has_no_effect) => INCONCLUSIVE,
+            0 if self.final_store_reads == Some(0) => INCONCLUSIVE,
             code => code,
         }
     }
@@ -68,6 +72,7 @@ impl Summary {
             "errors": self.errors,
             "anomalies": self.verdict["anomalies"],
             "acknowledged": self.verdict["acknowledged"],
+            "final_store_reads": self.final_store_reads,
         });
         std::fs::write(directory.join(FILE), format!("{summary:#}\n"))
             .context("writing the summary")
@@ -95,10 +100,16 @@ impl fmt::Display for Summary {
                 }
             }?;
         }
+        if let Some(reads) = self.final_store_reads {
+            writeln!(f, "the final reads made {reads} GET requests to the object store")?;
+        }
         self.errors.iter().try_for_each(|error| writeln!(f, "error: {error}"))?;
         let verdict = self.verdict["verdict"].as_str().unwrap_or("not checked");
         match self.exit_code() {
             FAILED => write!(f, "failed; the history is {verdict}"),
+            INCONCLUSIVE if verdict == "valid" && self.final_store_reads == Some(0) => {
+                f.write_str("inconclusive: the history is valid, but the bucket was not read")
+            }
             INCONCLUSIVE if verdict == "valid" => {
                 f.write_str("inconclusive: the history is valid, but a fault had no effect")
             }
@@ -116,7 +127,7 @@ mod tests {
         let tally = |(injected, effective)| Tally { injected, effective, obstacle: None };
         let faults = [(Kind::Kill, tally((1, 1))), (Kind::Pause, tally(pauses))].into();
         let (verdict, errors) = (json!({"verdict": verdict}), vec![String::new(); errors]);
-        Summary { verdict, errors, faults }.exit_code()
+        Summary { verdict, errors, faults, final_store_reads: None }.exit_code()
     }
 
     #[test]
@@ -126,6 +137,15 @@ mod tests {
         assert_eq!(summary.exit_code(), 0);
         summary.select(Kind::Kill, None);
         assert_eq!(summary.exit_code(), 5);
+    }
+
+    #[test]
+    fn tiered_run_that_did_not_read_its_bucket_is_inconclusive() {
+        let code = |reads| {
+            let verdict = json!({"verdict": "valid"});
+            Summary { verdict, final_store_reads: Some(reads), ..Summary::default() }.exit_code()
+        };
+        assert_eq!([0, 1].map(code), [5, 0]);
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! Faults of the network: partitions, packet loss and delay.
+//! Faults of the network: partitions, packet loss, delay, and outages of the object store.
 
 use super::{During, Effect, Nemesis};
 use crate::jepsen::fault::Peers;
 use crate::jepsen::network::{CLIENTS, Network, Rule};
 use crate::jepsen::schedule::others;
 use anyhow::{Context, Result};
+use testkit::object_store::{Minio, Outage};
 
 impl Nemesis<'_> {
     pub(super) fn partition(
@@ -57,6 +58,21 @@ impl Nemesis<'_> {
         let delay = self.network()?.delay(node, ms)?;
         during(self)?;
         Ok(Effect::counted(delay.end()?, "packets delayed"))
+    }
+
+    pub(super) fn interrupt_store(&mut self, outage: Outage, during: During<'_>) -> Result<Effect> {
+        let (requests, records) =
+            (self.store()?.disrupted_requests(), self.verify()?.acknowledged());
+        self.store()?.set_outage(Some(outage))?;
+        during(self)?;
+        let records = self.verify()?.acknowledged() - records;
+        self.store()?.set_outage(None)?;
+        let things = format!("requests disrupted, while {records} records were acknowledged");
+        Ok(Effect::counted(self.store()?.disrupted_requests() - requests, &things))
+    }
+
+    fn store(&self) -> Result<&Minio> {
+        self.cluster.store.as_ref().context("the run has no object store")
     }
 
     fn drop_packets(&mut self, name: &str, rules: &[Rule], during: During<'_>) -> Result<Effect> {
