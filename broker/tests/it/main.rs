@@ -82,6 +82,7 @@ mod streams_groups;
 mod synced_acks;
 mod telemetry;
 mod throttles;
+mod tiered_storage;
 mod tls_listeners;
 mod tls_reload;
 mod topics;

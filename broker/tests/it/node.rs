@@ -16,7 +16,9 @@ use std::{
 use broker::{
     Env, Error, FormatMode, InitialControllers, Node,
     config::{BrokerConfig, Sources},
+    object_store::ObjectStore,
 };
+use futures_util::FutureExt as _;
 use storage::disk::{Disk, OsDisk};
 use tempfile::TempDir;
 use tokio::{
@@ -45,6 +47,7 @@ type EnvOverride = Box<dyn Fn(&mut Env) + Send + Sync>;
 pub(crate) struct Host {
     directory: TempDir,
     env_overrides: Vec<EnvOverride>,
+    object_store: Option<Arc<dyn ObjectStore>>,
     broker_port: u16,
     controller_port: u16,
     settings: Vec<String>,
@@ -63,6 +66,7 @@ impl Host {
         Self {
             directory: tempfile::tempdir().unwrap(),
             env_overrides: Vec::new(),
+            object_store: None,
             broker_port: free_port(),
             controller_port: free_port(),
             settings: settings.iter().map(|&setting| setting.to_owned()).collect(),
@@ -110,6 +114,11 @@ impl Host {
     /// Replaces the disk for the next start.
     pub(crate) fn set_disk(&mut self, disk: Arc<dyn Disk>) {
         self.override_env(move |env| env.disk = Arc::clone(&disk));
+    }
+
+    /// Replaces the store of `ottla.remote.storage.url` for every later start.
+    pub(crate) fn set_object_store(&mut self, store: Arc<dyn ObjectStore>) {
+        self.object_store = Some(store);
     }
 
     /// Adds an override of the injected I/O for every later start.
@@ -209,7 +218,10 @@ impl Host {
         let config = self.config();
         let runtimes = Runtimes::new(&self.log);
         let env = self.env(runtimes.quorum.handle().clone());
-        let started = runtimes.main.spawn(Box::pin(Node::start(config, env)));
+        let started = runtimes.main.spawn(match self.object_store.clone() {
+            Some(store) => Node::start_with_object_store(config, env, store).boxed(),
+            None => Node::start(config, env).boxed(),
+        });
         let mut starting = Starting(Some(runtimes));
         let started = timeout(START_TIME_MAX, started)
             .await
