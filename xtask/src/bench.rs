@@ -6,21 +6,22 @@ use crate::project::{Missing, Project};
 use crate::step::{Level, StepContext};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
-use crate::{clients, dist, go, sim};
+use crate::{clients, dist, go, programs, sim};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 const COMPARE: &str = "compare";
+const TIERED: &str = "tiered";
 
 /// The first words that select a group of benchmarks instead of those of a single node.
-const GROUPS: [&str; 5] = [COMPARE, "growth", "cluster", "network", "security"];
+const GROUPS: [&str; 6] = [COMPARE, "growth", "cluster", "network", "security", TIERED];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// `list` lists the benchmarks. A first word of compare, growth (many partitions, segments,
-    /// groups and connections), cluster, network or security selects that group. Other words select
-    /// the benchmarks whose names contain one of them.
+    /// groups and connections), cluster, network, security or tiered selects that group. Other words
+    /// select the benchmarks whose names contain one of them.
     words: Vec<String>,
     /// Smaller loads, and no repetitions.
     #[arg(long)]
@@ -97,13 +98,17 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
             build(&mut sim::build(&toolchain))?;
             run.arg("--sim").arg(sim::program(&project));
         }
-        Some(COMPARE) => {
+        Some(group @ (COMPARE | TIERED)) => {
             let log = StepLog::create(directory.join("build.log"))?;
             let see_log = format!("see {}", log.path().display());
             let mut context =
                 StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full };
-            add_kafka_and_client(&mut context, options.against.is_some(), &mut run)
-                .context(see_log)?;
+            if group == TIERED {
+                run.arg("--minio").arg(programs::minio(&mut context).context(see_log)?);
+            } else {
+                add_kafka_and_client(&mut context, options.against.is_some(), &mut run)
+                    .context(see_log)?;
+            }
         }
         Some(_) => {}
         None => {
@@ -185,6 +190,7 @@ mod tests {
             ("--quick --against kafka produce", Some("compare"), "produce"),
             ("--baseline cluster commits", Some("compare"), "commits"),
             ("--baseline old growth", Some("growth"), ""),
+            ("tiered leader", Some("tiered"), "leader"),
             ("--ottla new start cluster", None, "start cluster"),
         ] {
             assert_eq!(selection(line), Some((group.map(str::to_owned), words.to_owned())));

@@ -43,6 +43,8 @@ pub(crate) struct Bench {
     pub(crate) rdkafka: Option<PathBuf>,
     /// The simulator program, if it was built.
     pub(crate) sim: Option<PathBuf>,
+    /// The MinIO server, if it was installed.
+    pub(crate) minio: Option<PathBuf>,
     directory: PathBuf,
     pub(crate) quick: bool,
     pub(crate) repeats: usize,
@@ -51,8 +53,8 @@ pub(crate) struct Bench {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Side {
-    /// The stub broker, which shows the machine's limit. In a security cell, the node without the
-    /// feature.
+    /// The stub broker, which shows the machine's limit. In a cell of security or tiered storage,
+    /// Ottla without the feature.
     Ceiling,
     Ottla,
     Kafka,
@@ -112,6 +114,9 @@ pub(crate) struct Options {
     rdkafka: Option<PathBuf>,
     #[arg(long, value_name = "PROGRAM")]
     sim: Option<PathBuf>,
+    /// The MinIO server, for the group tiered.
+    #[arg(long, value_name = "PROGRAM")]
+    minio: Option<PathBuf>,
     #[arg(long, value_name = "PROGRAM")]
     franz_go: Option<PathBuf>,
     /// Another build of ottla, for the groups compare, growth and security.
@@ -128,7 +133,7 @@ pub(crate) struct Options {
     /// How long Kafka's warm-up may take for each cell.
     #[arg(long, value_name = "SECONDS")]
     warm_up: Option<u64>,
-    /// A group (compare, growth, cluster, network or security), and words that select its cells.
+    /// A group (compare, growth, cluster, network, security or tiered), and words that select its cells.
     words: Vec<String>,
 }
 
@@ -142,6 +147,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         comparisons: Comparisons::new(options.seconds, options.warm_up, quick),
         rdkafka: options.rdkafka,
         sim: options.sim,
+        minio: options.minio,
         directory: parent.join(format!("{DATA_DIR_PREFIX}{}", std::process::id())),
         quick,
         repeats: if quick { REPEATS_QUICK } else { REPEATS },
@@ -164,8 +170,10 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     }
     // The network cells write too little for the first use of memory to matter, and the others
     // here touch the memory that they need.
-    let touches_memory =
-        !matches!(group, Some(cells::NETWORK | cells::SECURITY | cells::COMPARE | cells::GROWTH));
+    let touches_memory = !matches!(
+        group,
+        Some(cells::NETWORK | cells::SECURITY | cells::COMPARE | cells::GROWTH | cells::TIERED)
+    );
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;

@@ -11,6 +11,7 @@ mod produce;
 mod read;
 mod security;
 mod startup;
+mod tiered;
 
 use crate::cell::Cell;
 
@@ -29,14 +30,18 @@ pub(crate) const COMPARE: &str = "compare";
 /// The first argument that selects the cells of many partitions, segments, groups and connections.
 pub(crate) const GROWTH: &str = "growth";
 
+/// The first argument that selects the cells of tiered storage.
+pub(crate) const TIERED: &str = "tiered";
+
 type Cells = fn() -> Vec<Cell>;
 
-const GROUPS: [(&str, Cells); 5] = [
+const GROUPS: [(&str, Cells); 6] = [
     (COMPARE, compare::cells),
     (GROWTH, growth::cells),
     (CLUSTER, cluster::cells),
     (NETWORK, network::cells),
     (SECURITY, security::cells),
+    (TIERED, tiered::cells),
 ];
 
 /// Selects cells by name, in table order: those of a group if the first filter names one, otherwise
@@ -84,10 +89,8 @@ mod tests {
             let filters: Vec<String> = filters.iter().map(|&word| word.to_owned()).collect();
             super::select(&filters)
         };
-        for matrix in
-            [&[][..], &["cluster"], &["network"], &["security"], &["compare"], &["growth"]]
-        {
-            let all = select(matrix);
+        let groups = super::GROUPS.map(|(group, _)| select(&[group]));
+        for all in groups.into_iter().chain([select(&[])]) {
             let mut names: Vec<&str> = all.iter().map(|cell| cell.name.as_str()).collect();
             names.sort_unstable();
             names.dedup();
@@ -98,6 +101,7 @@ mod tests {
         assert_eq!(select(&["cluster", "kill -9"]).len(), 5);
         assert_eq!(select(&["cluster", "transaction"]).len(), 6);
         assert_eq!(select(&["compare", "share"]).len(), 5);
+        assert_eq!(select(&["tiered"]).len(), 4);
         assert!(select(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
     }
 }

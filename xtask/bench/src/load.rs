@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::fetcher::Fetcher;
 use crate::prepared::{Prepared, check_response};
 use crate::schedule::Schedule;
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use hdrhistogram::Histogram;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -23,6 +23,9 @@ const LATENCY_MAX: Duration = Duration::from_secs(60);
 
 /// The limit for a node that has just started, or just become a leader, to serve a request.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The limit for reading a whole topic.
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The amount of data acknowledged or read, and the time that it took.
 #[derive(Debug, Default, Clone, Copy)]
@@ -232,6 +235,7 @@ pub(crate) fn read_all(fetcher: &mut Fetcher) -> Result<Volume> {
         if fetched.lag == 0 {
             return Ok(Volume { elapsed: started_at.elapsed(), ..volume });
         }
+        ensure!(started_at.elapsed() < READ_TIMEOUT, "read timed out at a lag of {}", fetched.lag);
     }
 }
 

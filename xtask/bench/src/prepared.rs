@@ -83,7 +83,8 @@ impl Shape {
         Prepared { frame: encode(&request, PRODUCE_VERSION, 0), records, record_bytes }
     }
 
-    fn batch(&self) -> (Bytes, u64) {
+    /// Builds the batch of every request. Returns it with its number of records.
+    pub(crate) fn batch(&self) -> (Bytes, u64) {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let now = now.expect("the clock is after 1970").as_millis();
         let timestamp = Timestamp(i64::try_from(now).expect("timestamp fits in i64"));

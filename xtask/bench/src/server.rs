@@ -102,6 +102,13 @@ impl Server {
         self.node()?.spawn()
     }
 
+    /// Kills a node that is no controller, and gives it an empty, formatted directory.
+    pub(crate) fn replace_disk(&mut self, cluster_id: &str) -> Result<()> {
+        let node = self.node()?;
+        node.wipe()?;
+        node.format(cluster_id, &[])
+    }
+
     /// The data directory.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory

@@ -114,7 +114,7 @@ fn kill_leader(program: &Path, target: &mut Target) -> Result<[f64; 2]> {
     let leader_pid = target.cluster.node(replicas[0])?.pid()?;
 
     let name = TopicName::from(TOPIC);
-    topics::create_topic_on(&mut connection, &name, replicas)?;
+    topics::create_topic_on(&mut connection, &name, replicas, &[])?;
     let topic = Topic { leaders: target.cluster.leaders(&name, 0..1)?, name, partitions: 1 };
     topic.produce_to_each_partition()?;
     let group = &share_groups::prepare(&target.cluster, &topic.name, ShareCoordinator::OnLeader)?;
