@@ -1,9 +1,11 @@
 #![doc = include_str!("../README.md")]
 
 mod batches;
+mod group_offsets;
 mod key;
 mod lineage;
 mod manifest;
+pub mod restore;
 mod retention;
 mod sealed;
 mod segment_index;
@@ -13,6 +15,7 @@ mod sweep;
 mod test_data;
 
 pub use batches::{BatchLimits, first_at_or_after, max_timestamp, select_batches};
+pub use group_offsets::{CommittedOffset, GroupOffsets, OffsetsDirectory, OffsetsUpload};
 pub use key::{Directory, Kind, ObjectId, ObjectKey, log_prefix};
 pub use lineage::{
     FollowerLog, FollowerStart, Lineage, LocalLog, SnapshotLocation, TieredStart, follower_start,

@@ -1,0 +1,125 @@
+//! The committed offsets that a group coordinator uploads for a restore, and their keys.
+
+use protocol::{GroupId, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId};
+
+use crate::ObjectId;
+
+/// No topic id has this length, so no remote log has this name.
+const DIRECTORY: &str = "groups";
+
+protocol::stored! {
+    /// The committed offsets for tiered topics in one partition of `__consumer_offsets`.
+    type 5, versions 0..=0;
+    OffsetsUpload {
+        uploaded_at: Timestamp { 0.. },
+        groups: Vec<GroupOffsets> { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// The offsets of one group.
+    GroupOffsets {
+        group_id: GroupId { 0.. },
+        offsets: Vec<CommittedOffset> { 0.. },
+    }
+}
+
+protocol::wire_struct! {
+    /// A group's position in one partition.
+    CommittedOffset {
+        topic_id: TopicId { 0.. },
+        partition: PartitionIndex { 0.. },
+        offset: Offset { 0.. },
+        /// -1 if it is unknown.
+        leader_epoch: LeaderEpoch { 0.. },
+        metadata: String { 0.. },
+    }
+}
+
+impl OffsetsUpload {
+    /// Adds an offset. The offsets of one group must be added in a row.
+    pub fn push(&mut self, group_id: GroupId, offset: CommittedOffset) {
+        match self.groups.last_mut() {
+            Some(last) if last.group_id == group_id => last.offsets.push(offset),
+            _ => self.groups.push(GroupOffsets { group_id, offsets: vec![offset] }),
+        }
+    }
+}
+
+/// The uploads of one partition of `__consumer_offsets`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OffsetsDirectory {
+    /// The cluster that uploads.
+    pub cluster_id: String,
+    /// The id of `__consumer_offsets`. It tells apart clusters that have the same cluster id.
+    pub offsets_topic_id: TopicId,
+    /// The partition of `__consumer_offsets`.
+    pub shard: PartitionIndex,
+}
+
+impl OffsetsDirectory {
+    /// The prefix that lists the uploads.
+    #[must_use]
+    pub fn prefix(&self) -> String {
+        format!("{}/{DIRECTORY}/{}/{}/", self.cluster_id, self.offsets_topic_id, self.shard)
+    }
+
+    /// The key of an upload.
+    #[must_use]
+    pub fn key(&self, id: ObjectId) -> String {
+        format!("{}{id}", self.prefix())
+    }
+
+    /// Parses the output of [`OffsetsDirectory::key`].
+    #[must_use]
+    pub fn parse(key: &str) -> Option<(Self, ObjectId)> {
+        let mut names = key.rsplitn(5, '/');
+        let id = ObjectId::parse(names.next()?)?;
+        let shard = PartitionIndex(names.next()?.parse().ok()?);
+        let offsets_topic_id = names.next()?.parse().ok()?;
+        let directory = Self { cluster_id: names.nth(1)?.to_owned(), offsets_topic_id, shard };
+        (directory.key(id) == key).then_some((directory, id))
+    }
+
+    /// Whether the key is an upload of this directory that precedes `id`. A later coordinator's never does.
+    #[must_use]
+    pub fn is_older(&self, key: &str, id: ObjectId) -> bool {
+        Self::parse(key).is_some_and(|(directory, other)| directory == *self && other < id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Uuid;
+
+    use super::*;
+    use crate::{ObjectKey, test_data::id};
+
+    fn directory(shard: i32) -> OffsetsDirectory {
+        let (offsets_topic_id, shard) = (Uuid([7; 16]), PartitionIndex(shard));
+        OffsetsDirectory { cluster_id: "c".to_owned(), offsets_topic_id, shard }
+    }
+
+    #[test]
+    fn key_parses_back_and_is_no_partitions_key() {
+        let key = directory(12).key(id(3, 4));
+        assert_eq!(OffsetsDirectory::parse(&key), Some((directory(12), id(3, 4))));
+        assert_eq!(ObjectKey::parse(&key), None);
+        assert_eq!(OffsetsDirectory::parse(&key.replace(DIRECTORY, "other")), None);
+    }
+
+    #[test]
+    fn only_earlier_uploads_of_the_same_shard_are_older() {
+        let own = directory(1);
+        for (key, is_older) in [
+            (own.key(id(2, 99)), true),
+            (own.key(id(3, 3)), true),
+            (own.key(id(3, 4)), false),
+            (own.key(id(4, 0)), false),
+            (directory(10).key(id(2, 0)), false),
+            (format!("{}notes.txt", own.prefix()), false),
+        ] {
+            assert_eq!(own.is_older(&key, id(3, 4)), is_older, "{key}");
+        }
+    }
+}

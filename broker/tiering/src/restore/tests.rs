@@ -1,0 +1,200 @@
+//! Tests of the plan. The manifests are those of `test_data`, whose segments have ten records each.
+
+use protocol::Uuid;
+
+use super::*;
+use crate::{
+    CommittedOffset, ConfigEntry, Entry, EpochStart, log_prefix,
+    test_data::{id, manifest, paged},
+};
+
+fn prefix(topic: u8) -> String {
+    log_prefix("old", Uuid([topic; 16]), 0)
+}
+
+/// A partition of `orders`, which has three, under the topic id `topic`.
+fn orders(topic: u8, partition: i32, segments: u8, written_at: i64) -> Manifest {
+    Manifest {
+        prefix: prefix(topic),
+        partition: PartitionIndex(partition),
+        written_at: Timestamp(written_at),
+        topic: TopicDescription {
+            id: Uuid([topic; 16]),
+            name: "orders".into(),
+            partition_count: 3,
+            replication_factor: 2,
+            configs: Vec::new(),
+        },
+        ..manifest(segments)
+    }
+}
+
+fn inventory(manifests: &[Manifest]) -> Inventory {
+    let mut inventory = Inventory::default();
+    manifests.iter().for_each(|manifest| inventory.add_manifest(manifest));
+    inventory
+}
+
+fn only_topic(inventory: &Inventory, owns_objects: bool) -> TopicPlan {
+    let mut plan = inventory.plan(owns_objects, |_| true);
+    assert_eq!((plan.topics.len(), plan.damaged.len()), (1, 0), "{plan:?}");
+    plan.topics.remove(0)
+}
+
+/// An upload with a group, topic, partition, offset and leader epoch in each row.
+fn upload(uploaded_at: i64, rows: &[(&str, u8, i32, i64, i32)]) -> OffsetsUpload {
+    let mut upload = OffsetsUpload { uploaded_at: Timestamp(uploaded_at), groups: Vec::new() };
+    for &(group, topic, partition, offset, epoch) in rows {
+        let offset = CommittedOffset {
+            topic_id: Uuid([topic; 16]),
+            partition: PartitionIndex(partition),
+            offset: Offset(offset),
+            leader_epoch: LeaderEpoch(epoch),
+            metadata: "note".to_owned(),
+        };
+        upload.push(group.into(), offset);
+    }
+    upload
+}
+
+/// The group, partition, offset and leader epoch of each planned offset.
+fn offsets(plan: &Plan) -> Vec<(&str, i32, i64, i32)> {
+    let mut rows = Vec::new();
+    for (group, offsets) in &plan.groups {
+        for (at, it) in offsets {
+            assert_eq!((at.topic.as_str(), it.metadata.as_str()), ("orders", "note"));
+            rows.push((group.as_str(), at.partition.0, it.offset.0, it.leader_epoch.0));
+        }
+    }
+    rows
+}
+
+#[test]
+fn partitions_return_with_their_tiered_range_or_empty() {
+    let (paged, _) = paged(9, 4);
+    let mut first = Manifest { pages: paged.pages, segments: paged.segments, ..orders(1, 0, 9, 5) };
+    first.advance_start(Offset(42), None);
+    let topic = only_topic(&inventory(&[first, orders(1, 2, 0, 5)]), false);
+    let expected = PartitionPlan {
+        start_offset: Offset(42),
+        end_offset: Offset(90),
+        last_epoch: LeaderEpoch(16),
+        last_timestamp: Some(Timestamp(9000)),
+        bytes: 500,
+    };
+    assert_eq!(topic.partitions, [Some(expected), None, Some(PartitionPlan::default())]);
+    assert_eq!((topic.source, topic.replication_factor), (prefix(1), 2));
+}
+
+#[test]
+fn epochs_and_producer_ids_start_above_the_old_ones() {
+    let epoch = |manifests: &[Manifest]| only_topic(&inventory(manifests), false).leader_epoch.0;
+    assert_eq!(epoch(&[Manifest { id: id(7, 0), ..orders(1, 0, 1, 5) }, orders(1, 1, 1, 5)]), 8);
+    assert_eq!(epoch(&[orders(1, 0, 9, 5)]), 17, "a record's epoch is the highest");
+    let mut other = Manifest { producer_id_max: ProducerId(77), ..orders(2, 0, 1, 5) };
+    other.topic.name = "other".into();
+    let plan =
+        inventory(&[other, orders(1, 0, 1, 5)]).plan(false, |name| name.as_str() == "orders");
+    let floors: Vec<_> = plan.topics.iter().map(|topic| topic.next_producer_id.0).collect();
+    assert_eq!(floors, [77 + PRODUCER_ID_MARGIN], "the ids of all topics count");
+}
+
+#[test]
+fn latest_description_gives_the_configs_without_the_throttles() {
+    let described = |partition, written_at, count, retention: &str| {
+        let mut manifest = orders(1, partition, 1, written_at);
+        let entry =
+            |name: &str, value: &str| ConfigEntry { name: name.into(), value: value.into() };
+        manifest.topic.partition_count = count;
+        manifest.topic.configs =
+            vec![entry(DROPPED_CONFIGS[0], "0:1"), entry("retention.ms", retention)];
+        manifest
+    };
+    // The last one is from a broker whose clock is ahead.
+    let manifests = [described(0, 5, 4, "1"), described(1, 6, 4, "2"), described(2, 99, 3, "3")];
+    let topic = only_topic(&inventory(&manifests), false);
+    let configs: Vec<_> =
+        topic.configs.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    assert_eq!(configs, ["remote.storage.enable=true", "retention.ms=2"]);
+    assert_eq!(topic.partitions.len(), 4);
+}
+
+#[test]
+fn most_recently_written_log_of_a_name_wins() {
+    let manifests =
+        [orders(1, 0, 1, 5), orders(2, 0, 1, 1), orders(2, 1, 1, 9), orders(3, 0, 1, 7)];
+    let topic = only_topic(&inventory(&manifests), true);
+    assert_eq!((topic.source, topic.owned), (prefix(2), vec![prefix(2)]));
+    assert_eq!(topic.superseded, [prefix(1), prefix(3)]);
+}
+
+#[test]
+fn origins_are_owned_only_if_the_source_owned_them() {
+    let owned = ["old/t".to_owned()];
+    let Manifest { origins, .. } = manifest(1).inherited_by("b/t", &[]).inherited_by("c/t", &owned);
+    let inventory = inventory(&[Manifest { origins, ..orders(1, 0, 1, 5) }]);
+    assert_eq!(only_topic(&inventory, true).owned, ["old/t".to_owned(), prefix(1)]);
+    assert!(only_topic(&inventory, false).owned.is_empty());
+}
+
+#[test]
+fn damaged_manifest_fails_its_topic_and_no_older_log_stands_in() {
+    let mut intact = orders(4, 0, 1, 5);
+    intact.topic.name = "intact".into();
+    let beyond_count = orders(5, 3, 1, 5);
+    let mut inventory = inventory(&[orders(1, 0, 1, 1), orders(2, 0, 1, 9), intact, beyond_count]);
+    inventory.add_damaged(&prefix(2), "bad CRC".to_owned());
+    inventory.add_damaged(&prefix(3), "bad CRC".to_owned());
+    inventory.add_offsets(upload(1, &[("billing", 2, 0, 5, 0)]));
+    let plan = inventory.plan(false, |_| true);
+    assert_eq!(plan.topics.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["intact"]);
+    let damaged: Vec<_> = plan.damaged.into_iter().map(|it| (it.name, it.source)).collect();
+    assert_eq!(damaged, [(None, prefix(3)), (None, prefix(5)), (Some("orders".into()), prefix(2))]);
+    assert!(plan.groups.is_empty());
+}
+
+#[test]
+fn offsets_are_matched_by_topic_id_and_lowered_to_the_end() {
+    // Partition 0 ends at 30, with epoch 4.
+    let mut inventory = inventory(&[orders(1, 0, 1, 1), orders(2, 0, 3, 9)]);
+    inventory.add_offsets(upload(
+        20,
+        &[
+            ("ahead", 2, 0, 31, 4),
+            ("ahead", 2, 1, 8, 0),
+            ("ahead", 2, 3, 8, 0),
+            ("at-end", 2, 0, 30, 4),
+            ("later-epoch", 2, 0, 30, 5),
+            ("of-deleted-topic", 1, 0, 5, 0),
+        ],
+    ));
+    inventory.add_offsets(upload(10, &[("at-end", 2, 0, 1, 0)]));
+    let expected = [
+        ("ahead", 0, 30, -1),
+        ("ahead", 1, 0, -1),
+        ("at-end", 0, 30, 4),
+        ("later-epoch", 0, 30, -1),
+    ];
+    assert_eq!(offsets(&inventory.plan(false, |_| true)), expected);
+}
+
+#[test]
+fn restored_topic_is_recognised_after_it_has_deleted_the_sources_manifests() {
+    let mut own = orders(2, 0, 3, 9).inherited_by("new/t", &[prefix(2)]);
+    (own.id, own.topic.id) = (id(6, 1), Uuid([9; 16]));
+    let segment = Entry { start_offset: Offset(30), end_offset: Offset(40), ..own.segments[0] };
+    own.append(
+        segment,
+        Offset(40),
+        &[EpochStart { epoch: LeaderEpoch(6), start_offset: Offset(30) }],
+    );
+    let mut inventory = inventory(&[orders(1, 0, 1, 99)]);
+    inventory.add_offsets(upload(1, &[("billing", 2, 0, 35, 4)]));
+    inventory.add_existing(&own, "another");
+    assert!(!only_topic(&inventory, true).is_restored);
+    inventory.add_existing(&own, "old");
+    let topic = only_topic(&inventory, true);
+    assert_eq!((topic.is_restored, topic.source), (true, prefix(2)));
+    assert_eq!(topic.partitions[0].map(|it| (it.end_offset.0, it.bytes)), Some((30, 300)));
+    assert_eq!(offsets(&inventory.plan(true, |_| true)), [("billing", 0, 30, -1)]);
+}
