@@ -5,6 +5,7 @@ mod committed_offsets;
 mod event_log;
 mod group_configs;
 mod known_topics;
+mod offsets_export;
 mod offsets_view;
 mod pending_view;
 mod shard;
@@ -28,6 +29,7 @@ use crate::{
 pub(crate) use committed_offsets::AppendedOffsets;
 use group_configs::KnownGroupConfigs;
 use known_topics::KnownTopics;
+pub(crate) use offsets_export::ShardTerm;
 pub(crate) use offsets_view::OffsetsView;
 pub(crate) use shard::GroupShard;
 use shard::GroupShardConfig;

@@ -84,12 +84,22 @@ impl OffsetsView {
         })
     }
 
+    /// The committed offsets of all groups, in key order.
+    pub(super) fn all_offsets(
+        &self,
+    ) -> impl Iterator<Item = Result<(OffsetCommitKey, OffsetCommitValue), Error>> {
+        self.records(&[], Some(&offsets_end()), SCAN_MAX).filter_map(|record| match record {
+            Ok(CoordinatorRecord::OffsetCommit(key, value)) => Some(Ok((key, value?))),
+            Ok(_) => None,
+            Err(error) => Some(Err(error)),
+        })
+    }
+
     /// Loads all groups. It reads one offset per group, so the time does not depend on the number
     /// of offsets.
     pub(super) fn groups(&self, config: GroupConfig) -> Result<Groups, Error> {
         let mut groups = Groups::new(config);
-        // A key starts with its record type, and offset commits sort before all other types.
-        let offsets_end = record_key(&GroupMetadataKey::default()).slice(..size_of::<i16>());
+        let offsets_end = offsets_end();
         let mut from = Vec::new();
         while let Some(record) = self.records(&from, Some(&offsets_end), 1).next() {
             let record = record?;
@@ -120,6 +130,11 @@ impl OffsetsView {
 
 fn record_key<K: Versioned>(key: &K) -> Bytes {
     key.to_bytes(*K::VERSIONS.end())
+}
+
+/// A key starts with its record type, and offset commits sort before all other types.
+fn offsets_end() -> Bytes {
+    record_key(&GroupMetadataKey::default()).slice(..size_of::<i16>())
 }
 
 fn offset_key(group: &GroupId, partition: &TopicPartition) -> Bytes {

@@ -96,3 +96,16 @@ fn group_loads_from_its_metadata_or_any_offset() {
     assert_eq!(offsets(&view, "a").len(), 2 * SCAN_MAX + 1);
     assert_eq!(names(&view.groups(GroupConfig::default()).unwrap()), ["a", "b", "c"]);
 }
+
+#[test]
+fn all_offsets_are_listed_group_by_group() {
+    let (view, first, second) = (view(), topic_partition("t", 0), topic_partition("t", 1));
+    let rows = [("b", &first, 1), ("a", &second, 2), ("c", &first, 3), ("a", &first, 4)];
+    apply(&view, 4, &rows.map(|(group, at, offset)| commit(group, at, Some(offset))));
+    apply(&view, 5, &[commit("c", &first, None)]);
+    let row = |(key, value): (OffsetCommitKey, OffsetCommitValue)| {
+        format!("{} {} {}", key.group, key.partition, value.offset)
+    };
+    let all: Vec<_> = view.all_offsets().map(|found| row(found.unwrap())).collect();
+    assert_eq!(all, ["a 0 4", "a 1 2", "b 0 1"]);
+}
