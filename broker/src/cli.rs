@@ -17,6 +17,7 @@ mod import;
 mod logging;
 mod man_pages;
 mod recover;
+mod restore;
 mod start;
 mod systemd;
 
@@ -63,6 +64,8 @@ enum Command {
     Import(Box<import::Import>),
     /// Rebuild a lost controller quorum on this node, or restore a metadata backup.
     Recover(Box<recover::Recover>),
+    /// Restore topics and group offsets from the bucket of tiered storage.
+    Restore(Box<restore::Restore>),
     /// Print a random id, for example for `ottla format --cluster-id`.
     RandomUuid,
     #[command(flatten)]
@@ -185,6 +188,7 @@ impl Cli {
             Command::Doctor(doctor) => Box::pin(doctor.run(process)).await,
             Command::Import(import) => Box::pin(import.run(process)).await,
             Command::Recover(recover) => Box::pin(recover.run(process)).await,
+            Command::Restore(restore) => Box::pin(restore.run(process)).await,
             Command::RandomUuid => Ok(writeln!(process.output, "{}", SystemEntropy.uuid())?),
             Command::Completions(completions) => completions.run(process),
             Command::ManPages(pages) => pages.run(process),

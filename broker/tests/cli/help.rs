@@ -18,6 +18,7 @@ fn every_command_shows_examples() {
         "format",
         "import",
         "recover",
+        "restore",
         "doctor",
         "topic create",
         "topic list",

@@ -39,6 +39,7 @@ mod produce;
 mod quotas;
 mod reassign;
 mod recover;
+mod restore;
 mod share_groups;
 mod topics;
 mod transactions;

@@ -10,6 +10,7 @@ use protocol::{
         },
         create_topics::{
             CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+            RestoreSource,
         },
         delete_topics::{DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest},
     },
@@ -100,6 +101,7 @@ impl NewTopic {
             replication_factor: self.replication_factor.unwrap_or(-1),
             assignments: assignments.map(assignment).collect(),
             configs: self.configs.iter().map(creatable_config).collect(),
+            ..CreatableTopic::default()
         }
     }
 }
@@ -146,18 +148,39 @@ impl Admin {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<TopicResults, Error> {
-        let all = &CreateTopicsRequest {
-            topics: topics.iter().map(NewTopic::creatable).collect(),
-            timeout_ms: operation_timeout_ms(),
-            validate_only,
-        };
+        self.create(topics.iter().map(NewTopic::creatable).collect(), validate_only).await
+    }
+
+    /// Creates a tiered topic that continues a remote log in the cluster's bucket. Only Ottla
+    /// supports this: another broker ignores `source`, and creates an empty topic.
+    ///
+    /// # Errors
+    /// If the cluster refuses the topic, or no broker responds.
+    pub async fn restore_topic(
+        &self,
+        topic: &NewTopic,
+        source: RestoreSource,
+    ) -> Result<(), Error> {
+        let creatable = CreatableTopic { restore: source, ..topic.creatable() };
+        let mut results = self.create(vec![creatable], false).await?;
+        results.remove(&topic.name).expect("every topic has a result")
+    }
+
+    async fn create(
+        &self,
+        topics: Vec<CreatableTopic>,
+        validate_only: bool,
+    ) -> Result<TopicResults, Error> {
+        let all =
+            &CreateTopicsRequest { topics, timeout_ms: operation_timeout_ms(), validate_only };
         let send = |remaining: Vec<TopicName>| async move {
             let mut request = all.clone();
             request.topics.retain(|topic| remaining.contains(&topic.name));
             let results = self.call(&request).await?.topics.into_iter();
             Ok(results.map(|r| resource_result(r.name, r.error_code, r.error_message)).collect())
         };
-        self.call_per_resource(topics.iter().map(|topic| topic.name.clone()), subject, send).await
+        let names: Vec<_> = all.topics.iter().map(|topic| topic.name.clone()).collect();
+        self.call_per_resource(names, subject, send).await
     }
 
     /// Deletes topics and their data.

@@ -1,0 +1,135 @@
+//! `ottla restore` on single nodes, with a directory as their object store.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+use testkit::{Cli, wait};
+use tiering::{Kind, ObjectKey};
+
+use crate::node::{Node, binary};
+
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+const SETTINGS: [&str; 6] = [
+    "remote.log.manager.task.interval.ms=50",
+    "ottla.remote.offsets.interval.ms=50",
+    "ottla.remote.orphan.grace.ms=200",
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=1",
+    "remote.log.storage.system.enable=true",
+];
+
+/// The files below a directory. One that is deleted meanwhile may be missing.
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path()) {
+        found.extend(files(&path));
+        found.extend(fs::read(&path).ok().map(|bytes| (path, bytes)));
+    }
+    found
+}
+
+#[track_caller]
+fn wait_until(subject: &str, mut condition: impl FnMut() -> bool) {
+    let met = wait::poll(WAIT_MAX, || Ok(condition().then_some(()))).unwrap();
+    assert!(met.is_some(), "timed out: {subject}");
+}
+
+#[track_caller]
+fn assert_fails(cli: &Cli, line: &str, code: i32, texts: &[&str]) {
+    let output = cli.output(line, "").unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{errors}");
+    assert!(texts.iter().all(|text| errors.contains(text)), "{errors}");
+}
+
+/// The value of `field` in each element of an array.
+fn column(array: &Value, field: &str) -> Value {
+    array.as_array().into_iter().flatten().map(|it| it.pointer(field).cloned()).collect()
+}
+
+#[test]
+fn destroyed_cluster_is_restored_from_its_bucket() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("ottla.remote.storage.url=file://{}", bucket.path().display());
+    let start = || Node::start_with(&[&SETTINGS[..], &[&url]].concat());
+    let restore = format!("restore --set remote.log.storage.system.enable=true --set {url}");
+    let dry_run = format!("{restore} --dry-run");
+
+    // Each of these records fills a segment, so the transaction's marker stays in the active one.
+    let values = ["a", "b", "c"].map(|letter| letter.repeat(900));
+    let old = start();
+    let cli = Cli::new(binary(), old.address());
+    cli.run(
+        "topic create orders --partitions 2 --config remote.storage.enable=true \
+         --config internal.segment.bytes=1000 --config retention.ms=123456789",
+    )
+    .unwrap();
+    let produce = "produce orders --partition 0";
+    cli.run_with_input(produce, &values[0]).unwrap();
+    cli.run_with_input(produce, &values[1]).unwrap();
+    cli.run_with_input(&format!("{produce} --transactional-id import"), &values[2]).unwrap();
+    cli.run_with_input(produce, "never tiered").unwrap();
+    cli.run("group reset-offsets deleted --topic orders:0 --to-offset 0 --execute").unwrap();
+    let has_group = |plan: Value| plan["groups"][0]["group"] == "deleted";
+    wait_until("the first upload", || cli.json(&dry_run).is_ok_and(has_group));
+    cli.run("group delete deleted").unwrap();
+    cli.run("group reset-offsets ahead --topic orders:0 --to-offset 4 --execute").unwrap();
+    cli.run("group reset-offsets behind --topic orders:0 --to-offset 1 --execute").unwrap();
+    let is_complete = |plan: Value| {
+        let partitions = &plan["topics"][0]["partitions"];
+        column(partitions, "/end_offset") == json!([3, 0])
+            && column(partitions, "/has_manifest") == json!([true, true])
+            && column(&plan["groups"], "/offsets/0/uploaded_offset") == json!([4, 1])
+    };
+    wait_until("the uploads", || cli.json(&dry_run).is_ok_and(is_complete));
+    drop(old);
+
+    let old_objects = files(bucket.path());
+    let text = cli.run(&dry_run).unwrap();
+    assert!(text.contains("orders can be restored") && text.contains("lowered from 4"), "{text}");
+    assert_fails(&cli, &format!("{dry_run} --topic ordres"), 3, &["no tiered topic ordres"]);
+    assert_fails(&cli, &format!("{dry_run} --from other"), 3, &["--from takes one of"]);
+
+    let new = start();
+    let cli = Cli::new(binary(), new.address());
+    assert_fails(&cli, &format!("{restore}/other"), 2, &["broker 1 has ottla.remote.storage.url"]);
+    cli.run("topic create orders").unwrap();
+    assert_fails(&cli, &restore, 1, &["topic orders exists"]);
+    cli.run("topic delete orders").unwrap();
+    let report = cli.json(&restore).unwrap();
+    assert_eq!(column(&report["topics"], "/outcome"), json!(["restored"]), "{report}");
+    assert_eq!(column(&report["groups"], "/outcome"), json!(["restored", "restored"]), "{report}");
+
+    let consume = "consume orders -p 0 --from-beginning --read-committed -n 3 --timeout-ms 60000";
+    let expected: String = (0..).zip(&values).map(|(at, value)| format!("{at}:{value},")).collect();
+    assert_eq!(cli.run(&format!("{consume} -f %o:%s,")).unwrap(), expected);
+    assert!(cli.run("config describe topic orders").unwrap().contains("123456789"));
+    let offsets = || column(&cli.json("group describe").unwrap(), "/partitions/0/offset");
+    assert_eq!(offsets(), json!([3, 1]));
+
+    // A second run commits only the offsets that are missing.
+    cli.run("group delete ahead").unwrap();
+    cli.run("group reset-offsets behind --topic orders:0 --to-offset 2 --execute").unwrap();
+    let report = cli.json(&restore).unwrap();
+    assert_eq!(column(&report["topics"], "/outcome"), json!(["already-restored"]), "{report}");
+    assert_eq!(offsets(), json!([3, 2]));
+
+    cli.run("topic delete orders").unwrap();
+    let is_old = |path: &PathBuf| old_objects.contains_key(path);
+    wait_until("the purge of the new objects", || files(bucket.path()).keys().all(is_old));
+    drop(new);
+    assert!(files(bucket.path()) == old_objects, "the old cluster's objects have changed");
+
+    let keys = old_objects.keys().filter_map(|it| it.strip_prefix(bucket.path()).ok()?.to_str());
+    let is_manifest =
+        |key: &&str| ObjectKey::parse(key).is_some_and(|it| it.kind == Kind::Manifest);
+    let key = keys.filter(is_manifest).max().unwrap();
+    fs::write(bucket.path().join(key), "damaged").unwrap();
+    assert_fails(&cli, &dry_run, 1, &["topic orders cannot be restored", key]);
+}

@@ -1,0 +1,281 @@
+//! The output of `ottla restore`, as text or JSON.
+
+use std::{collections::BTreeMap, fmt};
+
+use protocol::{GroupId, PartitionIndex, TopicPartition};
+use serde::Serialize;
+use tiering::restore::{DamagedTopic, OffsetPlan, PartitionPlan, TopicPlan};
+
+use super::target::GroupResult;
+use crate::{
+    Error,
+    offset_lookup::Offsets,
+    output::{Table, optional_cell},
+    printable,
+    time::rfc3339,
+};
+
+#[derive(Debug, Serialize)]
+pub(super) struct Report {
+    /// The old cluster's id.
+    from: String,
+    dry_run: bool,
+    own_objects: bool,
+    pub(super) topics: Vec<TopicView>,
+    pub(super) groups: Vec<GroupView>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Outcome {
+    #[default]
+    Planned,
+    Restored,
+    AlreadyRestored,
+    HasMembers,
+    Failed,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct TopicView {
+    /// `None` if no manifest is readable.
+    topic: Option<String>,
+    outcome: Outcome,
+    error: Option<String>,
+    source: String,
+    superseded: Vec<String>,
+    /// `None` unless this run creates the topic.
+    replication_factor: Option<i16>,
+    configs: BTreeMap<String, String>,
+    partitions: Vec<PartitionView>,
+}
+
+#[derive(Debug, Serialize)]
+struct PartitionView {
+    partition: i32,
+    has_manifest: bool,
+    start_offset: i64,
+    end_offset: i64,
+    last_timestamp: Option<i64>,
+    bytes: u64,
+    /// The new log start offset, if retention has already raised it.
+    expired_until: Option<i64>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct GroupView {
+    group: String,
+    outcome: Outcome,
+    error: Option<String>,
+    offsets: Vec<OffsetView>,
+}
+
+#[derive(Debug, Serialize)]
+struct OffsetView {
+    topic: String,
+    partition: i32,
+    offset: i64,
+    uploaded_offset: i64,
+    uploaded_at: i64,
+    /// The offset that the group already had, and keeps.
+    kept_offset: Option<i64>,
+}
+
+impl TopicView {
+    pub(super) fn planned(topic: &TopicPlan, replication_factor: i16) -> Self {
+        let partition = |(partition, plan): (i32, &Option<PartitionPlan>)| {
+            let PartitionPlan { start_offset, end_offset, last_timestamp, bytes, .. } =
+                plan.unwrap_or_default();
+            PartitionView {
+                partition,
+                has_manifest: plan.is_some(),
+                start_offset: start_offset.0,
+                end_offset: end_offset.0,
+                last_timestamp: last_timestamp.map(|time| time.0),
+                bytes,
+                expired_until: None,
+            }
+        };
+        Self {
+            topic: Some(topic.name.to_string()),
+            source: topic.source.clone(),
+            superseded: topic.superseded.clone(),
+            replication_factor: (!topic.is_restored).then_some(replication_factor),
+            configs: topic.configs.clone(),
+            partitions: (0..).zip(&topic.partitions).map(partition).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn damaged(topic: &DamagedTopic) -> Self {
+        Self {
+            topic: topic.name.as_ref().map(ToString::to_string),
+            outcome: Outcome::Failed,
+            error: Some(topic.errors.join("; ")),
+            source: topic.source.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Records the topic's log start offsets in the new cluster, or the failure.
+    pub(super) fn finish(&mut self, topic: &TopicPlan, starts: &Result<Offsets, Error>) {
+        self.error = starts.as_ref().err().map(ToString::to_string);
+        self.outcome = match starts {
+            Err(_) => Outcome::Failed,
+            Ok(_) if topic.is_restored => Outcome::AlreadyRestored,
+            Ok(_) => Outcome::Restored,
+        };
+        let Ok(starts) = starts else { return };
+        for view in &mut self.partitions {
+            let partition = PartitionIndex(view.partition);
+            let start = starts.get(&TopicPartition { topic: topic.name.clone(), partition });
+            view.expired_until = start.map(|it| it.0).filter(|start| *start > view.start_offset);
+        }
+    }
+
+    fn name(&self) -> String {
+        printable(self.topic.as_ref().unwrap_or(&self.source))
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = String> {
+        let (name, source) = (self.name(), &self.source);
+        let partitions = |is_listed: fn(&PartitionView) -> bool| {
+            let listed = self.partitions.iter().filter(|it| is_listed(it));
+            let listed: Vec<_> = listed.map(|it| it.partition.to_string()).collect();
+            (!listed.is_empty()).then(|| listed.join(","))
+        };
+        let warnings = [
+            (!self.superseded.is_empty()).then(|| {
+                let others = self.superseded.join(", ");
+                format!(
+                    "{source} is the most recently written log of this name; not restored: {others}"
+                )
+            }),
+            partitions(|it| !it.has_manifest).map(|listed| {
+                format!("these partitions have no manifest, and are empty: {listed}")
+            }),
+            partitions(|it| it.expired_until.is_some()).map(|listed| {
+                format!(
+                    "retention has already removed restored records of these partitions: {listed}"
+                )
+            }),
+        ];
+        warnings.into_iter().flatten().map(move |warning| format!("topic {name}: {warning}"))
+    }
+}
+
+impl GroupView {
+    pub(super) fn planned(group: &GroupId, offsets: &BTreeMap<TopicPartition, OffsetPlan>) -> Self {
+        let offsets = offsets.iter().map(|(at, plan)| OffsetView {
+            topic: at.topic.to_string(),
+            partition: at.partition.0,
+            offset: plan.offset.0,
+            uploaded_offset: plan.uploaded_offset.0,
+            uploaded_at: plan.uploaded_at.0,
+            kept_offset: None,
+        });
+        let (outcome, offsets) = (Outcome::Planned, offsets.collect());
+        Self { group: group.to_string(), outcome, error: None, offsets }
+    }
+
+    pub(super) fn finish(&mut self, result: &Result<GroupResult, Error>) {
+        self.error = result.as_ref().err().map(ToString::to_string);
+        self.outcome = match result {
+            Err(_) => Outcome::Failed,
+            Ok(GroupResult::HasMembers) => Outcome::HasMembers,
+            Ok(GroupResult::Committed { kept }) => {
+                for view in &mut self.offsets {
+                    let (topic, partition) = (view.topic.as_str().into(), view.partition.into());
+                    let kept = kept.get(&TopicPartition { topic, partition });
+                    view.kept_offset = kept.map(|it| it.offset.0);
+                }
+                let is_unchanged = self.offsets.iter().all(|it| it.kept_offset.is_some());
+                if is_unchanged { Outcome::AlreadyRestored } else { Outcome::Restored }
+            }
+        };
+    }
+}
+
+impl Report {
+    pub(super) fn new(from: &str, dry_run: bool, own_objects: bool) -> Self {
+        Self { from: from.to_owned(), dry_run, own_objects, topics: Vec::new(), groups: Vec::new() }
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let skipped = self.groups.iter().filter(|group| group.outcome == Outcome::HasMembers);
+        let skipped = skipped.map(|GroupView { group, .. }| {
+            let advice = "stop them, delete the group, and run the command again";
+            format!(
+                "group {} has members, so its offsets are not restored: {advice}",
+                printable(group)
+            )
+        });
+        self.topics.iter().flat_map(TopicView::warnings).chain(skipped)
+    }
+
+    fn partitions(&self) -> Table {
+        let mut table = Table::new(["TOPIC", "PARTITION", "START", "END", "LAST RECORD", "BYTES"]);
+        for topic in self.topics.iter().filter(|topic| topic.outcome != Outcome::Failed) {
+            for view in &topic.partitions {
+                table.row([
+                    topic.name(),
+                    view.partition.to_string(),
+                    view.start_offset.to_string(),
+                    view.end_offset.to_string(),
+                    optional_cell(view.last_timestamp.map(rfc3339)),
+                    view.bytes.to_string(),
+                ]);
+            }
+        }
+        table
+    }
+
+    fn offsets(&self) -> Table {
+        let mut table = Table::new(["GROUP", "TOPIC", "PARTITION", "OFFSET", "UPLOADED", "NOTE"]);
+        for group in &self.groups {
+            for view in &group.offsets {
+                let note = match (group.outcome, view.kept_offset) {
+                    (Outcome::Failed | Outcome::HasMembers, _) => Some("not restored".to_owned()),
+                    (_, Some(kept)) => Some(format!("skipped: the group has offset {kept}")),
+                    _ => (view.offset < view.uploaded_offset)
+                        .then(|| format!("lowered from {}", view.uploaded_offset)),
+                };
+                table.row([
+                    printable(&group.group),
+                    printable(&view.topic),
+                    view.partition.to_string(),
+                    view.offset.to_string(),
+                    rfc3339(view.uploaded_at),
+                    optional_cell(note),
+                ]);
+            }
+        }
+        table
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for topic in &self.topics {
+            let verb = match topic.outcome {
+                Outcome::Planned => "can be restored",
+                Outcome::Restored => "restored",
+                Outcome::AlreadyRestored => "was already restored",
+                Outcome::Failed | Outcome::HasMembers => "not restored",
+            };
+            writeln!(f, "topic {} {verb} from {}", topic.name(), topic.source)?;
+        }
+        if self.topics.iter().all(|topic| topic.outcome == Outcome::Failed) {
+            return Ok(());
+        }
+        write!(f, "\n{}", self.partitions())?;
+        match self.groups.is_empty() {
+            true => writeln!(f, "\nThe bucket has no group offsets for these topics.")?,
+            false => write!(f, "\n{}", self.offsets())?,
+        }
+        if self.dry_run {
+            writeln!(f, "\nThis was a dry run. Nothing was changed.")?;
+        }
+        Ok(())
+    }
+}
