@@ -1,27 +1,47 @@
 //! DescribeReplicas (an Ottla extension): the offsets and leader epochs of this broker's replicas of
-//! one topic.
+//! one topic, and the state of their tiering.
+//!
+//! The text of a tiering problem names objects and the store's address, so it needs Describe on the
+//! cluster, like the paths of DescribeLogDirs.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use protocol::{
-    ErrorCode,
+    ErrorCode, Offset, TopicName, TopicPartition,
     api::describe_replicas::{
-        DescribeReplicasRequest, DescribeReplicasResponse, DescribedReplica, PARTITIONS_MAX,
+        DescribeReplicasRequest, DescribeReplicasResponse, DescribedRemoteLog, DescribedReplica,
+        PARTITIONS_MAX,
     },
 };
 
 use crate::{
     api::{Broker, RequestContext},
+    replica_manager::partition::{Partition, ReplicaStatus},
     runtime::YieldBudget,
     security::{Operation, Resource},
 };
+
+/// The limit on topics whose problems a response describes. The others are counted.
+const PROBLEM_TOPICS_MAX: usize = 5;
+
+const NO_STORE: &str = "has replicas of a tiered topic, but no object store: set \
+    remote.log.storage.system.enable and ottla.remote.storage.url, and restart it";
+
+const HIDDEN_PROBLEM: &str = "tiering has failed; the cause needs Describe on the cluster";
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: DescribeReplicasRequest,
 ) -> DescribeReplicasResponse {
-    let refusal = |error_code| DescribeReplicasResponse { error_code, replicas: Vec::new() };
+    let refusal = |error_code| DescribeReplicasResponse { error_code, ..Default::default() };
+    if request.lists_tiering_problems {
+        if !context.allows(&broker, Operation::Describe, Resource::Cluster) {
+            return refusal(ErrorCode::ClusterAuthorizationFailed);
+        }
+        let tiering_problems = tiering_problems(&broker, &context).await;
+        return DescribeReplicasResponse { tiering_problems, ..Default::default() };
+    }
     let image = broker.cluster.metadata.owned_image();
     let Some(topic) = image.topics().by_id(request.topic_id) else {
         return refusal(ErrorCode::UnknownTopicId);
@@ -32,17 +52,105 @@ pub(super) async fn handle(
     if request.partitions.len() > PARTITIONS_MAX {
         return refusal(ErrorCode::InvalidRequest);
     }
+    let shows_cause = context.may_see(&broker, Operation::Describe, Resource::Cluster);
     let mut budget = YieldBudget::start();
     let mut replicas = Vec::with_capacity(request.partitions.len());
     for partition_index in request.partitions {
         budget.maybe_yield().await;
         let partition = broker.replicas.partitions.by_id(&image, topic.id, partition_index);
-        let described = partition.and_then(|partition| partition.describe(request.include_epochs));
+        let described = partition.and_then(|partition| {
+            let remote_log = remote_log(&partition, shows_cause);
+            Ok(DescribedReplica { remote_log, ..partition.describe(request.include_epochs)? })
+        });
         replicas.push(described.unwrap_or_else(|error_code| DescribedReplica {
             partition_index,
             error_code,
             ..DescribedReplica::default()
         }));
     }
-    DescribeReplicasResponse { error_code: ErrorCode::None, replicas }
+    DescribeReplicasResponse { replicas, ..Default::default() }
+}
+
+fn remote_log(partition: &Partition, shows_cause: bool) -> Option<DescribedRemoteLog> {
+    let status = partition.tier_status()?;
+    let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    Some(DescribedRemoteLog {
+        is_waiting: !matches!(partition.status(), ReplicaStatus::Leader { .. }),
+        log_start_offset: status.log_start_offset,
+        tiered_offset: status.tiered_offset.unwrap_or(Offset(-1)),
+        size_bytes: signed(status.remote_bytes),
+        segments: signed(status.remote_segments),
+        lag_bytes: signed(status.lag_bytes),
+        lag_segments: signed(status.lag_segments),
+        problem: status.problem.map(|it| if shows_cause { it } else { HIDDEN_PROBLEM.to_owned() }),
+    })
+}
+
+async fn tiering_problems(broker: &Broker, context: &RequestContext) -> Vec<String> {
+    let hosted = broker.replicas.partitions.all();
+    // A follower has no status, but needs the store as well.
+    if broker.replicas.remote.is_none() {
+        return Vec::from_iter(hosted.iter().any(|it| it.is_tiered()).then(|| NO_STORE.to_owned()));
+    }
+    let (mut budget, mut partitions) = (YieldBudget::start(), BTreeMap::new());
+    for partition in hosted {
+        budget.maybe_yield().await;
+        if let Some(problem) = partition.tier_status().and_then(|status| status.problem)
+            && context.may_see(broker, Operation::Describe, Resource::Topic(partition.topic()))
+        {
+            partitions.insert(partition.name().clone(), problem);
+        }
+    }
+    describe_problems(broker.metrics.remote.failure(), &partitions)
+}
+
+/// One line for the store, and one for each topic with the problem of its first partition.
+fn describe_problems(
+    store_failure: Option<String>,
+    partitions: &BTreeMap<TopicPartition, String>,
+) -> Vec<String> {
+    let mut lines = Vec::from_iter(store_failure.map(|error| {
+        format!(
+            "has a failing object store: {error}. Its disks grow until the store works; \
+             `ottla doctor` on that node tests the bucket"
+        )
+    }));
+    let mut topics: BTreeMap<&TopicName, (usize, &TopicPartition, &String)> = BTreeMap::new();
+    for (at, problem) in partitions {
+        topics.entry(&at.topic).or_insert((0, at, problem)).0 += 1;
+    }
+    for (topic, (count, first, problem)) in topics.iter().take(PROBLEM_TOPICS_MAX) {
+        let others = if *count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+        lines.push(format!(
+            "has a tiering problem in {topic}-{}{others}: {problem}; see `ottla topic explain {topic}`",
+            first.partition
+        ));
+    }
+    if let more @ 1.. = topics.len().saturating_sub(PROBLEM_TOPICS_MAX) {
+        lines.push(format!("has tiering problems in {more} more of its topics"));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn problems_are_grouped_by_topic_and_limited() {
+        assert!(describe_problems(None, &BTreeMap::new()).is_empty());
+        let topics = ["a", "a", "b", "c", "d", "e", "f", "g"].into_iter().zip(0..);
+        let partitions = topics.map(|(topic, index)| {
+            let at = TopicPartition { topic: topic.into(), partition: PartitionIndex(index) };
+            (at, format!("cause {index}"))
+        });
+        let lines = describe_problems(Some("403".to_owned()), &partitions.collect());
+        assert_eq!(lines.len(), 1 + PROBLEM_TOPICS_MAX + 1, "{lines:#?}");
+        assert!(lines[0].starts_with("has a failing object store: 403."), "{lines:#?}");
+        assert!(lines[1].contains("a-0 and 1 more: cause 0;"), "{lines:#?}");
+        assert!(lines[2].contains("b-2: cause 2;"), "{lines:#?}");
+        assert_eq!(lines[6], "has tiering problems in 2 more of its topics");
+    }
 }

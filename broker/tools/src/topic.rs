@@ -10,6 +10,7 @@ mod explain;
 mod list;
 pub(crate) mod partition_list;
 mod reassign;
+mod tiering;
 
 use clap::{Args, Subcommand};
 

@@ -165,7 +165,7 @@ impl Partition {
         })
     }
 
-    /// Takes all offsets under one lock.
+    /// Describes the local log, with all offsets taken under one lock.
     ///
     /// Errors: NOT_LEADER_OR_FOLLOWER if the log was closed, KAFKA_STORAGE_ERROR.
     pub(crate) fn describe(&self, include_epochs: bool) -> Result<DescribedReplica, ErrorCode> {
@@ -195,6 +195,7 @@ impl Partition {
             followers: followers.collect(),
             cleaned_end: state.log.cleaned_end(),
             size_bytes: i64::try_from(state.log.size_in_bytes()).unwrap_or(i64::MAX),
+            remote_log: None,
         })
     }
 }

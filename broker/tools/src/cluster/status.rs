@@ -296,7 +296,7 @@ fn brokers(
             replicas: load.replicas,
             out_of_sync: load.out_of_sync,
             log_dirs: match probe {
-                Some(Probe::LogDirs(dirs)) => Some(dirs.clone()),
+                Some(Probe::Described { log_dirs, .. }) => Some(log_dirs.clone()),
                 _ => None,
             },
             version: versions.of(id),

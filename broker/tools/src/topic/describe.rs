@@ -6,11 +6,14 @@ use clap::Args;
 use client::{
     Admin,
     admin::{ConfigResource, PartitionReassignment},
+    cluster::Pool,
     metadata_cache::{Partition, Topic as Described},
 };
 use protocol::{PartitionIndex, TopicName, api::describe_configs::SOURCE_TOPIC};
 use serde::Serialize;
+use tokio::time::Instant;
 
+use super::tiering::{self, Tiering};
 use crate::{
     Context, Error,
     advice::describe_topic,
@@ -72,14 +75,19 @@ struct PartitionView {
     adding_replicas: Vec<i32>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     removing_replicas: Vec<i32>,
+    /// Only for a tiered partition whose leader has responded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiering: Option<Tiering>,
 }
 
 impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let admin = Admin::new(self.connect.cluster(false).await?);
+        let cluster = self.connect.cluster(false).await?;
+        let (admin, leaders) = (Admin::new(cluster.clone()), Pool::new(cluster));
         let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
         let mut view = Vec::new();
-        let (described, mut overrides_by_topic) = (self.describe_topics(&admin).await?, Vec::new());
+        let described = self.describe_topics(&admin).await?;
+        let mut overrides_by_topic: Vec<BTreeMap<String, Option<String>>> = Vec::new();
         let mut denied_count = 0_usize;
         for topics in described.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = topics.iter().map(resource).collect();
@@ -106,13 +114,17 @@ impl Describe {
         }
         // Last, because without an active controller this request occupies the connection.
         let moving = Reassignments::of(&admin, &described, self.connect.timeout.limit() / 8).await;
+        let deadline = Instant::now() + self.connect.timeout.limit() / 4;
         for (topic, configs) in described.iter().zip(overrides_by_topic) {
+            let mut tiered = match tiering::is_enabled(
+                configs.get(tiering::ENABLE_KEY).and_then(Option::as_ref),
+            ) {
+                true => Box::pin(tiering::describe(&leaders, topic, deadline)).await,
+                false => BTreeMap::new(),
+            };
             let partitions = topic.partitions.iter().map(|(index, partition)| {
-                PartitionView::of(
-                    *index,
-                    partition,
-                    moving.get(&topic.name, *index, &partition.replicas),
-                )
+                let moving = moving.get(&topic.name, *index, &partition.replicas);
+                PartitionView::of(*index, partition, moving, tiered.remove(index))
             });
             view.push(TopicView {
                 topic: topic.name.to_string(),
@@ -121,7 +133,7 @@ impl Describe {
                 configs,
             });
         }
-        self.output.print(&mut *context.output, &view, |topics| table(topics))
+        self.output.print_text(&mut *context.output, view.as_slice(), text)
     }
 
     async fn describe_topics(&self, admin: &Admin) -> Result<Vec<Arc<Described>>, Error> {
@@ -136,6 +148,15 @@ impl Describe {
         }
         Ok(described)
     }
+}
+
+fn text(topics: &[TopicView]) -> String {
+    let tiered = topics.iter().flat_map(|topic| {
+        let partitions = topic.partitions.iter();
+        partitions.filter_map(|it| Some((topic.topic.as_str(), it.partition, it.tiering.as_ref()?)))
+    });
+    let tiered = tiering::table(tiered).map(|table| format!("\n{table}"));
+    format!("{}{}", table(topics), tiered.unwrap_or_default())
 }
 
 fn table(topics: &[TopicView]) -> Table {
@@ -165,6 +186,7 @@ impl PartitionView {
         index: PartitionIndex,
         partition: &Partition,
         moving: Option<&PartitionReassignment>,
+        tiering: Option<Tiering>,
     ) -> Self {
         Self {
             partition: index.0,
@@ -175,6 +197,7 @@ impl PartitionView {
             offline_replicas: numbers(&partition.offline_replicas),
             adding_replicas: moving.map(|it| numbers(&it.adding_replicas)).unwrap_or_default(),
             removing_replicas: moving.map(|it| numbers(&it.removing_replicas)).unwrap_or_default(),
+            tiering,
         }
     }
 

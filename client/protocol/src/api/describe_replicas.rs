@@ -17,17 +17,24 @@ crate::api! {
         topic_id: TopicId { 0.. },
         partitions: Vec<PartitionIndex> { 0.. },
         include_epochs: bool { 0.. },
+        /// Requests only `tiering_problems`, for all topics. An older broker ignores it, and
+        /// responds with UNKNOWN_TOPIC_ID.
+        lists_tiering_problems: bool { 0.., tag 0 },
     }
 
     /// One result for each partition.
     response DescribeReplicasResponse {
         error_code: ErrorCode { 0.. },
         replicas: Vec<DescribedReplica> { 0.. },
+        /// The failure of the object store and the topics that cannot tier, with cause and advice.
+        /// Each is worded to follow "broker N".
+        tiering_problems: Vec<String> { 0.., tag 0 },
     }
 
     struct DescribedReplica {
         partition_index: PartitionIndex { 0.. },
         error_code: ErrorCode { 0.. },
+        /// The start of the local log. A tiered partition may have older records in the bucket.
         log_start_offset: Offset { 0.. },
         log_end_offset: Offset { 0.. },
         high_watermark: Offset { 0.. },
@@ -43,8 +50,26 @@ crate::api! {
         followers: Vec<FollowerPosition> { 0.. },
         /// The end of the part of the log that compaction has changed.
         cleaned_end: Offset { 0.., tag 0 },
-        /// The size of the log's segments.
+        /// The size of the log's local segments.
         size_bytes: i64 { 0.., tag 1 },
+        /// Only from the leader, or the elected replica, of a tiered partition.
+        remote_log: Option<DescribedRemoteLog> { 0.., tag 2 },
+    }
+
+    struct DescribedRemoteLog {
+        /// The start of the partition, over both tiers. Valid only with a `tiered_offset`.
+        log_start_offset: Offset { 0.. },
+        /// The offset after the last record in the bucket; -1 = the manifest is not loaded.
+        tiered_offset: Offset { 0.., default -1 },
+        size_bytes: i64 { 0.. },
+        segments: i64 { 0.. },
+        /// The size of the segments that are due and not copied.
+        lag_bytes: i64 { 0.. },
+        lag_segments: i64 { 0.. },
+        /// Whether the replica is elected, and leads only once it has compared its log with the bucket.
+        is_waiting: bool { 0.. },
+        /// Why the partition does not tier. The cause needs Describe on the cluster.
+        problem: Option<String> { 0.. },
     }
 
     struct EpochStart {

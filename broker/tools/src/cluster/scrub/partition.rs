@@ -115,7 +115,7 @@ impl Brokers {
         topic_id: TopicId,
         partitions: Vec<PartitionIndex>,
     ) -> Result<Vec<DescribedReplica>, String> {
-        let request = DescribeReplicasRequest { topic_id, partitions, include_epochs: false };
+        let request = DescribeReplicasRequest { topic_id, partitions, ..Default::default() };
         let response = self.call(id, &request, self.response_time_max).await?;
         check(response.error_code).map(|()| response.replicas)
     }

@@ -1,4 +1,4 @@
-//! Checks each broker directly: whether it responds, and the state of its log directories.
+//! Checks each broker directly: whether it responds, and the state of its log directories and its tiering.
 
 use std::time::Duration;
 
@@ -8,12 +8,13 @@ use protocol::{
     api::{
         describe_cluster::DescribeClusterBroker,
         describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
+        describe_replicas::DescribeReplicasRequest,
     },
 };
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
-use crate::diagnosis::connect_to;
+use crate::{diagnosis::connect_to, printable::printable};
 
 /// The result of checking one broker.
 pub(super) enum Probe {
@@ -23,7 +24,10 @@ pub(super) enum Probe {
     LogDirsUnknown(String),
     /// The broker responds, but the user may not describe its log directories.
     LogDirsHidden,
-    LogDirs(Vec<LogDir>),
+    Described {
+        log_dirs: Vec<LogDir>,
+        tiering_problems: Vec<String>,
+    },
 }
 
 #[derive(Clone, Serialize)]
@@ -54,9 +58,13 @@ impl Probe {
                 Ok(cluster) => cluster,
                 Err(cause) => return Self::Unreachable(cause),
             };
-        match timeout(deadline.saturating_duration_since(Instant::now()), log_dirs(&cluster)).await
-        {
-            Ok(Ok(dirs)) => Self::LogDirs(dirs),
+        let left = || deadline.saturating_duration_since(Instant::now());
+        match timeout(left(), log_dirs(&cluster)).await {
+            Ok(Ok(log_dirs)) => {
+                let problems = timeout(left(), tiering_problems(&cluster)).await;
+                let tiering_problems = problems.ok().and_then(Result::ok).unwrap_or_default();
+                Self::Described { log_dirs, tiering_problems }
+            }
             Ok(Err(error)) if error.is_authorization_failure() => Self::LogDirsHidden,
             Ok(Err(error)) => Self::LogDirsUnknown(error.to_string()),
             Err(_) => Self::LogDirsUnknown("no response to DescribeLogDirs".to_owned()),
@@ -71,7 +79,10 @@ impl Probe {
                 vec![format!("did not describe its log directories: {cause}")]
             }
             Self::LogDirsHidden => Vec::new(),
-            Self::LogDirs(dirs) => dirs.iter().filter_map(LogDir::problem).collect(),
+            Self::Described { log_dirs, tiering_problems } => {
+                let tiering = tiering_problems.iter().map(|problem| printable(problem));
+                log_dirs.iter().filter_map(LogDir::problem).chain(tiering).collect()
+            }
         }
     }
 }
@@ -86,6 +97,12 @@ async fn log_dirs(cluster: &Cluster) -> Result<Vec<LogDir>, client::Error> {
             Err(client::Error::Answer { subject: "DescribeLogDirs".into(), code, message: None })
         }
     }
+}
+
+/// Apache Kafka lacks the API, and an older Ottla lists nothing.
+async fn tiering_problems(cluster: &Cluster) -> Result<Vec<String>, client::Error> {
+    let request = DescribeReplicasRequest { lists_tiering_problems: true, ..Default::default() };
+    Ok(cluster.any().await?.call(&request).await?.tiering_problems)
 }
 
 impl LogDir {
@@ -127,12 +144,13 @@ mod tests {
                 ..Default::default()
             })
         };
-        let probe = Probe::LogDirs(vec![
+        let log_dirs = vec![
             dir("/a", ErrorCode::None, 1),
             dir("/b", ErrorCode::None, -1),
             dir("/c", ErrorCode::None, 0),
             dir("/d", ErrorCode::KafkaStorageError, -1),
-        ]);
+        ];
+        let probe = Probe::Described { log_dirs, tiering_problems: Vec::new() };
         let expected =
             ["has a full log directory: /c (0 bytes free)", "has a failed log directory: /d"];
         assert_eq!(probe.problems(), expected);

@@ -42,6 +42,10 @@ pub(super) enum CauseKind {
     Rejoining,
     /// Outside the ISR, at an unknown offset.
     OutOfSync,
+    /// Elected uncleanly or by a restore, it leads only once it has compared its log with the bucket.
+    AwaitingBucket,
+    /// The leader reports a problem with its remote log.
+    TieringProblem,
 }
 
 /// A replica's standing with the controller.
@@ -102,6 +106,7 @@ pub(super) fn cause(
         Some(broker) => of_broker(broker)
             .or_else(|| of_disk(broker, partition, id))
             .or_else(|| of_damage(partition, id))
+            .or_else(|| of_remote_log(partition, id).filter(|_| role == Role::Leader))
             .or_else(|| {
                 let (cause, description) = match state.leader {
                     None => without_leader(role, last_known_leader),
@@ -167,6 +172,17 @@ fn of_damage(partition: &Partition, id: BrokerId) -> Option<(CauseKind, String)>
     let ranges: Vec<_> = damage.iter().map(ToString::to_string).collect();
     let kind = if has_no_copy { CauseKind::NoCopy } else { CauseKind::Damaged };
     (!ranges.is_empty()).then(|| (kind, format!("has a damaged replica: {}", ranges.join("; "))))
+}
+
+fn of_remote_log(partition: &Partition, id: BrokerId) -> Option<(CauseKind, String)> {
+    let remote = partition.replicas.get(&id)?.remote_log.as_ref()?;
+    let problem = remote.problem.as_ref();
+    if remote.is_waiting {
+        let cause = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
+        let description = format!("is elected, and waits for the bucket before it leads{cause}");
+        return Some((CauseKind::AwaitingBucket, description));
+    }
+    Some((CauseKind::TieringProblem, format!("has a tiering problem: {}", problem?)))
 }
 
 fn without_leader(role: Role, last_known_leader: bool) -> (CauseKind, &'static str) {

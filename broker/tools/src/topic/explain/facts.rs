@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata::record::FenceReason;
-use protocol::{BrokerId, PartitionIndex};
+use protocol::{BrokerId, PartitionIndex, api::describe_replicas::DescribedRemoteLog};
 use serde::Serialize;
 
 #[derive(Clone, Debug, Default)]
@@ -70,10 +70,13 @@ pub(super) struct Replica {
     pub(super) fetch_offset: Option<i64>,
     /// The largest timestamp in its log.
     pub(super) max_timestamp: Option<i64>,
+    /// Only on the leader of a tiered partition.
+    pub(super) remote_log: Option<DescribedRemoteLog>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Log {
+    /// The start of the local log. A tiered partition may have older records in the bucket.
     pub(super) start: i64,
     pub(super) end: i64,
     pub(super) high_watermark: Option<i64>,

@@ -27,8 +27,12 @@ use super::{
     replica_dirs::Search,
 };
 use crate::{
-    Error, advice::explain_unknown_topic, cluster::MetadataSource, connect::Connect,
-    reassignments::Reassignments, topic::partition_list::PartitionList,
+    Error,
+    advice::explain_unknown_topic,
+    cluster::MetadataSource,
+    connect::Connect,
+    reassignments::Reassignments,
+    topic::{partition_list::PartitionList, tiering},
 };
 
 /// The time between two readings of the replicas, if one is behind.
@@ -85,12 +89,13 @@ pub(in crate::topic) async fn gather(
     };
     let from_dirs = blocking::spawn(move || search.run());
     let hosted = Hosted { topic: name.clone(), topic_id: topic.topic_id, ..Hosted::default() };
-    let (mut probes, (min_isr, fenced_at)) = join(
+    let (mut probes, (configs, fenced_at)) = join(
         probe_brokers(&source, &mut facts, &hosted, step),
-        join(timeout(step, min_isr(&admin, name)), timeout(step, fence_times(&source))),
+        join(timeout(step, configs(&admin, name)), timeout(step, fence_times(&source))),
     )
     .await;
-    facts.min_insync_replicas = min_isr.ok().flatten();
+    let configs = configs.unwrap_or_default();
+    facts.min_insync_replicas = configs.get("min.insync.replicas").and_then(|it| it.parse().ok());
     for (id, at) in fenced_at.ok().flatten().unwrap_or_default() {
         facts.brokers.entry(id).and_modify(|broker| broker.fenced_at = Some(at));
     }
@@ -116,7 +121,7 @@ pub(in crate::topic) async fn gather(
         }
     }
     facts.notes.extend(found.notes);
-    add_notes(&mut facts, &topic);
+    add_notes(&mut facts, &topic, tiering::is_enabled(configs.get(tiering::ENABLE_KEY)));
     // Apache Kafka reports reassignments only through its active controller.
     if !facts.is_ottla && facts.has_controller {
         add_reassignments(&mut facts, name, &Reassignments::list(&admin, step / 2).await);
@@ -262,9 +267,10 @@ async fn follow_up(probe: &mut Probe, interval: Option<Duration>, offline: &[Par
     }
 }
 
-async fn min_isr(admin: &Admin, name: &TopicName) -> Option<usize> {
-    let configs = admin.describe_configs(&ConfigResource::Topic(name.clone())).await.ok()?;
-    configs.into_iter().find(|it| it.name == "min.insync.replicas")?.value?.parse().ok()
+/// Empty if the request fails.
+async fn configs(admin: &Admin, name: &TopicName) -> BTreeMap<String, String> {
+    let configs = admin.describe_configs(&ConfigResource::Topic(name.clone())).await;
+    configs.into_iter().flatten().filter_map(|it| Some((it.name, it.value?))).collect()
 }
 
 /// When each broker was last fenced, as far as the latest events show.
@@ -289,6 +295,7 @@ fn add_first_reading(facts: &mut Facts, id: BrokerId, probe: &mut Probe) {
                 matches!(reading, Err(ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId));
             replica.full_dir = probe.full_dirs.remove(index);
             replica.log = reading.as_ref().ok().map(|reading| reading.log.clone());
+            replica.remote_log = reading.as_ref().ok().and_then(|it| it.remote_log.clone());
         }
         for (follower, offset) in reading.iter().flat_map(|reading| &reading.followers) {
             if let Some(replica) = replica(facts, *index, *follower) {
@@ -333,7 +340,7 @@ fn note_reassignments(facts: &mut Facts) {
     }
 }
 
-fn add_notes(facts: &mut Facts, topic: &DescribeTopicPartitionsResponseTopic) {
+fn add_notes(facts: &mut Facts, topic: &DescribeTopicPartitionsResponseTopic, is_tiered: bool) {
     let offline = || facts.partitions.values().filter(|it| it.state.leader.is_none());
     let mut logs = offline().flat_map(|it| it.replicas.values()).filter_map(|it| it.log.as_ref());
     let lacks_elr = topic.partitions.iter().any(|it| it.eligible_leader_replicas.is_none());
@@ -351,6 +358,11 @@ fn add_notes(facts: &mut Facts, topic: &DescribeTopicPartitionsResponseTopic) {
             lacks_elr && offline().next().is_some(),
             "this broker does not report the ELR or the last known leader, so another candidate \
              may win an unclean election",
+        ),
+        (
+            is_tiered && facts.is_ottla && offline().next().is_some(),
+            "the topic is tiered: an unclean election keeps the records in the bucket, although \
+             the loss counts them, and its winner leads only once it reaches the object store",
         ),
         (
             logs.any(|log| log.epochs.is_none()),

@@ -7,7 +7,9 @@ use protocol::{
     BrokerId, ErrorCode, PartitionIndex, Timestamp, TopicId, TopicName,
     api::{
         describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
-        describe_replicas::{DescribeReplicasRequest, DescribedReplica, PARTITIONS_MAX},
+        describe_replicas::{
+            DescribeReplicasRequest, DescribedRemoteLog, DescribedReplica, PARTITIONS_MAX,
+        },
         list_groups::ListGroupsRequest,
         list_offsets::{
             LATEST, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
@@ -47,6 +49,7 @@ pub(super) struct Reading {
     pub(super) log: Log,
     /// On a leader, the fetch offsets of its followers.
     pub(super) followers: Vec<(BrokerId, i64)>,
+    pub(super) remote_log: Option<DescribedRemoteLog>,
 }
 
 pub(super) type Readings = BTreeMap<PartitionIndex, Result<Reading, ErrorCode>>;
@@ -113,7 +116,7 @@ impl Probe {
         if self.connection.version_of::<DescribeReplicasRequest>().is_err() {
             for found in self.list_offsets(partitions, LATEST).await? {
                 let log = Log { end: found.offset.0, ..Log::default() };
-                let reading = Reading { log, followers: Vec::new() };
+                let reading = Reading { log, followers: Vec::new(), remote_log: None };
                 let reading = match found.error_code {
                     ErrorCode::None if found.offset.0 >= 0 => Ok(reading),
                     ErrorCode::KafkaStorageError => Err(found.error_code),
@@ -126,7 +129,12 @@ impl Probe {
         }
         for chunk in partitions.chunks(PARTITIONS_MAX) {
             let (topic_id, partitions) = (self.hosted.topic_id, chunk.to_vec());
-            let request = DescribeReplicasRequest { topic_id, partitions, include_epochs };
+            let request = DescribeReplicasRequest {
+                topic_id,
+                partitions,
+                include_epochs,
+                ..Default::default()
+            };
             let response = self.connection.call(&request).await?;
             if !response.error_code.is_none() {
                 readings.extend(chunk.iter().map(|index| (*index, Err(response.error_code))));
@@ -254,5 +262,5 @@ fn reading(replica: DescribedReplica, has_epochs: bool) -> Result<Reading, Error
         source: LogSource::Broker,
     };
     let followers = replica.followers.iter().map(|it| (it.broker_id, it.log_end_offset.0));
-    Ok(Reading { log, followers: followers.collect() })
+    Ok(Reading { log, followers: followers.collect(), remote_log: replica.remote_log })
 }

@@ -145,6 +145,14 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
             ),
             Some(commands.explain()),
         ),
+        CauseKind::AwaitingBucket | CauseKind::TieringProblem => (
+            format!(
+                "Run `ottla doctor` on {broker}, which tests the bucket, and check its \
+                 ottla.remote.storage.url. It retries without a restart. The manual's page on \
+                 tiered storage has the remedy for each cause."
+            ),
+            Some(commands.cluster_status()),
+        ),
         CauseKind::UncleanShutdown | CauseKind::NotEligible | CauseKind::NoCopy => return None,
     };
     Some(Remedy {

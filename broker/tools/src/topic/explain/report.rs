@@ -44,6 +44,8 @@ pub(super) enum Condition {
     UnderReplicated,
     /// An ISR member is not keeping up.
     Lagging,
+    /// The leader cannot use the partition's remote log.
+    TieringProblem,
 }
 
 /// The partitions that have one condition for the same causes.
@@ -136,12 +138,17 @@ fn condition(facts: &Facts, partition: &Partition, causes: &[Cause]) -> Option<C
         _ if state.leader.is_none() => Condition::Offline,
         Some(CauseKind::Damaged | CauseKind::NoCopy) => Condition::Unreadable,
         Some(CauseKind::FullLogDir) => Condition::LeaderDiskFull,
-        Some(kind) if kind != CauseKind::ControlledShutdown => Condition::LeaderUnavailable,
+        Some(kind)
+            if !matches!(kind, CauseKind::ControlledShutdown | CauseKind::TieringProblem) =>
+        {
+            Condition::LeaderUnavailable
+        }
         _ if state.isr.len() < min_isr + lost => Condition::UnderMinIsr,
         _ if lost > 0 => Condition::IsrUnavailable,
         _ if unreachable > 0 => Condition::Lagging,
         _ if state.is_under_replicated() => Condition::UnderReplicated,
         _ if causes.iter().any(|it| it.role == Role::Isr) => Condition::Lagging,
+        Some(CauseKind::TieringProblem) => Condition::TieringProblem,
         _ => return None,
     })
 }

@@ -1,6 +1,8 @@
 use metadata::record::{DamageKind, FenceReason, ReplicaDamage};
 use proptest::prelude::*;
-use protocol::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use protocol::{
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, api::describe_replicas::DescribedRemoteLog,
+};
 
 use super::{
     cause::CauseKind,
@@ -147,6 +149,27 @@ fn election_that_compares_logs_names_the_awaited_broker_and_the_best_candidate()
     assert!(remedies[0].description.starts_with("Start broker 3"), "{remedies:?}");
     assert!(remedies[1].description.contains("It waits for broker 3,"), "{remedies:?}");
     assert!(remedies[2].command.as_ref().unwrap().contains("--unclean"), "{remedies:?}");
+}
+
+#[test]
+fn tiering_problem_makes_only_a_waiting_leader_unavailable() {
+    let mut case = Case::with_isr(&[1, 2, 3]);
+    case.replica(1).remote_log = Some(DescribedRemoteLog::default());
+    assert_eq!(case.problem(), None);
+    let problem = Some("403".to_owned());
+    case.replica(1).remote_log = Some(DescribedRemoteLog { problem, ..Default::default() });
+    assert_eq!(
+        case.problem(),
+        Some((Condition::TieringProblem, vec![(1, CauseKind::TieringProblem)]))
+    );
+
+    case.replica(1).remote_log.as_mut().unwrap().is_waiting = true;
+    assert_eq!(
+        case.problem(),
+        Some((Condition::LeaderUnavailable, vec![(1, CauseKind::AwaitingBucket)]))
+    );
+    let problem = case.report().problems.remove(0);
+    assert!(problem.causes[0].description.ends_with("before it leads: 403"), "{problem:?}");
 }
 
 #[test]

@@ -36,6 +36,7 @@ impl Condition {
             Self::IsrUnavailable => "ISR member unavailable",
             Self::UnderReplicated => "under-replicated",
             Self::Lagging => "lagging",
+            Self::TieringProblem => "tiering problem",
         }
     }
 
@@ -54,6 +55,10 @@ impl Condition {
             }
             Self::UnderReplicated => "Writes and reads work, with fewer copies.",
             Self::Lagging => "Writes with acks=all wait for an ISR member until it leaves the ISR.",
+            Self::TieringProblem => {
+                "Writes and reads of the local log work. Local segments may pile up, and reads from \
+                 the bucket may fail."
+            }
         }
     }
 }
