@@ -230,6 +230,40 @@ metrics! {
         SCRUBBED_BYTES: Counter = "ottla_scrubbed_bytes";
     }
 
+    "Brokers: tiered storage" {
+        /// Requests to the object store, including retries. `operation` is `put`, `get`, `list` or `delete`.
+        REMOTE_REQUESTS: Counter = "ottla_remote_requests" { operation };
+        /// Requests to the object store that failed or timed out, even if a retry succeeded.
+        REMOTE_ERRORS: Counter = "ottla_remote_request_errors" { operation };
+        /// 1 if the last request of this kind failed after its retries, within the last 2 minutes.
+        /// `ottla cluster status` gives the error.
+        REMOTE_STORE_FAILING: Gauge = "ottla_remote_store_failing" { operation };
+        /// Bytes written to the object store, including indexes and manifests. Kafka also has a series
+        /// per topic.
+        REMOTE_BYTES_WRITTEN: Counter = "kafka_server_brokertopicmetrics_remotecopybytes";
+        /// Bytes read from the object store, including prefetches. Kafka also has a series per topic.
+        REMOTE_BYTES_READ: Counter = "kafka_server_brokertopicmetrics_remotefetchbytes";
+        /// Bytes of segments that are due and not copied, in the partitions that this broker leads. The
+        /// series without `topic` is the broker's total.
+        REMOTE_COPY_LAG_BYTES: Gauge = "kafka_server_brokertopicmetrics_remotecopylagbytes" { topic };
+        /// The number of those segments. The series without `topic` is the broker's total.
+        REMOTE_COPY_LAG_SEGMENTS: Gauge =
+            "kafka_server_brokertopicmetrics_remotecopylagsegments" { topic };
+        /// Bytes of segments in the bucket, of the partitions that this broker leads. The series without
+        /// `topic` is the broker's total.
+        REMOTE_SIZE: Gauge = "kafka_server_brokertopicmetrics_remotelogsizebytes" { topic };
+        /// The number of those segments. The series without `topic` is the broker's total.
+        REMOTE_SEGMENTS: Gauge = "kafka_server_brokertopicmetrics_remotelogmetadatacount" { topic };
+        /// Tiered partitions led by this broker that have a problem; without an object store, all its
+        /// tiered replicas. `ottla cluster status` gives the cause.
+        REMOTE_PROBLEM_PARTITIONS: Gauge = "ottla_remote_problem_partitions";
+        /// Reads that found an object of a current manifest missing or damaged, after their retries.
+        REMOTE_UNREADABLE_OBJECTS: Counter = "ottla_remote_unreadable_objects";
+        /// Bytes of batches and indexes in the cache of remote reads, which `ottla.remote.cache.bytes`
+        /// limits.
+        REMOTE_CACHE_SIZE: Gauge = "ottla_remote_cache_bytes";
+    }
+
     "Brokers: metadata" {
         /// The index of the last metadata log entry that this broker has applied.
         BROKER_APPLIED_OFFSET: Gauge =

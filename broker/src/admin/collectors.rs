@@ -10,6 +10,7 @@ mod logins;
 mod logs;
 mod process;
 mod quotas;
+mod remote_storage;
 mod replicas;
 mod requests;
 mod security;
@@ -65,6 +66,7 @@ pub(super) async fn scrape(
     if broker.config.roles.broker {
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);
+        remote_storage::write(broker, &mut page);
         groups.write(&mut page);
         shares.write(broker, &mut page);
         transactions::write(broker, &mut page);

@@ -8,7 +8,7 @@ use protocol::{ApiKey, ErrorCode};
 use serde_json::Value;
 
 use super::{catalog::SECTIONS, exposition::Kind};
-use crate::metrics::{Phase, RequestKind};
+use crate::metrics::{Phase, RequestKind, StoreOperation};
 
 /// The labels that Prometheus adds to every series.
 const TARGET_LABELS: [&str; 3] = ["job", "cluster", "instance"];
@@ -39,6 +39,7 @@ fn is_value(series: &str, label: &str, value: &str) -> bool {
     match label {
         _ if value.starts_with('$') => true,
         "phase" => Phase::ALL.iter().any(|phase| phase.name() == value),
+        "operation" => StoreOperation::ALL.iter().any(|operation| operation.name() == value),
         "error" => ErrorCode::ALL.iter().any(|error| error.to_string() == value),
         "request" if series.starts_with("kafka_") => {
             ApiKey::ALL.iter().any(|key| key.name() == value)

@@ -123,7 +123,9 @@ fn misdirected_produce(acks: i16) -> ProduceRequest {
 
 #[test]
 fn a_node_exports_every_documented_metric() {
-    let scraped = Scraped::start(&[]);
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("ottla.remote.storage.url=file://{}", bucket.path().display());
+    let scraped = Scraped::start(&["remote.log.storage.system.enable=true", &url]);
     let page = scraped.page();
     let rows =
         include_str!("../../../docs/reference/metrics.md").split_once("<!-- Generated").unwrap().1;
@@ -138,6 +140,32 @@ fn a_node_exports_every_documented_metric() {
     assert!(samples["process_resident_memory_bytes"] > 1e6);
     assert!(samples["process_start_time_seconds"] > 1e9);
     assert!((10.0..samples["process_max_fds"]).contains(&samples["process_open_fds"]));
+}
+
+#[test]
+fn a_failing_store_shows_in_the_metrics_and_the_commands() {
+    let bucket = tempfile::tempdir().unwrap();
+    // No object can be created below a file.
+    let file = bucket.path().join("file");
+    std::fs::write(&file, "").unwrap();
+    let url = format!("ottla.remote.storage.url=file://{}/bucket", file.display());
+    let scraped = Scraped::start(&["remote.log.storage.system.enable=true", &url]);
+    let mut session = Session::with(&scraped.node);
+    session.run("topic alter orders --config remote.storage.enable=true");
+    let samples = scraped.wait_for("ottla_remote_problem_partitions", |count| count == 1.0);
+    let failing = samples.iter().filter(|(name, _)| name.starts_with("ottla_remote_store_failing"));
+    assert!(failing.map(|(_, value)| value).sum::<f64>() > 0.0, "{samples:#?}");
+
+    session.run("cluster status").run("topic describe orders").run("topic explain orders");
+    let transcript = session.transcript();
+    for expected in [
+        "has a failing object store: failed to",
+        "has a tiering problem in orders-0: failed to",
+        "TIERED TOPIC",
+        "TIERING PROBLEM: partition 0",
+    ] {
+        assert!(transcript.contains(expected), "no {expected} in {transcript}");
+    }
 }
 
 #[test]

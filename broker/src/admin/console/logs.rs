@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use protocol::{
-    BrokerId, PartitionIndex, Timestamp, TopicName, TopicPartition,
+    BrokerId, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
     api::{
         describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},
+        describe_replicas::{DescribeReplicasRequest, DescribedReplica, PARTITIONS_MAX},
         list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic},
     },
 };
@@ -72,7 +73,27 @@ impl<'a> Logs<'a> {
         offsets
     }
 
-    /// The size of each leader's log, in bytes. Like DescribeLogDirs, it needs Describe on the
+    /// The leaders' replicas, if all partitions are of this one topic.
+    pub(super) async fn replicas(
+        &self,
+        topic_id: TopicId,
+    ) -> BTreeMap<PartitionIndex, DescribedReplica> {
+        let mut requests = Vec::new();
+        for (leader, topics) in &self.by_leader {
+            for chunk in topics.values().flat_map(|indexes| indexes.chunks(PARTITIONS_MAX)) {
+                let partitions = chunk.to_vec();
+                requests.push((
+                    *leader,
+                    DescribeReplicasRequest { topic_id, partitions, ..Default::default() },
+                ));
+            }
+        }
+        let responses = self.source.call_each(requests).await;
+        let replicas = responses.into_iter().flat_map(|(_, response)| response.replicas);
+        replicas.map(|replica| (replica.partition_index, replica)).collect()
+    }
+
+    /// The size of each leader's local log, in bytes. Like DescribeLogDirs, it needs Describe on the
     /// cluster.
     pub(super) async fn sizes(&self) -> ByPartition {
         if !self.source.viewer.sees_cluster() {

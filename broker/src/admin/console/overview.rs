@@ -14,6 +14,7 @@ use protocol::{
         api_versions::ApiVersionsResponse,
         describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
         describe_quorum::DescribeQuorumPartitionResult,
+        describe_replicas::DescribeReplicasRequest,
     },
 };
 use serde_json::{Value, json};
@@ -76,10 +77,11 @@ async fn probe(
     let address = source.endpoint(id);
     // A fenced broker is known to be out of service, and waiting for it would delay the page.
     let unfenced = address.as_ref().filter(|_| registration.is_some_and(|it| !it.fenced));
-    let (as_broker, as_voter, log_dirs) = tokio::join!(
+    let (as_broker, as_voter, log_dirs, tiering_problems) = tokio::join!(
         api_versions(source, ListenerKind::Broker, unfenced),
         api_versions(source, ListenerKind::Controller, voter),
         log_dirs(source, unfenced),
+        tiering_problems(source, unfenced),
     );
     let software = [&as_broker, &as_voter].into_iter().find_map(|it| it.as_ref()?.as_ref().ok());
     let known = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
@@ -97,6 +99,7 @@ async fn probe(
                 leaders: 0,
                 replicas: 0,
                 log_dirs,
+                tiering_problems,
             }
         }),
         voter: voter.map(|at| voter_status(id, at, as_voter.and_then(Result::err), quorum)),
@@ -126,6 +129,21 @@ async fn log_dirs(source: &Source<'_>, at: Option<&Endpoint>) -> Vec<LogDir> {
         path: dir.log_dir,
     };
     response.results.into_iter().map(log_dir).collect()
+}
+
+/// The node's own login lists the problems of every topic, so the viewer must see all tiered ones.
+async fn tiering_problems(source: &Source<'_>, at: Option<&Endpoint>) -> Vec<String> {
+    let logs = source.image.remote_logs();
+    let tiered: Vec<_> =
+        source.image.topics().iter().filter(|it| logs.active(it.id).is_some()).collect();
+    let Some(at) = at.filter(|_| !tiered.is_empty()) else { return Vec::new() };
+    let request = DescribeReplicasRequest { lists_tiering_problems: true, ..Default::default() };
+    let response = source.peers.call(ListenerKind::Broker, at, &request).await;
+    let problems = response.map(|response| response.tiering_problems).unwrap_or_default();
+    match problems.is_empty() || tiered.iter().all(|it| source.viewer.sees_topic(&it.name)) {
+        true => problems,
+        false => vec!["has a tiering problem: see `ottla cluster status`".to_owned()],
+    }
 }
 
 fn broker_state(broker: &BrokerRegistration, failure: Option<String>) -> (State, Option<String>) {

@@ -23,6 +23,9 @@ pub(super) struct BrokerStatus {
     pub(super) leaders: usize,
     pub(super) replicas: usize,
     pub(super) log_dirs: Vec<LogDir>,
+    /// Each is worded to follow "Broker N".
+    #[serde(skip)]
+    pub(super) tiering_problems: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -111,6 +114,9 @@ pub(super) fn find(
             for dir in broker.log_dirs.iter().filter(|dir| dir.is_failed || dir.is_full) {
                 let state = if dir.is_failed { "failed" } else { "full" };
                 add(false, format!("Broker {id} has a {state} log directory: {}", dir.path));
+            }
+            for problem in &broker.tiering_problems {
+                add(false, format!("Broker {id} {problem}"));
             }
         }
         if let Some(voter) = voter.as_ref().filter(|voter| voter.state != State::Up) {

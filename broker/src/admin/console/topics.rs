@@ -1,6 +1,6 @@
 //! `/api/topics`, `/api/topic`, `/api/configs` and `/api/degraded`: topics and their partitions.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use metadata::{
     Partition, Topic,
@@ -8,7 +8,10 @@ use metadata::{
 };
 use protocol::{
     BrokerId, PartitionIndex, TopicPartition,
-    api::list_offsets::{EARLIEST, LATEST},
+    api::{
+        describe_replicas::DescribedReplica,
+        list_offsets::{EARLIEST, LATEST},
+    },
     effective_min_insync_replicas,
 };
 use serde::Serialize;
@@ -110,6 +113,35 @@ struct PartitionRow<'a> {
     end: Option<Long>,
     records: Option<Long>,
     size: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiering: Option<Tiering>,
+}
+
+/// The remote log of a tiered partition, from its leader.
+#[derive(Serialize)]
+struct Tiering {
+    local_start: Long,
+    /// `None`, like `remote_size`, until the leader has loaded the manifest.
+    tiered_offset: Option<Long>,
+    remote_size: Option<i64>,
+    problem: Option<String>,
+}
+
+impl Tiering {
+    fn of(replica: DescribedReplica, source: &Source<'_>) -> Option<Self> {
+        let remote = replica.remote_log?;
+        let is_loaded = remote.tiered_offset.0 >= 0;
+        Some(Self {
+            local_start: Long(replica.log_start_offset.0),
+            tiered_offset: is_loaded.then_some(Long(remote.tiered_offset.0)),
+            remote_size: is_loaded.then_some(remote.size_bytes),
+            // The cause names objects and the store's address.
+            problem: remote.problem.map(|problem| match source.viewer.sees_cluster() {
+                true => problem,
+                false => source.viewer.lacks(Operation::Describe, Resource::Cluster),
+            }),
+        })
+    }
 }
 
 impl<'a> PartitionRow<'a> {
@@ -136,6 +168,7 @@ impl<'a> PartitionRow<'a> {
             end: usage.ends.get(&at).copied().map(Long),
             records: usage.records(&at),
             size: usage.sizes.get(&at).copied(),
+            tiering: None,
         }
     }
 
@@ -223,8 +256,14 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let listing = Listing::parse(query, &columns)?;
     let shows_all = query.choice("show", &["all", "degraded"])? == "all";
     let topic = source.topic(query.required("name")?, Operation::Describe)?;
-    let partitions = partitions_of(topic).collect();
-    let usage = Usage::fetch(source, partitions).await;
+    let is_tiered = source.image.remote_logs().active(topic.id).is_some();
+    let (usage, mut replicas) =
+        tokio::join!(Usage::fetch(source, partitions_of(topic).collect()), async {
+            match is_tiered {
+                true => Logs::new(source, partitions_of(topic)).replicas(topic.id).await,
+                false => BTreeMap::new(),
+            }
+        });
     let min_isr = MinIsr::new(source).of(topic);
     let mut summary = TopicRow::new(topic, min_isr, source);
     summary.set_configs(source);
@@ -232,8 +271,12 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
         let state = State::of(partition, min_isr, source.unreachable());
-        if (shows_all || state != State::Healthy) && listing.matches(&index.to_string()) {
-            rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
+        let tiering = replicas.remove(&index).and_then(|replica| Tiering::of(replica, source));
+        let is_degraded =
+            state != State::Healthy || tiering.as_ref().is_some_and(|it| it.problem.is_some());
+        if (shows_all || is_degraded) && listing.matches(&index.to_string()) {
+            let row = PartitionRow::new(topic, (index, partition), state, &usage);
+            rows.push(PartitionRow { tiering, ..row });
         }
     }
     let mut body = json!(listing.page(rows, |a, b| a.compare(b, listing.sort)));

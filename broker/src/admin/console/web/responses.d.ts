@@ -133,6 +133,8 @@ export interface Partition {
   end: Long | null
   records: Long | null
   size: number | null
+  /** Only for a tiered partition whose leader has responded. */
+  tiering?: { local_start: Long; tiered_offset: Long | null; remote_size: number | null; problem: string | null }
 }
 
 export interface Config {

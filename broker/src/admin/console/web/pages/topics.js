@@ -15,7 +15,7 @@ import { groupList } from './groups.js'
 import { recordBrowser } from './records.js'
 
 const RECORDS_HINT = 'The number of offsets, which includes transaction markers and compacted records'
-const SIZE_HINT = "The size of the leader's log, without the other replicas"
+const SIZE_HINT = "The size of the leader's local log, without the other replicas"
 
 /** @type {Record<string, [Tone, string]>} */
 const STATES = {
@@ -67,6 +67,25 @@ const PARTITIONS = {
     { label: 'End offset', sort: 'end', kind: 'number', hint: 'The high watermark', cell: (it) => integer(it.end) },
     { label: 'Records', sort: 'records', kind: 'number', hint: RECORDS_HINT, cell: (it) => integer(it.records) },
     { label: 'Size', sort: 'size', kind: 'number', hint: SIZE_HINT, cell: (it) => bytes(it.size) },
+  ],
+}
+
+/** @type {Layout<Partition>} */
+const TIERED_PARTITIONS = {
+  ...PARTITIONS,
+  columns: [
+    ...PARTITIONS.columns,
+    { label: 'Local start', kind: 'number', cell: (it) => integer(it.tiering?.local_start ?? null) },
+    {
+      label: 'Tiered offset',
+      kind: 'number',
+      hint: 'The offset after the last record in the bucket',
+      cell: ({ tiering }) => [
+        tiering?.problem ? badge('warning', 'Problem', tiering.problem) : null,
+        ` ${integer(tiering?.tiered_offset ?? null)}`,
+      ],
+    },
+    { label: 'Remote size', kind: 'number', cell: (it) => bytes(it.tiering?.remote_size ?? null) },
   ],
 }
 
@@ -156,7 +175,7 @@ function partitionList(name) {
         choices('show', 'Show', { all: 'All', degraded: 'Degraded' }),
         h('span.id', {}, 'Topic id ', h('code', {}, data.topic_id)),
       ),
-      pagedTable(PARTITIONS, data, null),
+      pagedTable(data.rows.some((it) => it.tiering) ? TIERED_PARTITIONS : PARTITIONS, data, null),
     ]),
   }
 }
