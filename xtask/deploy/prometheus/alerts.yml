@@ -242,6 +242,54 @@ groups:
           description: "They delay every failover. Give metadata.log.dir a disk of its own."
           runbook: docs/operate/troubleshoot.md#slow-disks-dns-and-links
 
+  - name: ottla-tiered-storage
+    rules:
+      - alert: OttlaObjectStoreFailing
+        expr: max by (cluster, instance) (ottla_remote_store_failing{job="ottla"}) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The object store fails the requests of broker {{ $labels.instance }}"
+          description: >-
+            Tiered records may be unreadable, and the disks grow. `ottla cluster status` gives the error, and
+            `ottla doctor` tests the bucket.
+          runbook: docs/operate/tiered-storage.md#an-outage-of-the-store
+
+      - alert: OttlaRemoteObjectUnreadable
+        expr: increase(ottla_remote_unreadable_objects_total{job="ottla"}[15m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Broker {{ $labels.instance }} has found a missing or damaged object in the bucket"
+          description: "Consumers stop before its records. The broker's log names the object."
+          runbook: docs/operate/tiered-storage.md#a-missing-or-damaged-object
+
+      - alert: OttlaTieringProblem
+        expr: >-
+          ottla_remote_problem_partitions{job="ottla"} > 0
+          unless on (cluster, instance) ottla_remote_store_failing{job="ottla"} > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot tier {{ $value }} partitions"
+          description: "Their local logs grow. `ottla cluster status` gives the cause."
+          runbook: docs/operate/tiered-storage.md#a-partition-that-cannot-tier
+
+      # The lag of a broker that keeps up returns to 0 between its copies.
+      - alert: OttlaCopyLagGrowing
+        expr: >-
+          min_over_time(kafka_server_brokertopicmetrics_remotecopylagbytes{job="ottla", topic=""}[15m])
+          > min_over_time(kafka_server_brokertopicmetrics_remotecopylagbytes{job="ottla", topic=""}[15m] offset 15m)
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Broker {{ $labels.instance }} copies segments more slowly than they are written"
+          description: "Its disks grow. Check the copy quota, the number of copiers and the link to the store."
+          runbook: docs/operate/tiered-storage.md#a-growing-copy-lag
+
   - name: ottla-requests
     rules:
       - alert: OttlaSlowProduce

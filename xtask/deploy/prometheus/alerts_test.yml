@@ -214,6 +214,37 @@ tests:
           - { labels: '{alertname="OttlaShareGroupBehind", consumergroup="old"}', value: 1 }
           - { labels: '{alertname="OttlaDeadLetterWritesFailing", instance="n1"}', value: 1 }
 
+  - name: a failing store hides its partitions' problems, and only a rising copy lag warns
+    interval: 1m
+    input_series:
+      - series: 'ottla_remote_store_failing{job="ottla", cluster="c", instance="n1", operation="put"}'
+        values: 1x50
+      - series: 'ottla_remote_store_failing{job="ottla", cluster="c", instance="n2", operation="put"}'
+        values: 0x48 1 1
+      - series: 'ottla_remote_store_failing{job="ottla", cluster="c", instance="n3", operation="put"}'
+        values: 0x50
+      - series: 'ottla_remote_problem_partitions{job="ottla", cluster="c", instance="n1"}'
+        values: 3x50
+      - series: 'ottla_remote_problem_partitions{job="ottla", cluster="c", instance="n3"}'
+        values: 1x50
+      - series: 'ottla_remote_unreadable_objects_total{job="ottla", cluster="c", instance="n2"}'
+        values: 0x45 1x4
+      - series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{job="ottla", cluster="c", instance="n1"}'
+        values: 0+1000x50
+      - series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{job="ottla", cluster="c", instance="n1", topic="t"}'
+        values: 0+1000x50
+      # A backlog that is being copied, as after enabling a large topic.
+      - series: 'kafka_server_brokertopicmetrics_remotecopylagbytes{job="ottla", cluster="c", instance="n2"}'
+        values: 0x15 90000-1000x34
+    promql_expr_test:
+      - eval_time: 50m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples:
+          - { labels: '{alertname="OttlaObjectStoreFailing", instance="n1"}', value: 1 }
+          - { labels: '{alertname="OttlaRemoteObjectUnreadable", instance="n2"}', value: 1 }
+          - { labels: '{alertname="OttlaTieringProblem", instance="n3"}', value: 1 }
+          - { labels: '{alertname="OttlaCopyLagGrowing", instance="n1"}', value: 1 }
+
   - name: a certificate warns at 14 days and is critical at 2, and a refused renewal warns
     interval: 15s
     input_series:

@@ -23,6 +23,8 @@ imagePullSecrets: []
 config: {}
 #  num.partitions: 6
 #  log.retention.hours: 72
+#  remote.log.storage.system.enable: true
+#  ottla.remote.storage.url: s3://my-bucket/ottla
 
 # TLS on all ports, SCRAM-SHA-512 logins for clients, mutual TLS between the pods, and ACLs.
 # `enabled` cannot change while the cluster runs.
@@ -44,6 +46,11 @@ security:
 env: []
 #  - name: OTTLA_LOG_FORMAT
 #    value: json
+#  - name: AWS_SECRET_ACCESS_KEY
+#    valueFrom: {secretKeyRef: {name: bucket, key: secret}}
+
+# An existing ServiceAccount, for the workload identity with which the pods reach an object store.
+serviceAccountName: ""
 
 # Kubernetes does not allow a change of these in an existing StatefulSet.
 persistence:
