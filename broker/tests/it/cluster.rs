@@ -129,6 +129,7 @@ pub(crate) async fn create_on(
         replication_factor: -1,
         assignments: (0..).zip(replicas).map(assignment).collect(),
         configs: configs.iter().map(config).collect(),
+        ..CreatableTopic::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
     wait_for("a controller creates the topic", async || {

@@ -32,6 +32,8 @@ crate::api! {
         /// Ottla's extension: the partitions of coordinators whose view is being rebuilt. Elections
         /// prefer other replicas.
         loading_partitions: Vec<LoadingPartition> { 1.., tag 10410 },
+        /// Ottla's extension: the remote logs whose objects this broker has finished deleting.
+        purged_remote_logs: Vec<PurgedRemoteLog> { 1.., tag 10452 },
     }
 
     /// The broker's state at the controller.
@@ -48,6 +50,12 @@ crate::api! {
     struct LoadingPartition {
         topic_id: TopicId { 0.. },
         partition_index: PartitionIndex { 0.. },
+    }
+
+    /// A remote log of tiered storage.
+    struct PurgedRemoteLog {
+        topic_id: TopicId { 0.. },
+        generation: i32 { 0.. },
     }
 
     /// The duration of a small synced write in one log directory.

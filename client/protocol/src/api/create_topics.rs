@@ -9,7 +9,7 @@
 //! | 6 | may return THROTTLING_QUOTA_EXCEEDED (KIP-599) |
 //! | 7 | the response has the topic's id (KIP-516) |
 
-use crate::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
+use crate::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName};
 
 crate::api! {
     key CreateTopics, versions 2..=7, flexible 5..;
@@ -31,6 +31,21 @@ crate::api! {
         /// Empty = the controller places the replicas.
         assignments: Vec<CreatableReplicaAssignment> { 2.. },
         configs: Vec<CreatableTopicConfig> { 2.. },
+        /// Ottla's extension: restores the topic from the bucket of tiered storage. It needs `Alter`
+        /// on the cluster. The default creates an empty topic.
+        restore: RestoreSource { 5.., tag 10451 },
+    }
+
+    /// The remote log that a restored topic continues.
+    struct RestoreSource {
+        /// Its prefix in the bucket: `CLUSTER_ID/TOPIC_ID`, with `.GENERATION` after the first.
+        source: String { 5.. },
+        /// The prefixes whose objects the topic may delete, by retention or with itself.
+        owned: Vec<String> { 5.. },
+        /// The first leader epoch of all partitions, above those of the source.
+        leader_epoch: LeaderEpoch { 5.. },
+        /// The cluster allocates no lower producer id from now on.
+        next_producer_id: ProducerId { 5.. },
     }
 
     struct CreatableReplicaAssignment {

@@ -89,6 +89,11 @@ where
             let ours = ["cordoned_log_dirs", "directory", "recent_micros", "baseline_micros"];
             names.retain(|name| !ours.contains(&name.as_str()));
         }
+        ApiKey::CreateTopics => {
+            // Nested in `restore`.
+            let ours = ["source", "owned", "leader_epoch", "next_producer_id"];
+            names.retain(|name| !ours.contains(&name.as_str()));
+        }
         ApiKey::ApiVersions => names.retain(|name| name != "cluster_id" && name != "node_id"),
         ApiKey::DeleteGroups => names.retain(|name| name != "error_message"),
         ApiKey::AddRaftVoter => names.retain(|name| name != "ack_when_committed"),
@@ -110,7 +115,7 @@ where
     }
     // The oracle preserves Ottla's own tagged fields as unknown tags.
     names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
-    // Each of these is the last field of its message, so drop it with its nested fields.
+    // Each of these starts the last fields of its message, so drop them with their nested fields.
     if let Some(at) =
         names.iter().position(|name| name == "stalled_partitions" || name == "loading_partitions")
     {
@@ -159,6 +164,8 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "software_version",
     "software_commit",
     "initial_voters",
+    "tiered_start",
+    "restore",
 ];
 
 /// Fields that only the oracle has: its unknown tags, and those of InitProducerId v6 (KIP-939),

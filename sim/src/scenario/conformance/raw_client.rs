@@ -167,6 +167,7 @@ impl RawClient {
             replication_factor: -1,
             assignments: replicas.iter().zip(0..).map(assignment).collect(),
             configs: configs.iter().map(config).collect(),
+            ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
         let created = self.call(&request, 7).await?.topics.remove(0);
