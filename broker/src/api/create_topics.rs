@@ -6,7 +6,10 @@ use ::metadata::ClusterImage;
 use controller::Controller;
 use protocol::{
     ErrorCode, TopicName,
-    api::create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse},
+    api::create_topics::{
+        CreatableTopic, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
+        RestoreSource,
+    },
 };
 
 use super::shared::{active_controller::decide_or_forward, auto_creation, throttling::mutations};
@@ -23,14 +26,16 @@ pub(super) async fn handle(
     let names: Vec<_> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let validate_only = request.validate_only;
     let decide = async |controller: &Controller, mut request: CreateTopicsRequest| {
-        let (allowed, denied): (Vec<_>, Vec<_>) = std::mem::take(&mut request.topics)
-            .into_iter()
-            .partition(|topic| may_create(&broker, &context, &topic.name));
-        request.topics = allowed;
+        let mut denied = Vec::new();
+        request.topics.retain(|topic| {
+            let authorized = authorize(&broker, &context, topic);
+            authorized
+                .map_err(|code| denied.extend(error_results([topic.name.clone()], code)))
+                .is_ok()
+        });
         let mut response = mutations::create_topics(&broker, &context, controller, request).await?;
         response.topics.iter_mut().for_each(|topic| withhold_configs(&broker, &context, topic));
-        let denied = denied.into_iter().map(|topic| topic.name);
-        response.topics.extend(error_results(denied, ErrorCode::TopicAuthorizationFailed));
+        response.topics.extend(denied);
         Ok(response)
     };
     let is_visible = |image: &ClusterImage, response: &CreateTopicsResponse| {
@@ -45,6 +50,22 @@ pub(super) async fn handle(
         topics: error_results(names, error_code).collect(),
         ..CreateTopicsResponse::default()
     })
+}
+
+fn authorize(
+    broker: &Broker,
+    context: &RequestContext,
+    topic: &CreatableTopic,
+) -> Result<(), ErrorCode> {
+    if !may_create(broker, context, &topic.name) {
+        return Err(ErrorCode::TopicAuthorizationFailed);
+    }
+    // A restore can read, and own, the records of any topic in the bucket.
+    let is_restore = topic.restore != RestoreSource::default();
+    if is_restore && !context.allows(broker, Operation::Alter, Resource::Cluster) {
+        return Err(ErrorCode::ClusterAuthorizationFailed);
+    }
+    Ok(())
 }
 
 fn may_create(broker: &Broker, context: &RequestContext, name: &TopicName) -> bool {

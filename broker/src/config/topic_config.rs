@@ -29,8 +29,13 @@ pub(crate) fn min_isr_mismatch_warning(
 /// because the recovered settings may be older than the ones that the records were kept under.
 pub(crate) fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> TopicConfig {
     let mut resolved = with_layers(config, image, topic, TopicConfig::resolve);
+    let topic_id = image.topics().get(topic).map(|topic| topic.id);
+    resolved.remote_log = topic_id.and_then(|id| image.remote_logs().active(id)).cloned();
+    // The controller refuses the combination, but cannot see this broker's static default.
+    resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
     if image.recovery().is_open {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
+        (resolved.remote.local_retention_ms, resolved.remote.local_retention_bytes) = (None, None);
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
     }
     resolved
@@ -49,4 +54,31 @@ pub(crate) fn with_layers<T>(
         dynamic_cluster: image.configs().of(&ConfigResource::every_broker()),
         static_broker: &config.static_overrides,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::record::{RecoveryRecord, RemoteLogRecord, TopicRecord};
+    use protocol::Uuid;
+
+    use super::*;
+    use crate::config::Sources;
+
+    #[test]
+    fn tiered_topic_is_never_compacted_and_keeps_its_local_log_during_a_recovery() {
+        let mut config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        config.static_overrides.insert("log.cleanup.policy".into(), "delete,compact".into());
+        let (mut image, topic_id) = (ClusterImage::default(), Uuid([1; 16]));
+        image.replay(&TopicRecord { name: "t".into(), topic_id }.into());
+        let untiered = resolve(&config, &image, "t");
+        assert!(untiered.remote_log.is_none() && untiered.cleanup_policy.compact);
+
+        image.replay(&RemoteLogRecord { topic_id, ..RemoteLogRecord::default() }.into());
+        let tiered = resolve(&config, &image, "t");
+        assert!(tiered.remote_log.is_some() && !tiered.cleanup_policy.compact);
+        assert!(tiered.remote.local_retention_ms.is_some());
+
+        image.replay(&RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into());
+        assert_eq!(resolve(&config, &image, "t").remote.local_retention_ms, None);
+    }
 }

@@ -1,7 +1,10 @@
 //! The difference between two images, including deletions. Brokers act on it in the same way
 //! whether the newer image came from log records or from a snapshot.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use protocol::{BrokerId, PartitionIndex, TopicId};
 
@@ -32,6 +35,8 @@ pub struct Delta {
     pub topics: BTreeMap<TopicId, TopicDelta>,
     /// The resources whose configuration changed, each with its complete new set of overrides.
     pub configs: BTreeMap<ConfigResource, Overrides>,
+    /// The topics whose active remote log was added, replaced or removed.
+    pub remote_logs: BTreeSet<TopicId>,
 }
 
 /// Omits the values of the overrides, because a broker's can be passwords.
@@ -45,6 +50,7 @@ impl std::fmt::Debug for Delta {
             .field("removed_topics", &self.removed_topics)
             .field("topics", &self.topics)
             .field("configs", &keys)
+            .field("remote_logs", &self.remote_logs)
             .finish()
     }
 }
@@ -100,6 +106,7 @@ impl ClusterImage {
         self.compare_brokers(newer, &mut delta);
         self.compare_topics(newer, &mut delta);
         self.compare_configs(newer, &mut delta);
+        self.compare_remote_logs(newer, &mut delta);
         delta
     }
 
@@ -133,6 +140,15 @@ impl ClusterImage {
                 let change = TopicDelta { topic: Arc::clone(topic), partitions };
                 delta.topics.insert(topic.id, change);
             }
+        }
+    }
+
+    fn compare_remote_logs(&self, newer: &Self, delta: &mut Delta) {
+        let (before, after) = (self.remote_logs(), newer.remote_logs());
+        if !Arc::ptr_eq(before, after) {
+            let topics = before.all_active().chain(after.all_active()).map(|log| log.topic_id);
+            delta.remote_logs =
+                topics.filter(|id| before.active(*id) != after.active(*id)).collect();
         }
     }
 

@@ -6,7 +6,7 @@
 //! operator's decisions about the rest.
 
 mod actions;
-mod advance;
+pub(crate) mod advance;
 pub(crate) mod log_choice;
 pub(crate) mod reports;
 

@@ -15,6 +15,7 @@ use crate::{
     quota::ClientQuotas,
     record::{
         AclRecord, FeatureLevelRecord, LastBrokerEpochRecord, ProducerIdsRecord, RecoveryRecord,
+        RemoveTopicRecord,
     },
 };
 
@@ -23,12 +24,14 @@ mod config;
 mod credentials;
 mod feature;
 mod partition;
+mod remote_log;
 mod topic;
 
 pub use broker::{BrokerRegistration, Brokers};
 pub use config::{ConfigResource, Configs, ResourceType};
 pub use feature::Features;
 pub use partition::Partition;
+pub use remote_log::RemoteLogs;
 pub use topic::{Topic, Topics};
 
 use crate::history::History;
@@ -39,6 +42,7 @@ pub struct ClusterImage {
     features: Arc<Features>,
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
+    remote_logs: Arc<RemoteLogs>,
     credentials: credentials::Credentials,
     configs: Arc<Configs>,
     client_quotas: Arc<ClientQuotas>,
@@ -67,6 +71,12 @@ impl ClusterImage {
     #[must_use]
     pub fn topics(&self) -> &Topics {
         &self.topics
+    }
+
+    /// The remote logs of tiered storage. Images share the pointer until one changes.
+    #[must_use]
+    pub fn remote_logs(&self) -> &Arc<RemoteLogs> {
+        &self.remote_logs
     }
 
     /// The dynamic configuration.
@@ -121,13 +131,10 @@ impl ClusterImage {
             MetadataRecord::Topic(record) => self.topics_mut().add(record),
             MetadataRecord::Partition(record) => self.topics_mut().add_partition(record),
             MetadataRecord::PartitionChange(record) => self.topics_mut().change_partition(record),
-            MetadataRecord::RemoveTopic(record) => {
-                let name = self.topics_mut().remove(record);
-                // A topic created later under the same name starts from the defaults.
-                let resource = ConfigResource::topic(name.as_str());
-                if !self.configs.of(&resource).is_empty() {
-                    Arc::make_mut(&mut self.configs).remove_resource(&resource);
-                }
+            MetadataRecord::RemoveTopic(record) => self.remove_topic(record),
+            MetadataRecord::RemoteLog(record) => {
+                let topic_exists = self.topics.by_id(record.topic_id).is_some();
+                Arc::make_mut(&mut self.remote_logs).set(record, topic_exists);
             }
             MetadataRecord::Config(record) => Arc::make_mut(&mut self.configs).set(record),
             MetadataRecord::ClientQuota(record) => {
@@ -160,6 +167,7 @@ impl ClusterImage {
             records.push(topic.to_record().into());
             records.extend(topic.partition_records().map(MetadataRecord::from));
         }
+        records.extend(self.remote_logs.to_records());
         records.extend(self.configs.to_records().map(MetadataRecord::from));
         records.extend(self.client_quotas.to_records().map(MetadataRecord::from));
         records.extend(self.acl_records());
@@ -200,6 +208,24 @@ impl ClusterImage {
         }
         if level < MetadataVersion::HISTORY {
             self.history = History::default();
+        }
+        if level < MetadataVersion::TIERED_STORAGE {
+            // The downgrade was refused unless all of them were purged.
+            self.remote_logs = Arc::default();
+        }
+    }
+
+    fn remove_topic(&mut self, record: &RemoveTopicRecord) {
+        let id = record.topic_id;
+        assert!(self.remote_logs.active(id).is_none(), "removed topic {id} has a remote log");
+        let name = self.topics_mut().remove(record);
+        // A topic created later under the same name starts from the defaults.
+        let resource = ConfigResource::topic(name.as_str());
+        if !self.configs.of(&resource).is_empty() {
+            Arc::make_mut(&mut self.configs).remove_resource(&resource);
+        }
+        if self.remote_logs.last(id).is_some() {
+            Arc::make_mut(&mut self.remote_logs).drop_deleted(id, false);
         }
     }
 

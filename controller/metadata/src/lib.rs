@@ -40,7 +40,7 @@ pub use damage_event::DamageEvent;
 pub use decide::{
     ACLS_MAX, ACLS_PER_REQUEST_MAX, DAMAGED_RANGES_MAX, DamagedLog, DecideContext, Decision,
     DeriveScramKeys, ELECTIONS_PER_ROUND_MAX, EXPIRED_TOKENS_PER_ROUND_MAX, EarlyFencing,
-    FeatureUpdate, FullLogDirs, NewToken, Refusal, ScramKeys, Settings, TokenChange,
+    FeatureUpdate, FullLogDirs, NewToken, Purge, Refusal, ScramKeys, Settings, TokenChange,
     TokenLifetimes, UpgradeType, scram_credential_record,
 };
 pub use delta::{Change, Delta, PartitionDelta, TopicDelta};
@@ -50,7 +50,7 @@ pub use feature::Feature;
 pub use history::HistoryPosition;
 pub use image::{
     BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Partition,
-    ResourceType, Topic, Topics,
+    RemoteLogs, ResourceType, Topic, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};

@@ -265,7 +265,11 @@ impl ClusterImage {
         let mut outcome = election.elect_leader(partition.isr.clone(), None);
         let is_complete = comparison == LogComparison::Complete;
         if is_complete {
-            outcome.leader_recovery_state = LeaderRecoveryState::Recovered;
+            // The bucket may have more than the best log, unless an earlier leader has compared them.
+            outcome.leader_recovery_state = match self.remote_logs().active(topic_id) {
+                Some(_) => partition.leader_recovery_state,
+                None => LeaderRecoveryState::Recovered,
+            };
         }
         let sets_aside =
             self.compares_logs() && !is_complete && !config.unclean_leader_election_enable;

@@ -22,6 +22,7 @@ mod generation;
 mod history;
 mod partition;
 mod producer_ids;
+mod remote_log;
 mod topic;
 
 pub use acl::{AclRecord, RemoveAclRecord};
@@ -41,6 +42,7 @@ pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
+pub use remote_log::{RemoteLogRecord, RemoteLogState};
 pub use topic::{RemoveTopicRecord, TopicRecord};
 
 /// Declares [`MetadataRecord`]. Each line has one record type and its `metadata.version => record
@@ -115,6 +117,8 @@ family! {
     PartitionChange(PartitionChangeRecord) { 1 => 0, 3 => 1, 5 => 2 }
     /// Deletes a topic with its partitions and its configuration.
     RemoveTopic(RemoveTopicRecord) { 1 => 0 }
+    /// The state of a topic's objects in the bucket of tiered storage.
+    RemoteLog(RemoteLogRecord) { 5 => 0 }
     /// One dynamic configuration value.
     Config(ConfigRecord) { 1 => 0 }
     /// Sets or removes one client quota.

@@ -35,6 +35,7 @@ impl ClusterImage {
         records.extend(self.redacted_scram_records());
         records.extend(self.acl_records());
         records.extend(self.client_quotas().to_records().map(MetadataRecord::from));
+        records.extend(self.remote_logs().to_records());
         let next_producer_id = self.next_producer_id();
         records.push(ProducerIdsRecord { next_producer_id, ..Default::default() }.into());
         records

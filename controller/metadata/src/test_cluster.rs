@@ -17,7 +17,7 @@ use protocol::{
         broker_registration::{BrokerRegistrationRequest, Listener},
         create_topics::{
             CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult,
-            CreateTopicsRequest,
+            CreateTopicsRequest, RestoreSource,
         },
     },
 };
@@ -66,6 +66,11 @@ impl TestCluster {
         let (name, level) =
             (crate::MetadataVersion::FEATURE.to_owned(), crate::MetadataVersion::SECURITY.level());
         self.commit(vec![crate::record::FeatureLevelRecord { name, level }.into()]);
+    }
+
+    pub(crate) fn enable_tiering(&mut self) {
+        let key = "remote.log.storage.system.enable".to_owned();
+        self.settings.static_config.insert(key, "true".to_owned());
     }
 
     /// Decides, commits and replays.
@@ -304,6 +309,17 @@ pub(crate) fn assigned(
         assignments: (0..).zip(replicas).map(assignment).collect(),
         ..topic(name, -1, -1, configs)
     }
+}
+
+/// A topic with one partition on brokers 1 and 2, which is restored at leader epoch 7.
+pub(crate) fn restored(name: &str, source: &str, owned: &[&str]) -> CreatableTopic {
+    let restore = RestoreSource {
+        source: source.to_owned(),
+        owned: owned.iter().map(|prefix| (*prefix).to_owned()).collect(),
+        leader_epoch: protocol::LeaderEpoch(7),
+        ..RestoreSource::default()
+    };
+    CreatableTopic { restore, ..assigned(name, &[&[1, 2]], &[("remote.storage.enable", "true")]) }
 }
 
 pub(crate) fn topic(

@@ -38,6 +38,8 @@ impl MetadataVersion {
     pub const REPLICA_REPAIR: Self = Self(5);
     /// The first level with the history of the metadata log.
     pub const HISTORY: Self = Self(5);
+    /// The first level with tiered topics.
+    pub const TIERED_STORAGE: Self = Self(5);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -1,8 +1,12 @@
 //! The effective configuration of a topic: resolution, validation and DescribeConfigs output.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use super::{ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, TOPIC_KEYS, topic_key};
+use super::{
+    ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, TOPIC_KEYS,
+    remote, topic_key,
+};
+use crate::record::RemoteLogRecord;
 
 /// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,6 +43,11 @@ pub struct TopicConfig {
     pub min_compaction_lag_ms: i64,
     /// The minimum ISR size for acks=all, before it is capped at the replication factor.
     pub min_insync_replicas: usize,
+    /// The keys of tiered storage.
+    pub remote: RemoteConfig,
+    /// The topic's active remote log: it is tiered exactly if it has one. The image has it, so
+    /// [`TopicConfig::resolve`] leaves it to the caller.
+    pub remote_log: Option<Arc<RemoteLogRecord>>,
     /// The size limit of a partition's log. `None` means unlimited.
     pub retention_bytes: Option<u64>,
     /// The age limit of records. `None` means unlimited.
@@ -99,17 +108,14 @@ pub fn validate_topic(layers: &Layers<'_>) -> Result<(), InvalidConfig> {
         let Some(def) = topic_key(name) else {
             return Err(InvalidConfig::UnknownTopicConfig(name.clone()));
         };
-        let value = def.parse(text)?;
-        if name == "remote.storage.enable" && value.boolean() {
-            return Err(InvalidConfig::TieredStorage);
-        }
+        def.parse(text)?;
     }
     let config = TopicConfig::resolve(layers);
     let (min_ms, max_ms) = (config.min_compaction_lag_ms, config.max_compaction_lag_ms);
     if min_ms > max_ms {
         return Err(InvalidConfig::CompactionLag { min_ms, max_ms });
     }
-    Ok(())
+    remote::validate(layers, &config)
 }
 
 impl TopicConfig {
@@ -139,6 +145,8 @@ impl TopicConfig {
             min_compaction_lag_ms: long("min.compaction.lag.ms"),
             min_insync_replicas: usize::try_from(long("min.insync.replicas"))
                 .expect("min.insync.replicas is a positive int"),
+            remote: RemoteConfig::resolve(&value),
+            remote_log: None,
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),
             retention_ms: Some(long("retention.ms")).filter(|ms| *ms >= 0),
             segment_bytes: optional("internal.segment.bytes")

@@ -7,7 +7,6 @@ use super::{
 
 const MAX: &str = "9223372036854775807";
 const ONE_LZ4_LEVEL: &str = "only the fastest lz4 level is supported";
-const NO_TIERS: &str = "tiered storage is not implemented";
 
 crate::config_keys! {
     /// All topic configuration keys of Kafka 4.4.
@@ -58,11 +57,13 @@ crate::config_keys! {
     /// The replicas that `leader.replication.throttled.rate` applies to while they lead, as
     /// partition:broker pairs or `*`.
     "leader.replication.throttled.replicas": List = "", throttled_replicas;
-    /// How many bytes of a tiered log stay local; -2 follows `retention.bytes`.
-    "local.retention.bytes": Long = "-2", at_least(-2), ignored(NO_TIERS),
+    /// The size of a tiered partition's local log above which its copied segments leave the disk;
+    /// -2 follows `retention.bytes`, which covers both tiers.
+    "local.retention.bytes": Long = "-2", at_least(-2),
         from_broker(&[BrokerSynonym("log.local.retention.bytes", Same, Some("-2"))]);
-    /// How long a tiered log's segments stay local, in milliseconds; -2 follows `retention.ms`.
-    "local.retention.ms": Long = "-2", at_least(-2), ignored(NO_TIERS),
+    /// The age at which a tiered partition's copied segments leave the disk, in milliseconds; -2
+    /// follows `retention.ms`, which covers both tiers.
+    "local.retention.ms": Long = "-2", at_least(-2),
         from_broker(&[BrokerSynonym("log.local.retention.ms", Same, Some("-2"))]);
     /// The maximum time that a record stays uncompacted, in milliseconds.
     "max.compaction.lag.ms": Long = "9223372036854775807", at_least(1),
@@ -95,19 +96,21 @@ crate::config_keys! {
     /// Whether the file of a new segment is preallocated to its full size.
     "preallocate": Boolean = "false", ignored("segment files are never preallocated"),
         from_broker(&[BrokerSynonym("log.preallocate", Same, Some("false"))]);
-    /// How many newer bytes make a segment eligible for the remote tier; -1 follows local retention.
-    "remote.copy.lag.bytes": Long = "-1", at_least(-1), ignored(NO_TIERS),
+    /// How many newer bytes make a segment due for the remote tier, if `remote.copy.lag.ms` has not;
+    /// -1 follows the local retention.
+    "remote.copy.lag.bytes": Long = "-1", at_least(-1),
         from_broker(&[BrokerSynonym("log.remote.copy.lag.bytes", Same, Some("-1"))]);
-    /// The age at which a segment is eligible for the remote tier, in milliseconds.
-    "remote.copy.lag.ms": Long = "0", at_least(-1), ignored(NO_TIERS),
+    /// The age at which a closed segment is due for the remote tier, in milliseconds; -1 follows the
+    /// local retention.
+    "remote.copy.lag.ms": Long = "0", at_least(-1),
         from_broker(&[BrokerSynonym("log.remote.copy.lag.ms", Same, Some("0"))]);
-    /// Whether a tiered topic stops copying segments to the remote tier.
-    "remote.log.copy.disable": Boolean = "false", ignored(NO_TIERS);
-    /// Whether the remote tier's segments are deleted when tiering is turned off.
-    "remote.log.delete.on.disable": Boolean = "false", ignored(NO_TIERS);
-    /// Whether old segments move to a remote tier. Tiered storage is not implemented, so only
-    /// `false` is accepted.
-    "remote.storage.enable": Boolean = "false", ignored(NO_TIERS);
+    /// Whether a tiered topic stops copying segments to the remote tier, which stays readable.
+    "remote.log.copy.disable": Boolean = "false";
+    /// Whether `remote.storage.enable` may go back to false, which deletes the remote tier.
+    "remote.log.delete.on.disable": Boolean = "false";
+    /// Whether closed segments are copied to the object store. It needs
+    /// `remote.log.storage.system.enable`, and a `cleanup.policy` without `compact`.
+    "remote.storage.enable": Boolean = "false";
     /// The size of a partition's log above which its oldest segments are deleted; -1 is no limit.
     "retention.bytes": Long = "-1",
         from_broker(&[BrokerSynonym("log.retention.bytes", Same, Some("-1"))]);

@@ -72,11 +72,31 @@ pub enum InvalidConfig {
         /// `max.compaction.lag.ms`.
         max_ms: i64,
     },
-    /// `remote.storage.enable` is true, but tiered storage is not implemented.
+    /// `remote.storage.enable` is true, but `remote.log.storage.system.enable` is not.
     #[error(
         "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
     )]
-    TieredStorage,
+    RemoteStorageSystemDisabled,
+    /// `remote.storage.enable` is true, and `cleanup.policy` has `compact`.
+    #[error(
+        "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list."
+    )]
+    CompactedRemoteLog,
+    /// `remote.log.copy.disable` is true, and the local retention is not the total one.
+    #[error(
+        "When `remote.log.copy.disable` is set to true, the `{local}` and `{total}` must be set to the identical value, because no more segments are copied."
+    )]
+    LocalRetentionWithoutCopy {
+        /// The key of the local retention.
+        local: &'static str,
+        /// The key of the retention over both tiers.
+        total: &'static str,
+    },
+    /// `remote.storage.enable` goes from true to false without `remote.log.delete.on.disable`.
+    #[error(
+        "It is invalid to disable remote storage without deleting remote data. To keep it readable and stop copying, set `remote.storage.enable=true,remote.log.copy.disable=true`. To delete it, set `remote.storage.enable=false,remote.log.delete.on.disable=true`."
+    )]
+    DisablingKeepsRemoteData,
 }
 
 impl ConfigValue {

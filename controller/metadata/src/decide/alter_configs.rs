@@ -54,7 +54,7 @@ impl ClusterImage {
         for resource in &request.resources {
             *requested.entry((resource.resource_type, &resource.resource_name)).or_default() += 1;
         }
-        let mut changes = Vec::new();
+        let (mut records, mut after) = (Vec::new(), self.clone());
         let mut counts = groups_and_clients::ResourceCounts::default();
         let mut response = IncrementalAlterConfigsResponse::default();
         for resource in &request.resources {
@@ -62,7 +62,7 @@ impl ClusterImage {
             // A duplicated resource gets a single result.
             let altered = match requested.remove(&key) {
                 None => continue,
-                Some(1) => self.alter_resource(resource, &mut counts, settings),
+                Some(1) => self.alter_resource(resource, &after, &mut counts, settings),
                 Some(_) => Err(Refusal::new(
                     ErrorCode::InvalidRequest,
                     "Each resource must appear at most once.",
@@ -74,8 +74,10 @@ impl ClusterImage {
                 ..AlterConfigsResourceResponse::default()
             };
             match altered {
-                Ok(_) if request.validate_only => {}
-                Ok(records) => changes.extend(records),
+                Ok(changes) => {
+                    changes.iter().for_each(|change| after.replay(change));
+                    records.extend(changes);
+                }
                 Err(refusal) => {
                     result.error_code = refusal.error;
                     result.error_message = Some(refusal.message);
@@ -83,8 +85,10 @@ impl ClusterImage {
             }
             response.responses.push(result);
         }
-        let elections = self.elections_after(&changes, settings);
-        let records = changes.into_iter().map(MetadataRecord::from).chain(elections).collect();
+        if request.validate_only {
+            records.clear();
+        }
+        records.extend(after.elections_after(&records, settings));
         Decision { records, response }
     }
 
@@ -161,12 +165,15 @@ impl ClusterImage {
         Some(record.into())
     }
 
+    /// `after` has the changes of the request's earlier resources. The rules of tiered storage span
+    /// topics and brokers, so they are checked on it.
     fn alter_resource(
         &self,
         request: &AlterConfigsResource,
+        after: &Self,
         counts: &mut groups_and_clients::ResourceCounts,
         settings: &Settings,
-    ) -> Result<Vec<ConfigRecord>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let resource = self.resolve_resource(request)?;
         let current = self.configs().of(&resource);
         let mut desired = current.clone();
@@ -180,15 +187,19 @@ impl ClusterImage {
             }
             apply(change, &resource, &mut desired, settings)?;
         }
+        let mut remote_log = None;
         match resource.kind {
             ResourceType::Topic => {
-                let layers = self.configs().layers(&resource.name, &settings.static_config);
+                let layers = after.configs().layers(&resource.name, &settings.static_config);
                 // A key that a newer version has stored must not block changes to the others.
                 let mut checked = desired.clone();
                 checked.retain(|key, value| {
                     topic_key(key).is_some() || current.get(key) != Some(&*value)
                 });
                 validate_topic(&Layers { topic: &checked, ..layers })?;
+                let topic = self.topics().get(&resource.name).expect("the resource was resolved");
+                remote_log =
+                    after.remote_log_change((&topic.name, topic.id), &desired, settings)?;
             }
             ResourceType::Broker => {
                 if current.contains_key(MIN_INSYNC_REPLICAS)
@@ -211,12 +222,14 @@ impl ClusterImage {
                     return Err(Refusal::new(ErrorCode::InvalidConfig, message));
                 }
                 self.check_broker_limits(&resource, &desired, settings)?;
+                after.check_remote_defaults(&resource, &desired, settings)?;
             }
             ResourceType::Group | ResourceType::ClientMetrics => {
                 self.check_group_or_subscription(&resource, &desired, counts, settings)?;
             }
         }
-        Ok(diff_records(&resource, current, &desired))
+        let changes = diff_records(&resource, current, &desired).into_iter();
+        Ok(changes.map(MetadataRecord::from).chain(remote_log.map(MetadataRecord::from)).collect())
     }
 
     /// Validates the request's resource type and name, and checks that the resource exists.
@@ -257,24 +270,22 @@ impl ClusterImage {
         }
     }
 
-    /// The partition changes that follow from configuration changes. If the ISR now meets a lowered
-    /// `min.insync.replicas`, records can be committed without the ELR members, so the ELR is
-    /// cleared. If unclean election has just been enabled, leaderless partitions elect a leader.
+    /// The partition changes that follow from `changes`, which this image has applied. If the ISR now
+    /// meets a lowered `min.insync.replicas`, records can be committed without the ELR members, so the
+    /// ELR is cleared. If unclean election has just been enabled, leaderless partitions elect a leader.
     fn elections_after(
         &self,
-        changes: &[ConfigRecord],
+        changes: &[MetadataRecord],
         settings: &Settings,
     ) -> Vec<MetadataRecord> {
-        let affects_elections =
-            |change: &&ConfigRecord| ELECTION_KEYS.contains(&change.name.as_str());
-        if !changes.iter().any(|change| affects_elections(&change)) {
+        let affects_elections = |change: &MetadataRecord| match change {
+            MetadataRecord::Config(change) => ELECTION_KEYS.contains(&change.name.as_str()),
+            _ => false,
+        };
+        if !changes.iter().any(affects_elections) {
             return Vec::new();
         }
-        let mut after = self.clone();
-        for change in changes {
-            after.replay(&change.clone().into());
-        }
-        after.partition_changes(&ElectionTrigger::Reevaluate, settings)
+        self.partition_changes(&ElectionTrigger::Reevaluate, settings)
     }
 }
 

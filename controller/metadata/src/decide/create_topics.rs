@@ -6,13 +6,14 @@ use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName, Uuid,
     api::create_topics::{
         CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfigs, CreatableTopicResult,
-        CreateTopicsRequest, CreateTopicsResponse,
+        CreateTopicsRequest, CreateTopicsResponse, RestoreSource,
     },
 };
 
 use super::{
     DecideContext, Decision, Refusal,
     new_partitions::{PARTITIONS_PER_REQUEST_MAX, reserve_partitions},
+    remote_logs::Restorer,
 };
 use crate::{
     ClusterImage, ConfigResource, MetadataRecord,
@@ -42,6 +43,7 @@ impl ClusterImage {
             by_collision_key: self.names_by_collision_key(),
             partitions_left: PARTITIONS_PER_REQUEST_MAX,
             ids: BTreeSet::new(),
+            restorer: Restorer::new(self, context.cluster_id),
         };
         let mut decision = Decision::unchanged(CreateTopicsResponse::default());
         for topic in &request.topics {
@@ -84,6 +86,7 @@ struct TopicCreator<'a> {
     by_collision_key: BTreeMap<String, TopicName>,
     partitions_left: usize,
     ids: BTreeSet<TopicId>,
+    restorer: Restorer<'a>,
 }
 
 impl TopicCreator<'_> {
@@ -95,10 +98,16 @@ impl TopicCreator<'_> {
         self.check_name(&topic.name)?;
         let configs = self.configs(topic, &context.settings.static_config)?;
         let topic_id = self.new_id(context);
-        let partitions = if topic.assignments.is_empty() {
+        let mut remote_log =
+            self.image.remote_log_change((&topic.name, topic_id), &configs, context.settings)?;
+        let mut partitions = if topic.assignments.is_empty() {
             self.place(topic, topic_id, context)?
         } else {
             self.assign(topic, topic_id)?
+        };
+        let producer_ids = match topic.restore == RestoreSource::default() {
+            true => None,
+            false => self.restorer.restore(&topic.restore, remote_log.as_mut(), &mut partitions)?,
         };
         // Later topics of the request must see this one in placement and collision checks.
         partitions.iter().for_each(|partition| self.placer.record_placement(&partition.replicas));
@@ -126,7 +135,9 @@ impl TopicCreator<'_> {
                 value: Some(value),
             })
         }));
+        records.extend(remote_log.map(MetadataRecord::from));
         records.extend(partitions.into_iter().map(MetadataRecord::from));
+        records.extend(producer_ids);
         Ok((records, result))
     }
 
@@ -199,7 +210,9 @@ impl TopicCreator<'_> {
     fn new_id(&mut self, context: &mut DecideContext<'_>) -> TopicId {
         loop {
             let id = (context.new_id)();
-            let is_free = id != Uuid::ZERO && self.image.topics().by_id(id).is_none();
+            let is_free = id != Uuid::ZERO
+                && self.image.topics().by_id(id).is_none()
+                && self.image.remote_logs().last(id).is_none();
             if is_free && self.ids.insert(id) {
                 return id;
             }

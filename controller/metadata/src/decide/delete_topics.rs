@@ -8,7 +8,7 @@ use protocol::{
 };
 
 use super::{Decision, Refusal, Settings};
-use crate::{ClusterImage, Topic, record::RemoveTopicRecord};
+use crate::{ClusterImage, Topic};
 
 impl ClusterImage {
     /// Decides a DeleteTopics request. Each topic succeeds or fails on its own.
@@ -50,7 +50,7 @@ impl ClusterImage {
             };
             let result = match found {
                 Ok(topic) => {
-                    decision.records.push(RemoveTopicRecord { topic_id: topic.id }.into());
+                    decision.records.extend(self.topic_removal(topic.id));
                     DeletableTopicResult {
                         name: Some(topic.name.clone()),
                         topic_id: topic.id,

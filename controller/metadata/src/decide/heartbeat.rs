@@ -1,4 +1,5 @@
-//! BrokerHeartbeat: fencing, unfencing, controlled shutdown, and failed and cordoned log directories.
+//! BrokerHeartbeat: fencing, unfencing, controlled shutdown, failed and cordoned log directories,
+//! and purged remote logs.
 
 use protocol::{
     BrokerEpoch, BrokerId, DirectoryId,
@@ -32,6 +33,9 @@ impl ClusterImage {
             let change =
                 BrokerRegistrationChangeRecord { cordoned_log_dirs, ..registration_change(broker) };
             decision.records.push(change.into());
+        }
+        if decision.response.error_code.is_none() {
+            decision.records.extend(self.complete_purges(&request.purged_remote_logs));
         }
         decision
     }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     ClusterImage, Decision, MetadataRecord, Refusal, ResourceType, Settings,
-    record::{ConfigRecord, PartitionRecord, RecoveryRecord, RemoveTopicRecord, TopicRecord},
+    record::{ConfigRecord, PartitionRecord, RecoveryRecord, TopicRecord},
     validate_topic_name,
 };
 
@@ -184,7 +184,7 @@ impl ClusterImage {
                 )));
             }
             Some(existing) if replace => {
-                records.push(RemoveTopicRecord { topic_id: existing.id }.into());
+                records.extend(self.topic_removal(existing.id));
             }
             Some(existing) => {
                 let message = format!(

@@ -79,7 +79,13 @@ impl ClusterImage {
                     let epoch = last.broker_epoch.0;
                     last.broker_epoch.0 = advance(epoch, BROKER_EPOCH_MARGIN, "a broker epoch")?;
                 }
-                MetadataRecord::Partition(partition) => reset(partition, steps)?,
+                MetadataRecord::Partition(partition) => {
+                    reset(partition, steps)?;
+                    // A tiered partition's next leader still has to compare its log with the bucket.
+                    if self.remote_logs().active(partition.topic_id).is_none() {
+                        partition.leader_recovery_state = LeaderRecoveryState::Recovered;
+                    }
+                }
                 MetadataRecord::ProducerIds(ids) if !bug!(RecoveryKeepsProducerIds) => {
                     let next = ids.next_producer_id.0;
                     ids.next_producer_id.0 = advance(next, PRODUCER_ID_MARGIN, "the producer id")?;
@@ -122,12 +128,11 @@ fn reset(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError
     partition.former_elr.clear();
     partition.damage.clear();
     partition.leader = BrokerId::default();
-    partition.leader_recovery_state = LeaderRecoveryState::Recovered;
     Ok(())
 }
 
 /// Adds `steps` margins. `None` unless one more margin remains for ordinary elections.
-pub(super) fn advanced_epoch(epoch: i32, steps: i32) -> Option<i32> {
+pub(crate) fn advanced_epoch(epoch: i32, steps: i32) -> Option<i32> {
     let advanced = epoch.checked_add(EPOCH_MARGIN.checked_mul(steps)?)?;
     advanced.checked_add(EPOCH_MARGIN).map(|_| advanced)
 }

@@ -25,7 +25,7 @@ use crate::{
 pub(crate) const ELECTIONS_PER_DECISION_MAX: usize = 5000;
 
 /// Kafka's internal topics. Clients cannot use their names, so their kept logs are always adopted.
-pub(super) const INTERNAL_TOPICS: [&str; 3] =
+pub(crate) const INTERNAL_TOPICS: [&str; 3] =
     ["__consumer_offsets", "__share_group_state", "__transaction_state"];
 
 protocol::wire_struct! {
@@ -184,7 +184,12 @@ impl ClusterImage {
                 partition: *index,
                 ..Default::default()
             };
-            let mut changes = election(change, partition, holders, &best, &survey.reporters);
+            // The bucket may have records that no log has.
+            let needs_bucket = self.remote_logs().active(*topic_id).is_some()
+                && (partition.leader_recovery_state == LeaderRecoveryState::Recovering
+                    || holders.iter().filter_map(|(_, log)| log.position).all(is_empty));
+            let reporters = if needs_bucket { &[] } else { &survey.reporters[..] };
+            let mut changes = election(change, partition, holders, &best, reporters);
             let leader = changes.last()?.leader;
             let whole = PartitionChangeRecord { leader, ..changes.first()?.clone() };
             changes.extend(self.completion_after(&whole, settings));
@@ -216,7 +221,12 @@ impl ClusterImage {
     }
 }
 
-/// The changes that make one of `best` the leader. `change` only names the partition.
+fn is_empty(log: LogPosition) -> bool {
+    log.log_end_offset == Offset(0)
+}
+
+/// The changes that make one of `best` the leader. `change` only names the partition. The election is
+/// clean only if all replicas are among `reporters`.
 fn election(
     change: PartitionChangeRecord,
     partition: &Partition,
@@ -280,9 +290,7 @@ fn with_best_holders(
     position_of: impl Fn(BrokerId) -> Option<LogPosition>,
 ) -> Vec<BrokerId> {
     let mut replicas = partition.replicas.clone();
-    let is_vacant = |id: BrokerId| {
-        !best.contains(&id) && position_of(id).is_some_and(|at| at.log_end_offset == Offset(0))
-    };
+    let is_vacant = |id: BrokerId| !best.contains(&id) && position_of(id).is_some_and(is_empty);
     for holder in best.iter().filter(|id| !partition.replicas.contains(id)) {
         if let Some(vacant) = replicas.iter_mut().find(|id| is_vacant(**id)) {
             *vacant = *holder;

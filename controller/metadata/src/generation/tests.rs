@@ -2,9 +2,10 @@ use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Store
 
 use super::*;
 use crate::{
-    ConfigResource, ElectionKind, FeatureUpdate, MetadataVersion, RecordBatch, UpgradeType,
+    ConfigResource, ElectionKind, FeatureUpdate, LeaderRecoveryState, MetadataVersion, RecordBatch,
+    UpgradeType,
     record::FeatureLevelRecord,
-    test_cluster::{TestCluster, assigned, brokers, directory},
+    test_cluster::{TestCluster, assigned, brokers, directory, restored},
 };
 
 const UNKNOWN: TopicId = Uuid([200; 16]);
@@ -256,4 +257,44 @@ fn discarded_topic_frees_its_name() {
     recovered.report(4, &logs);
     assert_eq!(recovered.cluster.image.recovery().discarded_topics, [UNKNOWN]);
     assert_eq!(recovered.create("u"), ErrorCode::None);
+}
+
+/// A recovered cluster whose topic `t` is tiered, and was still being restored if `is_restored`.
+fn recovered_with_tiering(is_restored: bool) -> Recovered {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.enable_tiering();
+    let mut topic = restored("t", &format!("old/{UNKNOWN}"), &[]);
+    if !is_restored {
+        topic.restore = Default::default();
+    }
+    let topic = cluster.create(topic).topic_id;
+    cluster.image = cluster.image.start_generation(&generation(1)).unwrap();
+    (1..=2).for_each(|id| cluster.join(id));
+    Recovered { cluster, reports: LogReports::default(), topic }
+}
+
+#[test]
+fn tiered_partition_recovers_from_the_bucket_if_no_log_was_compared_with_it() {
+    use LeaderRecoveryState::{Recovered, Recovering};
+    for (is_restored, log, state, isr) in [
+        (true, (7, 5), Recovering, &[1][..]),
+        (false, (-1, 0), Recovering, &[1]),
+        (false, (0, 5), Recovered, &[1, 2]),
+    ] {
+        let mut case = recovered_with_tiering(is_restored);
+        case.report_all(&[Some(log); 2]);
+        let partition = case.cluster.partition("t", 0);
+        assert_eq!((partition.leader_recovery_state, &partition.isr), (state, &brokers(isr)));
+    }
+}
+
+#[test]
+fn replaced_tiered_topic_is_purged_after_the_recovery() {
+    let mut case = recovered_with_tiering(false);
+    case.report(1, &[("t", UNKNOWN, 0, 0, 5)]);
+    case.report(2, &[]);
+    assert_eq!(case.act(&RecoveryAction::Adopt { topic: "t".into(), replace: true }), Ok(()));
+    assert_eq!(case.cluster.image.remote_log_purges("c"), []);
+    assert_eq!(case.act(&RecoveryAction::Finish), Ok(()));
+    assert_eq!(case.cluster.image.remote_log_purges("c")[0].topic_id, case.topic);
 }

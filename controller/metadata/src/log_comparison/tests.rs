@@ -5,7 +5,7 @@ use crate::{
     ElectionKind,
     decide::DamagedLog,
     record::{DamageKind, ReplicaDamage},
-    test_cluster::{TestCluster, brokers, directory},
+    test_cluster::{TestCluster, brokers, directory, restored},
 };
 
 /// Topic `t` on brokers 1 to 3 with `min.insync.replicas=2`, led by broker 1.
@@ -195,4 +195,17 @@ fn hole_without_a_copy_costs_no_isr_place() {
     let mut case = Case::new("false");
     case.damage(1, Some(DamageKind::NoCopy));
     assert_eq!(case.partition().isr, brokers(&[1, 2, 3]));
+}
+
+#[test]
+fn restored_partition_stays_recovering_although_all_logs_were_compared() {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.enable_tiering();
+    let topic_id = cluster.create(restored("t", "old/yMjIyMjIyMjIyMjIyMjIyA", &[])).topic_id;
+    let mut case = Case { cluster, topic_id, reports: LogReports::default() };
+    case.cluster.fence(1);
+    case.cluster.join(1);
+    (1..=2).for_each(|id| case.report(id, &[], 0, 0));
+    assert!(case.elect(false).is_some());
+    assert_eq!(case.partition().leader_recovery_state, LeaderRecoveryState::Recovering);
 }

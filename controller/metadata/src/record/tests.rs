@@ -107,6 +107,15 @@ fn samples() -> Vec<MetadataRecord> {
         ProducerIdsRecord { next_producer_id: ProducerId(1000), ..ProducerIdsRecord::default() }
             .into(),
         HistoryRecord { epochs: vec![Default::default()], length: 7 }.into(),
+        RemoteLogRecord {
+            topic_id: ID,
+            generation: 2,
+            state: RemoteLogState::Deleting,
+            is_since_creation: true,
+            source: Some("a/b".to_owned()),
+            owned: vec!["a/b".to_owned()],
+        }
+        .into(),
         NoOpRecord {}.into(),
     ]
 }
@@ -137,7 +146,8 @@ fn every_record_can_be_written_at_every_level() {
     for level in MetadataVersion::MIN.level()..=MetadataVersion::LATEST.level() {
         let level = MetadataVersion::from_level(level).unwrap();
         let exists = |record: &_| {
-            level >= MetadataVersion::HISTORY || !matches!(record, MetadataRecord::History(_))
+            level >= MetadataVersion::HISTORY
+                || !matches!(record, MetadataRecord::History(_) | MetadataRecord::RemoteLog(_))
         };
         for record in samples().into_iter().filter(exists) {
             record.write(level, &mut BytesMut::new());

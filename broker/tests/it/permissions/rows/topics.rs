@@ -101,6 +101,8 @@ pub(super) fn metadata(world: &World) -> Vec<Row> {
 
 pub(super) fn create_topics() -> Vec<Row> {
     let (create, refusal) = (requests::create_topic, ErrorCode::TopicAuthorizationFailed);
+    let mut restore = create("table-new-4", true);
+    restore.topics[0].restore.source = "invalid".to_owned();
     // Only the first and oldest request creates the topic. It has no field for the configuration.
     vec![
         row("", create("table-new-1", false)).needs(Create, Topic).may_fail(),
@@ -109,6 +111,12 @@ pub(super) fn create_topics() -> Vec<Row> {
             .needs(Create, Topic)
             .needs(DescribeConfigs, Topic)
             .since(5),
+        row("a restore from the bucket", restore)
+            .needs(Create, Topic)
+            .needs(Alter, Cluster)
+            .since(5)
+            .may_fail()
+            .unlike_kafka(),
         row("an internal topic", create("__consumer_offsets", true))
             .needs_or(ClusterAction, Cluster, refusal)
             .may_fail()
@@ -173,7 +181,11 @@ pub(super) fn describe_replicas(world: &World) -> Vec<Row> {
     use api::describe_replicas::DescribeReplicasRequest;
     let request =
         new!(DescribeReplicasRequest { topic_id: world.topic.id, partitions: vec![FIRST] });
-    vec![row("", request).needs(Describe, Topic)]
+    let problems = new!(DescribeReplicasRequest { lists_tiering_problems: true });
+    vec![
+        row("", request).needs(Describe, Topic),
+        row("tiering problems", problems).needs(Describe, Cluster),
+    ]
 }
 
 pub(super) fn describe_metadata() -> Vec<Row> {

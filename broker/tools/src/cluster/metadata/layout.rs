@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 use metadata::{
     LeaderRecoveryState, MetadataRecord, ResourceType,
-    record::{AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord},
+    record::{
+        AclRecord, ConfigRecord, FenceReason, PartitionRecord, RegisterBrokerRecord,
+        RemoteLogRecord, RemoteLogState,
+    },
 };
 use protocol::{BrokerId, ScramMechanism, TopicId, TopicName, Uuid, quota::QuotaEntity};
 
@@ -27,6 +30,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
     let mut acls: BTreeMap<String, Vec<Node>> = BTreeMap::new();
     let mut quotas: BTreeMap<String, Vec<(String, Node)>> = BTreeMap::new();
     let mut users: BTreeMap<String, Vec<(&str, Node)>> = BTreeMap::new();
+    let mut remote_logs = Vec::new();
     for record in records {
         match record {
             MetadataRecord::FeatureLevel(it) => features.push((it.name, Node::value(it.level))),
@@ -45,6 +49,7 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
                 let entity = QuotaEntity::from_wire(&it.entity).unwrap_or_default();
                 quotas.entry(entity.to_string()).or_default().push((it.key, Node::value(it.value)));
             }
+            MetadataRecord::RemoteLog(it) => remote_logs.push(remote_log(it)),
             MetadataRecord::ProducerIds(it) => next_producer_id = Some(it.next_producer_id.0),
             MetadataRecord::Config(ConfigRecord { resource_type, resource_name, name, value }) => {
                 let all = match ResourceType::from_code(resource_type) {
@@ -75,7 +80,8 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ("groups", by_resource(&group_configs)),
         ("client_metrics", by_resource(&subscriptions)),
     ]);
-    Node::fields([
+    let remote_logs = (!remote_logs.is_empty()).then(|| ("remote_logs", Node::list(remote_logs)));
+    let fields = [
         ("source", source),
         ("features", Node::list(features)),
         ("quorum", quorum),
@@ -92,7 +98,24 @@ pub(super) fn root(records: Vec<MetadataRecord>, source: Node, quorum: Node) -> 
         ),
         ("quotas", Node::list(quotas.into_iter().map(|(entity, own)| (entity, Node::list(own))))),
         ("producer_ids", Node::fields([("next_block_start", Node::value(next_producer_id))])),
-    ])
+    ];
+    Node::fields(fields.into_iter().chain(remote_logs))
+}
+
+/// A remote log, named `TOPIC_ID.GENERATION`.
+fn remote_log(record: RemoteLogRecord) -> (String, Node) {
+    let state = match record.state {
+        RemoteLogState::Active => "active",
+        RemoteLogState::Deleting => "deleting",
+        RemoteLogState::Deleted => "deleted",
+    };
+    let node = Node::fields([
+        ("state", Node::value(state)),
+        ("is_since_creation", Node::value(record.is_since_creation)),
+        ("source", Node::value(record.source)),
+        ("owned", Node::value(record.owned)),
+    ]);
+    (format!("{}.{}", record.topic_id, record.generation), node.with_summary(state.to_owned()))
 }
 
 fn broker(record: RegisterBrokerRecord) -> Node {

@@ -1,0 +1,425 @@
+use std::sync::Arc;
+
+use protocol::{
+    BrokerEpoch, LeaderEpoch, ProducerId, Uuid,
+    api::{
+        alter_configs::{self, AlterConfigsRequest},
+        create_topics::{CreatableTopic, CreateTopicsRequest, RestoreSource},
+        delete_topics::DeleteTopicsRequest,
+        incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, DELETE, IncrementalAlterConfigsRequest, SET,
+        },
+    },
+};
+
+use super::*;
+use crate::{
+    FeatureUpdate, LeaderRecoveryState, UpgradeType,
+    record::RecoveryRecord,
+    test_cluster::{CLUSTER_ID, TestCluster, assigned, brokers, restored},
+};
+
+const ENABLE: &str = "remote.storage.enable=true";
+const DISABLE: &str = "remote.storage.enable=false remote.log.delete.on.disable=true";
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+
+/// Prefixes of another cluster.
+const OLD: &str = "old/yMjIyMjIyMjIyMjIyMjIyA";
+const OLDER: &str = "older/yMjIyMjIyMjIyMjIyMjIyA.3";
+
+fn cluster() -> TestCluster {
+    let mut cluster = TestCluster::with_brokers(2);
+    cluster.enable_tiering();
+    cluster
+}
+
+fn pairs(text: &str) -> Vec<(&str, &str)> {
+    text.split_whitespace().filter_map(|word| word.split_once('=')).collect()
+}
+
+fn create(cluster: &mut TestCluster, name: &str, configs: &str) -> TopicId {
+    cluster.create_with(name, &[&[1, 2]], &pairs(configs))
+}
+
+fn creation_error(cluster: &mut TestCluster, topic: CreatableTopic) -> (ErrorCode, String) {
+    let before = cluster.image.clone();
+    let result = cluster.create(topic);
+    assert_eq!(cluster.image, before);
+    (result.error_code, result.error_message.unwrap())
+}
+
+fn restore(cluster: &mut TestCluster, name: &str, source: &str, owned: &[&str]) -> TopicId {
+    let result = cluster.create(restored(name, source, owned));
+    assert_eq!(result.error_message, None);
+    result.topic_id
+}
+
+/// One request that sets each `KEY=VALUE`, and deletes each `KEY=-`. Returns the error messages.
+fn alter_all(cluster: &mut TestCluster, resources: &[(i8, &str, &str)]) -> Vec<Option<String>> {
+    let change = |(name, value): (&str, &str)| AlterableConfig {
+        name: name.to_owned(),
+        config_operation: if value == "-" { DELETE } else { SET },
+        value: Some(value.to_owned()),
+    };
+    let resource = |&(resource_type, name, changes): &(i8, &str, &str)| AlterConfigsResource {
+        resource_type,
+        resource_name: name.to_owned(),
+        configs: pairs(changes).into_iter().map(change).collect(),
+    };
+    let resources = resources.iter().map(resource).collect();
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let response = cluster
+        .decide(|image, context| image.incremental_alter_configs(&request, context.settings));
+    for result in &response.responses {
+        assert!(matches!(result.error_code, ErrorCode::None | ErrorCode::InvalidConfig));
+    }
+    response.responses.into_iter().map(|result| result.error_message).collect()
+}
+
+#[track_caller]
+fn alter(cluster: &mut TestCluster, kind: i8, name: &str, changes: &str) {
+    assert_eq!(alter_all(cluster, &[(kind, name, changes)]), [None]);
+}
+
+#[track_caller]
+fn assert_refused(cluster: &mut TestCluster, resource: (i8, &str, &str), part: &str) {
+    let before = cluster.image.clone();
+    let message = alter_all(cluster, &[resource]).remove(0).expect("a refusal");
+    assert!(message.contains(part), "{message}");
+    assert_eq!(cluster.image, before);
+}
+
+fn delete(cluster: &mut TestCluster, name: &str) {
+    let request = DeleteTopicsRequest { topic_names: vec![name.into()], ..Default::default() };
+    let response = cluster.decide(|image, context| image.delete_topics(&request, context.settings));
+    assert_eq!(response.responses[0].error_code, ErrorCode::None);
+}
+
+fn report(cluster: &mut TestCluster, topic_id: TopicId, generation: i32) {
+    let purged = vec![PurgedRemoteLog { topic_id, generation }; 2];
+    cluster.heartbeat(1, |request| request.purged_remote_logs = purged);
+}
+
+/// The generation and state of each remote log. Also checks that a snapshot has them.
+fn logs(cluster: &TestCluster) -> Vec<(i32, RemoteLogState)> {
+    let mut rebuilt = ClusterImage::default();
+    cluster.image.to_records().iter().for_each(|record| rebuilt.replay(record));
+    assert_eq!(rebuilt, cluster.image);
+    cluster.image.remote_logs().iter().map(|log| (log.generation, log.state)).collect()
+}
+
+/// The prefixes of each purge that is due, and whether it is whole.
+fn purges(cluster: &TestCluster) -> Vec<(Vec<String>, bool)> {
+    let purges = cluster.image.remote_log_purges(CLUSTER_ID).into_iter();
+    purges.map(|purge| (purge.prefixes, purge.is_whole)).collect()
+}
+
+fn prefix(topic_id: TopicId) -> String {
+    format!("{CLUSTER_ID}/{topic_id}")
+}
+
+fn downgrade(cluster: &mut TestCluster) -> Result<(), String> {
+    let (name, upgrade_type) = (MetadataVersion::FEATURE.to_owned(), UpgradeType::UnsafeDowngrade);
+    let update = [FeatureUpdate { name, level: 4, upgrade_type }];
+    cluster.decide(|image, _| image.finalise_features(&update, false)).map_err(|it| it.message)
+}
+
+#[test]
+fn creation_and_enabling_start_a_remote_log() {
+    let mut cluster = cluster();
+    let (born, plain) = (create(&mut cluster, "born", ENABLE), create(&mut cluster, "plain", ""));
+    let active = |cluster: &TestCluster, id| {
+        cluster.image.remote_logs().active(id).map(|log| (log.generation, log.is_since_creation))
+    };
+    assert_eq!((active(&cluster, born), active(&cluster, plain)), (Some((0, true)), None));
+
+    let before = cluster.image.clone();
+    alter(&mut cluster, TOPIC, "born", "retention.ms=5");
+    assert!(Arc::ptr_eq(before.remote_logs(), cluster.image.remote_logs()));
+    alter(&mut cluster, TOPIC, "plain", "remote.storage.enable=TRUE");
+    assert_eq!(active(&cluster, plain), Some((0, false)));
+    assert_eq!(before.delta(&cluster.image).remote_logs, BTreeSet::from([plain]));
+    assert_eq!(cluster.image.delta(&before).remote_logs, BTreeSet::from([plain]));
+}
+
+#[test]
+fn tiering_needs_the_system_the_level_and_a_user_topic() {
+    let mut cluster = TestCluster::with_brokers(2);
+    create(&mut cluster, "t", "local.retention.ms=5");
+    let assert_all_refused = |cluster: &mut TestCluster, part| {
+        assert_refused(cluster, (TOPIC, "t", ENABLE), part);
+        let (code, message) = creation_error(cluster, assigned("new", &[&[1]], &pairs(ENABLE)));
+        assert!(code == ErrorCode::InvalidConfig && message.contains(part), "{message}");
+    };
+    assert_all_refused(&mut cluster, "disabled in the broker");
+    cluster.enable_tiering();
+    create(&mut cluster, "__share_group_state", "");
+    assert_refused(&mut cluster, (TOPIC, "__share_group_state", ENABLE), "internal topic");
+    downgrade(&mut cluster).unwrap();
+    assert_all_refused(&mut cluster, "need level 5");
+}
+
+#[test]
+fn disabling_needs_consent_to_the_deletion() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", ENABLE);
+    for change in ["remote.storage.enable=false", "remote.storage.enable=-"] {
+        assert_refused(&mut cluster, (TOPIC, "t", change), "without deleting remote data");
+    }
+    let resource = alter_configs::AlterConfigsResource {
+        resource_type: TOPIC,
+        resource_name: "t".to_owned(),
+        configs: Vec::new(),
+    };
+    let request = AlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let response = cluster.decide(|image, context| image.alter_configs(&request, context.settings));
+    assert_eq!(response.responses[0].error_code, ErrorCode::InvalidConfig);
+
+    alter(&mut cluster, TOPIC, "t", DISABLE);
+    assert_eq!(logs(&cluster), [(0, RemoteLogState::Deleting)]);
+}
+
+#[test]
+fn generation_is_never_used_twice() {
+    use RemoteLogState::{Active, Deleted, Deleting};
+    let mut cluster = cluster();
+    let id = create(&mut cluster, "t", ENABLE);
+    for change in [DISABLE, ENABLE, DISABLE] {
+        alter(&mut cluster, TOPIC, "t", change);
+    }
+    let expected = [(vec![prefix(id)], true), (vec![format!("{}.1", prefix(id))], true)];
+    assert_eq!(purges(&cluster), expected);
+    report(&mut cluster, id, 1);
+    assert_eq!(logs(&cluster), [(0, Deleting), (1, Deleted)]);
+    report(&mut cluster, id, 0);
+    assert_eq!(logs(&cluster), [(1, Deleted)]);
+    alter(&mut cluster, TOPIC, "t", ENABLE);
+    assert_eq!(logs(&cluster), [(2, Active)]);
+
+    alter(&mut cluster, TOPIC, "t", DISABLE);
+    report(&mut cluster, id, 2);
+    delete(&mut cluster, "t");
+    assert_eq!(logs(&cluster), []);
+}
+
+#[test]
+fn deleted_topic_keeps_its_remote_log_until_the_purge_is_reported() {
+    let mut cluster = cluster();
+    let id = create(&mut cluster, "t", ENABLE);
+    report(&mut cluster, id, 0);
+    assert_eq!((logs(&cluster), purges(&cluster)), (vec![(0, RemoteLogState::Active)], vec![]));
+    delete(&mut cluster, "t");
+    report(&mut cluster, id, 1);
+    cluster.heartbeat(1, |request| {
+        request.broker_epoch = BrokerEpoch(999);
+        request.purged_remote_logs = vec![PurgedRemoteLog { topic_id: id, generation: 0 }];
+    });
+    assert_eq!(logs(&cluster), [(0, RemoteLogState::Deleting)]);
+    let shown = cluster.image.redacted_cluster_records(|_| None);
+    assert!(shown.iter().any(|record| matches!(record, MetadataRecord::RemoteLog(_))));
+    report(&mut cluster, id, 0);
+    assert_eq!(logs(&cluster), []);
+}
+
+#[test]
+fn open_recovery_suspends_purges() {
+    let mut cluster = cluster();
+    create(&mut cluster, "t", ENABLE);
+    delete(&mut cluster, "t");
+    for is_open in [true, false] {
+        cluster.commit(vec![RecoveryRecord { is_open, ..RecoveryRecord::default() }.into()]);
+        assert_eq!(purges(&cluster).is_empty(), is_open);
+    }
+}
+
+#[test]
+fn downgrade_waits_for_the_last_purge() {
+    let mut cluster = cluster();
+    let id = create(&mut cluster, "t", ENABLE);
+    assert!(downgrade(&mut cluster).unwrap_err().contains("topic 't' is tiered"));
+    alter(&mut cluster, TOPIC, "t", DISABLE);
+    assert!(downgrade(&mut cluster).unwrap_err().contains("still being deleted"));
+    report(&mut cluster, id, 0);
+    assert_eq!(downgrade(&mut cluster), Ok(()));
+    assert_eq!(logs(&cluster), []);
+}
+
+#[test]
+fn no_default_makes_a_tiered_topic_compacted() {
+    const COMPACT: &str = "log.cleanup.policy=delete,compact";
+    for broker in ["", "2"] {
+        let mut cluster = cluster();
+        create(&mut cluster, "t", ENABLE);
+        assert_refused(&mut cluster, (TOPIC, "t", "cleanup.policy=compact"), "only supports");
+        assert_refused(&mut cluster, (BROKER, broker, COMPACT), "tiered topic 't' inherits");
+        alter(&mut cluster, TOPIC, "t", "cleanup.policy=delete");
+        alter(&mut cluster, BROKER, broker, COMPACT);
+        assert_refused(&mut cluster, (TOPIC, "t", "cleanup.policy=-"), "only supports");
+        let (_, message) = creation_error(&mut cluster, assigned("new", &[&[1]], &pairs(ENABLE)));
+        assert!(message.contains("only supports"), "{message}");
+    }
+}
+
+#[test]
+fn removing_a_default_cannot_uncover_static_compaction() {
+    let mut cluster = cluster();
+    cluster.settings.static_config.insert(DEFAULT_CLEANUP_POLICY.to_owned(), "compact".to_owned());
+    alter(&mut cluster, BROKER, "", "log.cleanup.policy=delete");
+    create(&mut cluster, "t", ENABLE);
+    assert_refused(&mut cluster, (BROKER, "", "log.cleanup.policy=-"), "tiered topic 't'");
+}
+
+#[test]
+fn one_request_cannot_both_tier_a_topic_and_compact_it() {
+    let (tier, compact) = ((TOPIC, "t", ENABLE), (BROKER, "", "log.cleanup.policy=compact"));
+    for resources in [[tier, compact], [compact, tier]] {
+        let mut cluster = cluster();
+        create(&mut cluster, "t", "");
+        let errors = alter_all(&mut cluster, &resources);
+        assert!(matches!(errors[..], [None, Some(_)]), "{errors:?}");
+    }
+}
+
+#[test]
+fn default_local_retention_must_fit_the_default_retention() {
+    let mut cluster = TestCluster::with_brokers(2);
+    alter(&mut cluster, BROKER, "", "log.local.retention.ms=9 log.retention.ms=5");
+    cluster.enable_tiering();
+    // The values that were stored without tiering block no other key.
+    alter(&mut cluster, BROKER, "", "log.segment.bytes=2000000");
+    assert_refused(&mut cluster, (BROKER, "", "log.retention.ms=8"), "must not be more than");
+    alter(&mut cluster, BROKER, "", "log.retention.ms=9");
+    assert_refused(&mut cluster, (BROKER, "1", "log.remote.copy.lag.ms=10"), "must not exceed");
+}
+
+#[test]
+fn restored_partitions_start_recovering_above_the_source() {
+    let mut cluster = cluster();
+    let id = restore(&mut cluster, "t", OLD, &[OLDER, OLD, OLD]);
+    let expected = RemoteLogRecord {
+        topic_id: id,
+        is_since_creation: true,
+        source: Some(OLD.to_owned()),
+        owned: vec![OLD.to_owned(), OLDER.to_owned()],
+        ..RemoteLogRecord::default()
+    };
+    assert_eq!(cluster.image.remote_logs().active(id), Some(&Arc::new(expected)));
+    let partition = cluster.partition("t", 0);
+    assert_eq!((&partition.isr, partition.leader_epoch), (&brokers(&[1]), LeaderEpoch(7)));
+    assert_eq!(partition.leader_recovery_state, LeaderRecoveryState::Recovering);
+    cluster.check();
+}
+
+#[test]
+fn restore_only_raises_the_next_producer_id() {
+    let mut cluster = cluster();
+    let topic = |(name, floor)| {
+        let mut topic = restored(name, OLD, &[]);
+        topic.restore.next_producer_id = ProducerId(floor);
+        topic
+    };
+    for (validate_only, expected) in [(true, 0), (false, 90)] {
+        let topics = [("a", 50), ("b", 90), ("c", 70), ("d", -1)].map(topic).to_vec();
+        let request = CreateTopicsRequest { topics, validate_only, ..Default::default() };
+        let response = cluster.decide(|image, context| image.create_topics(&request, context));
+        assert!(response.topics.iter().all(|topic| topic.error_code.is_none()), "{response:?}");
+        assert_eq!(cluster.image.next_producer_id(), ProducerId(expected));
+    }
+}
+
+#[test]
+fn malformed_restore_is_refused() {
+    let mut cluster = cluster();
+    let id = Uuid([200; 16]);
+    let prefixes = ["", "old", "old/", "old/t"].map(str::to_owned).into_iter().chain([
+        format!("/{id}"),
+        format!("../{id}"),
+        format!("a//{id}"),
+        format!("a\n/{id}"),
+        format!("old/{id}/"),
+        format!("old/{id}/0"),
+        format!("old/{id}.0"),
+        format!("old/{id}.01"),
+        format!("old/{id}.-1"),
+        format!("old/{id}=="),
+        format!("{}/{id}", "a".repeat(500)),
+    ]);
+    let mut topics = Vec::new();
+    for prefix in prefixes {
+        topics.extend([restored("t", &prefix, &[]), restored("t", OLD, &[&prefix])]);
+    }
+    let valid = || restored("t", OLD, &[]);
+    let numbers = [(-1, 0), (0, 0), (i32::MAX - 1_000_000, 0), (1, i64::MAX)];
+    topics.extend(numbers.map(|(epoch, floor)| {
+        let (leader_epoch, next_producer_id) = (LeaderEpoch(epoch), ProducerId(floor));
+        let restore = RestoreSource { leader_epoch, next_producer_id, ..valid().restore };
+        CreatableTopic { restore, ..valid() }
+    }));
+    topics.push(restored("t", OLD, &[OLD; 65]));
+    for topic in topics {
+        let (code, _) = creation_error(&mut cluster, topic.clone());
+        assert_eq!(code, ErrorCode::InvalidRequest, "{topic:?}");
+    }
+    let untiered = CreatableTopic { configs: Vec::new(), ..valid() };
+    assert_eq!(creation_error(&mut cluster, untiered).0, ErrorCode::InvalidConfig);
+}
+
+#[test]
+fn prefix_in_use_cannot_be_owned() {
+    let mut cluster = cluster();
+    let (tiered, plain) = (create(&mut cluster, "tiered", ENABLE), create(&mut cluster, "p", ""));
+    restore(&mut cluster, "reader", OLD, &[OLDER]);
+    for used in [&prefix(tiered), &prefix(plain), OLD, OLDER] {
+        let (_, message) = creation_error(&mut cluster, restored("t", used, &[used]));
+        assert!(message.contains("Cannot own"), "{message}");
+    }
+    let free = format!("{OLD}.1");
+    let topics = ["a", "b"].map(|name| restored(name, &free, &[&free])).to_vec();
+    let request = CreateTopicsRequest { topics, ..Default::default() };
+    let response = cluster.decide(|image, context| image.create_topics(&request, context));
+    let codes: Vec<_> = response.topics.iter().map(|topic| topic.error_code).collect();
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::InvalidRequest]);
+}
+
+#[test]
+fn prefix_that_is_being_deleted_is_no_source() {
+    let mut cluster = cluster();
+    let id = restore(&mut cluster, "t", OLD, &[OLDER]);
+    delete(&mut cluster, "t");
+    assert_eq!(purges(&cluster), [(vec![prefix(id), OLDER.to_owned()], true)]);
+    for source in [&prefix(id), OLDER] {
+        let (_, message) = creation_error(&mut cluster, restored("t", source, &[]));
+        assert!(message.contains("is deleting"), "{message}");
+    }
+    restore(&mut cluster, "t", OLD, &[]);
+}
+
+#[test]
+fn sources_are_purged_after_the_logs_that_were_restored_from_them() {
+    let mut cluster = cluster();
+    let a = create(&mut cluster, "a", ENABLE);
+    let b = restore(&mut cluster, "b", &prefix(a), &[]);
+    let c = restore(&mut cluster, "c", &prefix(b), &[]);
+    delete(&mut cluster, "a");
+    delete(&mut cluster, "b");
+    assert_eq!(purges(&cluster), []);
+    delete(&mut cluster, "c");
+    for id in [c, b, a] {
+        assert_eq!(purges(&cluster), [(vec![prefix(id)], true)]);
+        report(&mut cluster, id, 0);
+    }
+    assert_eq!(logs(&cluster), []);
+}
+
+#[test]
+fn owned_prefixes_wait_while_another_topic_reads_one_of_them() {
+    let mut cluster = cluster();
+    let owner = restore(&mut cluster, "owner", OLD, &[OLD, OLDER]);
+    let reader = restore(&mut cluster, "reader", OLD, &[]);
+    delete(&mut cluster, "owner");
+    assert_eq!(purges(&cluster), [(vec![prefix(owner)], false)]);
+    delete(&mut cluster, "reader");
+    report(&mut cluster, reader, 0);
+    assert_eq!(purges(&cluster), [(vec![prefix(owner), OLD.to_owned(), OLDER.to_owned()], true)]);
+}

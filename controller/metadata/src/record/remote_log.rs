@@ -1,0 +1,63 @@
+//! The record of a topic's objects in the bucket of tiered storage.
+
+use protocol::{Context, DecodeError, Reader, Sink, TopicId, Wire};
+
+protocol::stored! {
+    /// The whole state of one remote log. It replaces the record with the same topic and generation.
+    /// The manifests in the bucket list the segments, so nothing here changes with an upload.
+    #[derive(Eq)]
+    type 14, versions 0..=0;
+    RemoteLogRecord {
+        topic_id: TopicId { 0.. },
+        /// The number of the topic's earlier remote logs. It is part of the prefix, so the purge of
+        /// an earlier one cannot delete this one's objects.
+        generation: i32 { 0.. },
+        state: RemoteLogState { 0.. },
+        /// Whether the topic was created or restored with this remote log. Only then must the bucket
+        /// have the records below a local log's start.
+        is_since_creation: bool { 0.. },
+        /// The prefix of the remote log that the topic was restored from.
+        source: Option<String> { 0.. },
+        /// The prefixes of other remote logs whose objects this one may delete.
+        owned: Vec<String> { 0.. },
+    }
+}
+
+impl RemoteLogRecord {
+    /// The prefix of its objects, without a final `/`. It equals `tiering::log_prefix`, which the
+    /// controller does not link.
+    #[must_use]
+    pub fn prefix(&self, cluster_id: &str) -> String {
+        match self.generation {
+            0 => format!("{cluster_id}/{}", self.topic_id),
+            generation => format!("{cluster_id}/{}.{generation}", self.topic_id),
+        }
+    }
+}
+
+/// The stage of a remote log's life.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RemoteLogState {
+    /// The topic's leaders write and read it.
+    #[default]
+    Active = 0,
+    /// Its topic was deleted or has disabled tiering. A broker purges its objects.
+    Deleting = 1,
+    /// Its objects are gone.
+    Deleted = 2,
+}
+
+impl Wire for RemoteLogState {
+    fn encode(&self, out: &mut impl Sink, cx: Context) {
+        (*self as i8).encode(out, cx);
+    }
+
+    fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
+        match i8::decode(from, cx)? {
+            0 => Ok(Self::Active),
+            1 => Ok(Self::Deleting),
+            2 => Ok(Self::Deleted),
+            _ => Err(DecodeError::Invalid("unknown state of a remote log")),
+        }
+    }
+}
