@@ -2,13 +2,16 @@
 //! cache, and the controller channels.
 
 use std::sync::{
-    Arc,
+    Arc, Mutex,
     atomic::{AtomicI64, Ordering},
 };
 
 use client::{Connection, ConnectionOptions, net::Net};
 use controller::failure_detection::probe_broker::expecting;
-use protocol::{BrokerEpoch, BrokerId, api::api_versions::ApiVersionsRequest};
+use protocol::{
+    BrokerEpoch, BrokerId,
+    api::{api_versions::ApiVersionsRequest, broker_heartbeat::PurgedRemoteLog},
+};
 
 use super::{
     ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
@@ -26,6 +29,8 @@ pub(crate) struct ClusterView {
     pub(crate) active_controller: Arc<ActiveController>,
     pub(crate) generation: Arc<GenerationGate>,
     pub(crate) position: Arc<AppliedPosition>,
+    /// The remote logs that this broker has purged. Heartbeats report them.
+    pub(crate) purged_remote_logs: Mutex<Vec<PurgedRemoteLog>>,
     /// Opens a dedicated channel, for requests that may wait long.
     pub(crate) channels: ControllerChannels,
     /// The shared channel, for requests that get a prompt response.
@@ -46,6 +51,7 @@ impl ClusterView {
             active_controller,
             generation,
             position: Arc::default(),
+            purged_remote_logs: Mutex::default(),
             channel: channels.open(config.request_timeout),
             channels,
         }

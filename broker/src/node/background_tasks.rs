@@ -70,6 +70,13 @@ pub(super) fn start(
     tasks.push(
         supervisor.spawn("disk usage report", move || usage_reporter::run(Arc::clone(&measured))),
     );
+    tasks.extend(super::group_offsets_uploader::start(broker, supervisor));
+    if let Some(remote) = broker.replicas.remote.clone() {
+        let purging = Arc::clone(broker);
+        let purger =
+            move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));
+        tasks.push(supervisor.spawn("remote log purger", purger));
+    }
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

@@ -313,6 +313,8 @@ impl Lifecycle {
         let must_report = self.state == State::Starting
             && !self.was_unfenced
             && self.log_dirs.signals.has_unreported_loss();
+        let purged_remote_logs =
+            self.cluster.purged_remote_logs.lock().expect("no panic under this lock").clone();
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),
@@ -324,6 +326,7 @@ impl Lifecycle {
             full_log_dirs: self.log_dirs.full(),
             log_dir_latencies: self.log_dirs.latencies(),
             loading_partitions: self.log_dirs.signals.loading_views(),
+            purged_remote_logs,
         };
         let result = self.channel.call(&request, |response| response.error_code).await;
         let response = match result {
