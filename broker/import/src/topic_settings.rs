@@ -36,6 +36,9 @@ const DELETION_KEYS: [&str; 6] = [
 /// The keys that enable tiered storage, in Apache Kafka and in Confluent's distribution.
 const TIERING_KEYS: [&str; 2] = ["remote.storage.enable", "confluent.tier.enable"];
 
+/// The starts of the keys that only a tiered topic reads.
+const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];
+
 /// The limit on a record's timestamp before Kafka 3.6, and the two keys that replace it (KIP-937).
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 const TIMESTAMP_LIMITS: [&str; 2] =
@@ -94,6 +97,10 @@ impl<'a> BrokerDefaults<'a> {
                 drop_key("Ottla has no such key");
                 continue;
             };
+            if TIERED_KEY_STARTS.iter().any(|start| key.starts_with(start)) {
+                drop_key("the topic is not tiered");
+                continue;
+            }
             let value = text.ok_or_else(|| format!("the value of {key} is hidden"));
             let value = value.and_then(|text| def.parse(text).map_err(|error| error.to_string()));
             match (def.effect, value.map(|value| value.to_string())) {

@@ -79,6 +79,17 @@ fn tiered_topic_and_invalid_retention_are_refused() {
 }
 
 #[test]
+fn new_brokers_with_tiered_storage_import_no_topic_as_tiered() {
+    let broker = "remote.log.storage.system.enable=true";
+    let plan = |set, inherited| plan(set, inherited, broker, LogSummary::default());
+    assert_problem(&plan("remote.storage.enable=true", "").1, "tiered storage");
+    let set = "local.retention.ms=5 remote.log.delete.on.disable=true";
+    let (overrides, findings) = plan(set, "local.retention.bytes=7");
+    assert_eq!((overrides.as_str(), findings.notes.len()), ("", 2), "{:?}", findings.notes);
+    assert_eq!(findings.problems, []);
+}
+
+#[test]
 fn guessed_retention_must_not_delete_records() {
     assert_problem(&plan("", "", "", old_log(5)).1, "retention.ms=604800000 deletes 10 of");
     let by_size = "log.retention.ms=-1 log.retention.bytes=100";
