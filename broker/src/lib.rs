@@ -12,6 +12,7 @@ mod security;
 mod network;
 
 mod cluster;
+mod remote_storage;
 
 mod replica_manager;
 
@@ -34,6 +35,7 @@ pub use node::recover;
 pub use node::{
     DirectoryFormatted, FormatMode, InitialController, InitialControllers, Node, format_node,
 };
+pub use remote_storage::object_store;
 pub use runtime::{Env, build_info, descriptors, observer};
 
 #[allow(deprecated)]

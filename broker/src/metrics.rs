@@ -3,6 +3,7 @@
 
 mod listeners;
 mod quotas;
+mod remote_storage;
 mod request_trace;
 mod requests;
 mod slow_requests;
@@ -20,6 +21,7 @@ use protocol::{PartitionIndex, TopicId};
 
 pub(crate) use controller::histogram::{BUCKET_BOUNDS, Histogram, HistogramSnapshot};
 pub(crate) use listeners::{ListenerMetrics, Listeners, OpenConnection};
+pub(crate) use remote_storage::{RemoteMetrics, StoreOperation};
 pub(crate) use request_trace::{CompletedRequest, RequestSummary, RequestTrace, Waiting, Waits};
 pub(crate) use requests::{Phase, RequestKind, RequestTimes, Requests};
 pub(crate) use slow_requests::SlowRequestLog;
@@ -38,6 +40,7 @@ pub(crate) struct Metrics {
     pub(crate) slow_request_log: SlowRequestLog,
     pub(crate) listeners: Listeners,
     pub(crate) quotas: quotas::QuotaMetrics,
+    pub(crate) remote: RemoteMetrics,
     /// The metrics that clients push.
     pub(crate) telemetry: telemetry::Telemetry,
     /// Compactions that have ended without a failure.

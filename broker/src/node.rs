@@ -7,18 +7,21 @@ mod authorizers;
 mod background_tasks;
 mod critical_tasks;
 mod dynamic_config;
+mod group_offsets_uploader;
 pub(crate) mod identity;
 mod initial_controllers;
 mod lifecycle;
 mod listeners;
 mod metadata_publisher;
 pub mod recover;
+mod remote_log_purger;
 mod usage_reporter;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use controller::Controller;
 use futures_util::future::BoxFuture;
+use tiering::ObjectStore;
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
@@ -33,6 +36,7 @@ use crate::{
     error::Error,
     metrics::Metrics,
     network::Acceptor,
+    remote_storage,
     replica_manager::log_dirs::LogManager,
     runtime::{Env, Shutdown, blocking},
     security::{Audit, Authenticator, NodeTls},
@@ -74,17 +78,42 @@ impl Node {
     /// # Errors
     /// The reason that startup failed, which prints as one line for the operator.
     pub async fn start(config: BrokerConfig, env: Env) -> Result<Self, Error> {
-        Self::start_boxed(config, env).await
+        Self::start_boxed(config, env, None).await
+    }
+
+    /// Like [`Node::start`], with an object store in place of the one that `ottla.remote.storage.url` names.
+    /// The configuration still has to enable tiered storage.
+    ///
+    /// # Errors
+    /// As [`Node::start`].
+    pub async fn start_with_object_store(
+        config: BrokerConfig,
+        env: Env,
+        object_store: Arc<dyn ObjectStore>,
+    ) -> Result<Self, Error> {
+        Self::start_boxed(config, env, Some(object_store)).await
     }
 
     /// A crate compiles every future that it polls, and this one reaches almost the whole broker.
     /// Behind a `dyn`, it is compiled once, here, instead of in each binary and test.
     #[inline(never)]
-    fn start_boxed(config: BrokerConfig, env: Env) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::start_with_admin_port(config, env))
+    fn start_boxed(
+        config: BrokerConfig,
+        env: Env,
+        object_store: Option<Arc<dyn ObjectStore>>,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::start_with_admin_port(config, env, object_store))
     }
 
-    async fn start_with_admin_port(config: BrokerConfig, env: Env) -> Result<Self, Error> {
+    async fn start_with_admin_port(
+        config: BrokerConfig,
+        env: Env,
+        object_store: Option<Arc<dyn ObjectStore>>,
+    ) -> Result<Self, Error> {
+        let remote = config.remote_storage.as_ref().filter(|_| config.roles.broker);
+        let object_store = remote
+            .map(|remote| object_store.map_or_else(|| remote_storage::open(remote), Ok))
+            .transpose()?;
         let audit = Arc::<Audit>::default();
         let tls = NodeTls::load(&config, &audit).await?;
         // The admin port comes next, so that the probes respond during every step of startup.
@@ -92,8 +121,17 @@ impl Node {
         let admin = bind_admin(&config, &env).await?;
         let admin =
             admin.map(|listener| AdminPort::serve(listener, tls.admin().cloned(), phase.clone()));
-        let start =
-            || Self::start_once(config.clone(), env.clone(), &tls, &audit, &phase, admin.as_ref());
+        let start = || {
+            Self::start_once(
+                config.clone(),
+                env.clone(),
+                object_store.clone(),
+                &tls,
+                &audit,
+                &phase,
+                admin.as_ref(),
+            )
+        };
         let mut started = Box::pin(start()).await;
         // The store now has a new voter key, and a running Raft node cannot change its key.
         if matches!(started, Err(Error::Controller(controller::Error::Rejoining))) {
@@ -120,6 +158,7 @@ impl Node {
     async fn start_once(
         config: BrokerConfig,
         env: Env,
+        object_store: Option<Arc<dyn ObjectStore>>,
         tls: &Arc<NodeTls>,
         audit: &Arc<Audit>,
         phase: &NodePhase,
@@ -160,6 +199,7 @@ impl Node {
             Arc::clone(tls),
             Arc::clone(audit),
             peers,
+            object_store,
         );
         let broker = Arc::new(broker);
 

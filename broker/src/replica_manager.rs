@@ -1,5 +1,5 @@
 //! The replicas on this broker: partitions, log directories, the log cleaner, the scrub and repairs,
-//! replica fetchers and fetch sessions.
+//! replica fetchers, fetch sessions and remote logs.
 //!
 //! This layer performs the I/O. The `replica` crate decides what may be appended, acknowledged or
 //! proposed to the controller, and the `storage` crate holds the logs.
@@ -15,6 +15,7 @@ pub(crate) mod log_dirs;
 mod log_report;
 pub(crate) mod partition;
 mod partitions;
+mod remote_log;
 mod repairer;
 mod replica_fetcher;
 mod scrubber;
@@ -32,6 +33,7 @@ use crate::{
     cluster::{BrokerChannel, ClusterView},
     config::{BrokerConfig, dynamic::DynamicConfig},
     metrics::Metrics,
+    remote_storage::RemoteStorage,
     runtime::{Env, Shutdown, Supervisor},
 };
 use alter_partition::AlterPartitionManager;
@@ -41,6 +43,7 @@ pub(crate) use kept_logs::KeptLogs;
 use log_dirs::LogManager;
 use partition::BatchValidator;
 pub(crate) use partitions::Partitions;
+use remote_log::RemoteLogManager;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
 pub(crate) use signals::ReplicaSignals;
 use throttle::Throttles;
@@ -59,6 +62,9 @@ pub(crate) struct ReplicaManager {
     pub(crate) alter_partition: Arc<AlterPartitionManager>,
     pub(crate) batch_validator: BatchValidator,
     pub(crate) throttles: Arc<Throttles>,
+    /// Both are set if this broker has tiered storage.
+    pub(crate) remote: Option<Arc<RemoteStorage>>,
+    remote_logs: Option<Arc<RemoteLogManager>>,
     fetchers: Arc<ReplicaFetcherManager>,
     repairer: Arc<repairer::Repairer>,
     directory_assignments: Arc<DirectoryAssignments>,
@@ -71,6 +77,7 @@ impl ReplicaManager {
         env: &Env,
         cluster: Arc<ClusterView>,
         log_dirs: LogManager,
+        remote: Option<Arc<RemoteStorage>>,
         supervisor: Supervisor,
     ) -> Self {
         let throttles = Arc::new(Throttles::new(Arc::clone(&config)));
@@ -95,7 +102,11 @@ impl ReplicaManager {
             clock: Arc::clone(&env.clock),
             metrics: Arc::clone(&log_dirs.metrics),
         };
+        let manage =
+            |storage| RemoteLogManager::new(storage, Arc::clone(&cluster), supervisor.clone());
         Self {
+            remote_logs: remote.clone().map(manage),
+            remote,
             partitions,
             repairer: Arc::new(repairer),
             log_dirs: Arc::new(log_dirs),
@@ -128,6 +139,12 @@ impl ReplicaManager {
             self.directory_assignments.start(supervisor, cluster),
             tokio::spawn(log_dirs::LogMover::new(self, shutdown).run()),
         ]);
+        if let Some(remote) = self.remote.clone() {
+            tasks.push(
+                supervisor
+                    .spawn("remote cache expiry", move || Arc::clone(&remote).expire_cached()),
+            );
+        }
         let repairer = Arc::clone(&self.repairer);
         tasks.push(supervisor.spawn("log repairer", move || Arc::clone(&repairer).run()));
         for (dir, config) in self.log_dirs.all().iter().filter_map(|dir| Some((dir, config.scrub?)))

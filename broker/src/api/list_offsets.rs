@@ -1,8 +1,9 @@
 //! ListOffsets: a partition's earliest or latest offset, or the first offset at or after a
 //! timestamp.
 
-use std::{collections::BTreeSet, pin::pin, sync::Arc};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
+use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
     api::list_offsets::{
@@ -31,6 +32,10 @@ use crate::{
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
+/// How many partitions of a topic are searched at once on a broker with tiered storage. Each search may wait for
+/// three requests to the store.
+const TIERED_LOOKUPS_MAX: usize = 8;
+
 pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
@@ -45,6 +50,8 @@ pub(super) async fn handle(
             FetchIsolation::for_request(request.replica_id, request.isolation_level)
         }
     };
+    let remote_timeout =
+        u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let duplicates = duplicate_partitions(&request);
     let mut budget = YieldBudget::start();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -52,27 +59,37 @@ pub(super) async fn handle(
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let authorized =
             topic_access::authorize(&broker, &context, Operation::Describe, &topic.name);
-        for requested in topic.partitions {
-            budget.maybe_yield().await;
+        let (broker, context, name, duplicates) = (&*broker, &context, &topic.name, &duplicates);
+        let look_up = |requested: ListOffsetsPartition| async move {
+            let mut waits = Waits::default();
             let found = if let Err(error) = authorized {
                 Err(error)
-            } else if duplicates.contains(&(topic.name.clone(), requested.partition_index)) {
+            } else if duplicates.contains(&(name.clone(), requested.partition_index)) {
                 Err(ErrorCode::InvalidRequest)
             } else {
                 find(
-                    &broker,
-                    &context,
-                    &topic.name,
+                    broker,
+                    context,
+                    name,
                     &requested,
                     isolation,
                     served_by,
                     started_at,
+                    remote_timeout,
                     &mut waits,
                 )
                 .await
             };
-            partitions.push(partition_response(&requested, found));
+            (partition_response(&requested, found), waits.remote)
+        };
+        let concurrency = if broker.replicas.remote.is_some() { TIERED_LOOKUPS_MAX } else { 1 };
+        let mut lookups = stream::iter(topic.partitions).map(look_up).buffered(concurrency);
+        while let Some((response, waited)) = lookups.next().await {
+            budget.maybe_yield().await;
+            partitions.push(response);
+            waits.remote += waited;
         }
+        drop(lookups);
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
     }
     (Reply::Now(ListOffsetsResponse { topics, ..ListOffsetsResponse::default() }), waits)
@@ -97,17 +114,28 @@ async fn find(
     isolation: FetchIsolation,
     served_by: ServedBy,
     started_at: Instant,
+    remote_timeout: Option<Duration>,
     waits: &mut Waits,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     let at = OffsetSpec::from_request(requested.timestamp, context.api_version)?;
     let partition =
         broker.replicas.partitions.by_name(&broker.image(), topic, requested.partition_index)?;
     let find = || {
-        partition.find_offset(at, isolation, served_by, requested.current_leader_epoch, started_at)
+        partition.find_offset(
+            at,
+            isolation,
+            served_by,
+            requested.current_leader_epoch,
+            started_at,
+            remote_timeout,
+        )
     };
     let found = match find().await {
         // A newer leader may have a matching record. Confirm leadership before reporting none.
-        Ok(None) if at != OffsetSpec::Tiered && !bug!(DeposedLeaderReportsOutOfRange) => {
+        Ok(None)
+            if matches!(at, OffsetSpec::Time(_) | OffsetSpec::MaxTimestamp)
+                && !bug!(DeposedLeaderReportsOutOfRange) =>
+        {
             time_suspensions(
                 pin!(broker.read_barrier.wait_unless_quorum_is_down(started_at)),
                 &mut waits.remote,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
 use metadata::Settings;
+use tiering::ObjectStore;
 
 use super::{authorizers, identity};
 use crate::{
@@ -20,6 +21,7 @@ use crate::{
     error::Error,
     metrics::Metrics,
     network::SocketServer,
+    remote_storage::RemoteStorage,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
     runtime::{Env, ShutdownPhases, Supervisor},
     security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
@@ -38,6 +40,7 @@ pub(super) fn assemble(
     tls: Arc<NodeTls>,
     audit: Arc<Audit>,
     peers: PeerNets,
+    object_store: Option<Arc<dyn ObjectStore>>,
 ) -> Broker {
     // For the components that connect to other brokers.
     let inter_broker_env = Env { net: Arc::clone(&peers.brokers), ..env.clone() };
@@ -45,11 +48,17 @@ pub(super) fn assemble(
     let cluster = Arc::new(ClusterView::new(&config, Arc::clone(&peers.controllers), cluster_id));
     let supervisor = supervisor(&config, &shutdown);
     let producer_ids = Arc::new(ProducerIds::new(Arc::clone(&cluster)));
+    let dynamic_config = Arc::new(DynamicConfig::new(&config));
+    let remote = object_store.zip(config.remote_storage.clone()).map(|(store, config)| {
+        let (dynamic, clock) = (Arc::clone(&dynamic_config), Arc::clone(&env.clock));
+        Arc::new(RemoteStorage::new(store, config, dynamic, clock, Arc::clone(&metrics)))
+    });
     let replicas = ReplicaManager::new(
         Arc::clone(&config),
         &inter_broker_env,
         Arc::clone(&cluster),
         log_dirs,
+        remote,
         supervisor,
     );
     let share_coordinator =
@@ -87,7 +96,6 @@ pub(super) fn assemble(
         Arc::clone(&share_coordinator),
         shutdown.draining.clone(),
     ));
-    let dynamic_config = Arc::new(DynamicConfig::new(&config));
     let (authorizer, controller_authorizer) =
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));

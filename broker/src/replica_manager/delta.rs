@@ -315,6 +315,7 @@ impl ReplicaManager {
                     ) {
                         self.alter_partition.schedule_isr_check(partition);
                     }
+                    self.attach_remote_log(partition);
                     self.report_directory(image, partition, change.newer.directory(node_id));
                     // An idle fetcher would not notice when the replica takes its role later.
                     let leader = change
@@ -331,14 +332,21 @@ impl ReplicaManager {
     }
 
     fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
-        if delta.configs.is_empty() {
+        if delta.configs.is_empty() && delta.remote_logs.is_empty() {
             return;
         }
         let configs = ChangedConfigs::new(&self.config, image, delta);
         for partition in self.partitions.hosted.load().values() {
             if let Some(config) = configs.get(partition) {
                 partition.configure(Arc::new(config));
+                self.attach_remote_log(partition);
             }
+        }
+    }
+
+    fn attach_remote_log(&self, partition: &Arc<Partition>) {
+        if let Some(remote_logs) = &self.remote_logs {
+            remote_logs.attach(partition);
         }
     }
 }
@@ -361,8 +369,9 @@ impl<'a> ChangedConfigs<'a> {
     /// The configuration of a partition's topic, if it may have changed.
     fn get(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
-        let has_changed =
-            self.all_topics || self.delta.configs.contains_key(&ConfigResource::topic(topic));
+        let has_changed = self.all_topics
+            || self.delta.remote_logs.contains(&partition.key().0)
+            || self.delta.configs.contains_key(&ConfigResource::topic(topic));
         has_changed.then(|| topic_config::resolve(self.config, self.image, topic))
     }
 }

@@ -16,6 +16,7 @@ mod observer;
 mod produce;
 mod state;
 mod status;
+mod tier;
 
 use std::{
     ops::{Deref, DerefMut},
@@ -55,6 +56,9 @@ use produce::validation::ProducedBatch;
 pub(crate) use produce::validation::{BatchValidator, RecordError, RefusedBatch};
 pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
 pub(crate) use status::{ReplicaStatus, ReplicaUsage, log_extent};
+pub(crate) use tier::{
+    LocalState, PendingRead, RemoteRead, Term, TierSignals, TierStatus, copy_lag,
+};
 
 use crate::{
     metrics::{Metrics, Traffic},
@@ -186,6 +190,8 @@ impl Partition {
             // `min.insync.replicas`, or the reverse, the leader could acknowledge records that an
             // eligible leader replica lacks, or that no replica still has.
             state.replica.stage_config(replica_config(config));
+            // An election of a topic that has just become tiered must find its remote log.
+            self.update_tier(&mut state, config);
         }
         if state.log.is_truncating() && !state.is_offline() {
             sometimes!("an assignment arrives during a truncation");
@@ -205,6 +211,7 @@ impl Partition {
     /// Applies a changed topic configuration.
     pub(crate) fn configure(self: &Arc<Self>, config: Arc<TopicConfig>) {
         let mut state = self.state();
+        self.update_tier(&mut state, &config);
         state.configure(config);
         if state.has_unsynced() && state.config.flush_messages.is_some() {
             // Records appended before `flush.messages` was set have not requested a sync.
@@ -226,7 +233,7 @@ impl Partition {
         let state = self.state();
         state.replica.check_leader_epoch(current_leader_epoch)?;
         state.replica.leader()?;
-        Ok(state.epoch_end_offset(epoch))
+        state.epoch_end_offset_for_client(epoch)
     }
 
     pub(crate) fn state(&self) -> StateGuard<'_> {

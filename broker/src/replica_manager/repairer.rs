@@ -1,5 +1,5 @@
 //! The repairer: runs the checks that failed reads have scheduled, and fills the holes that they find
-//! with other replicas' batches.
+//! with other replicas' batches, or with those in a tiered partition's bucket.
 //!
 //! Any replica can supply batches, also one outside the ISR or with holes elsewhere. Leader epochs show
 //! that it has the same history. A compacted range comes from one replica, and is spliced from several
@@ -56,10 +56,17 @@ enum Work {
     Repair,
 }
 
-/// A replica that has responded.
+/// The holder of another copy of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Peer {
+    Replica(BrokerId),
+    Bucket,
+}
+
+/// A peer that has responded.
 #[derive(Clone, Copy, Debug)]
 struct Source {
-    broker: BrokerId,
+    peer: Peer,
     compaction: Compaction,
     /// Whether it can read the start of the hole.
     has_start: bool,
@@ -175,7 +182,13 @@ impl Repairer {
             }
             match self.attempt(partition, hole, &sources, cleaned_end, Discard::Nothing).await {
                 Ok(()) => {
-                    let from: Vec<_> = sources.iter().map(|source| source.broker.0).collect();
+                    let from: Vec<_> = sources
+                        .iter()
+                        .filter_map(|source| match source.peer {
+                            Peer::Replica(broker) => Some(broker.0),
+                            Peer::Bucket => None,
+                        })
+                        .collect();
                     info!(partition = %partition.name(), from = %hole.offsets.start, to = %hole.offsets.end, replicas = ?from, "repaired the log");
                     self.metrics.repairs.increment();
                     return Ok(());
@@ -206,7 +219,7 @@ impl Repairer {
         Ok(())
     }
 
-    /// The other replicas that respond, the leader first and then the ISR, and whether all of them do.
+    /// The peers that respond, from the leader over the ISR to the bucket, and whether all of them do.
     async fn survey(&self, partition: &Partition, hole: &Hole) -> (Vec<Source>, bool) {
         let (image, (topic_id, index)) = (self.cluster.metadata.owned_image(), partition.key());
         let Some(state) = image.topics().partition(topic_id, index) else {
@@ -215,14 +228,16 @@ impl Repairer {
         let mut peers: Vec<_> =
             state.replicas.iter().copied().filter(|id| *id != self.cluster.node_id).collect();
         peers.sort_by_key(|id| (state.leader != Some(*id), !state.isr.contains(id)));
+        let bucket = partition.is_tiered().then_some(Peer::Bucket);
+        let peers: Vec<_> = peers.into_iter().map(Peer::Replica).chain(bucket).collect();
         let start = hole.offsets.start;
         let responses =
             join_all(peers.iter().map(|peer| self.read(partition, *peer, start..start))).await;
         let have_all_responded = responses.iter().all(Option::is_some);
-        let sources = peers.into_iter().zip(responses).filter_map(|(broker, response)| {
+        let sources = peers.into_iter().zip(responses).filter_map(|(peer, response)| {
             let response = response?;
             Some(Source {
-                broker,
+                peer,
                 compaction: compaction_of(&response),
                 has_start: response.readable_from == start,
             })
@@ -271,7 +286,7 @@ impl Repairer {
     ) -> Result<Box<Repair>, Failure> {
         let (mut failure, mut readable_from) = (Failure::NoCopy(offsets.clone()), offsets.end);
         for source in sources {
-            let response = self.read(partition, source.broker, offsets.clone()).await;
+            let response = self.read(partition, source.peer, offsets.clone()).await;
             // Once a source has removed further tombstones, its batches no longer fit those before.
             let removed = source.compaction.tombstones_removed_before;
             let Some(response) = response.filter(|it| it.tombstones_removed_before == removed)
@@ -317,9 +332,13 @@ impl Repairer {
     async fn read(
         &self,
         partition: &Partition,
-        broker: BrokerId,
+        peer: Peer,
         offsets: Range<Offset>,
     ) -> Option<ReadReplicaResponse> {
+        let Peer::Replica(broker) = peer else {
+            let read = partition.read_bucket_for_repair(&self.cluster.cluster_id, offsets);
+            return timeout(READ_TIMEOUT, Box::pin(read)).await.ok()?;
+        };
         let (topic_id, partition_index) = partition.key();
         let request = ReadReplicaRequest {
             topic_id,

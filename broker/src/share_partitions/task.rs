@@ -136,7 +136,7 @@ impl Task<'_> {
         };
         let (isolation, served_by) = (FetchIsolation::ReadUncommitted, ServedBy::Leader);
         let found =
-            partition.find_offset(spec, isolation, served_by, *leader_epoch, Instant::now());
+            partition.find_offset(spec, isolation, served_by, *leader_epoch, Instant::now(), None);
         Ok(found.await.map_err(|_| RELOAD)?.map_or(*first_high_watermark, |found| found.offset))
     }
 

@@ -39,7 +39,8 @@ pub use leader_epoch_cache::EpochEntry;
 pub use log::{
     AgeLookup, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource, DeletionJob,
     Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob, SegmentCheck,
-    SegmentSummary, Slice, SnapshotRead, SwapJob, SwitchFailure, SyncJob, TimestampOffset, TimestampSearch, ZeroCopy, decode_producer_snapshot,
+    SegmentSummary, Slice, SnapshotRead, SwapJob, SwitchFailure, SyncJob, TimestampOffset,
+    TimestampSearch, ZeroCopy, decode_producer_snapshot,
 };
 pub use log_dir::{
     FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir,

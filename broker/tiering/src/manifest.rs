@@ -249,9 +249,9 @@ impl Manifest {
 
     /// The page that the oldest segments should move to, if more than `page_segments` are in the manifest.
     #[must_use]
-    pub fn next_page(&self, page_segments: usize, id: impl FnOnce() -> ObjectId) -> Option<Page> {
+    pub fn next_page(&self, page_segments: usize, id: ObjectId) -> Option<Page> {
         let segments = self.segments.get(..=page_segments)?[..page_segments].to_vec();
-        Some(Page { id: id(), segments })
+        Some(Page { id, segments })
     }
 
     /// Replaces the segments of a page from [`Manifest::next_page`] with its summary, once it is stored.

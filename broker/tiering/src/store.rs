@@ -64,6 +64,12 @@ impl StoreError {
     pub fn new(kind: StoreErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
+
+    /// Whether the store has responded, but the object is missing or damaged.
+    #[must_use]
+    pub fn is_about_object(&self) -> bool {
+        matches!(self.kind, StoreErrorKind::NotFound | StoreErrorKind::Damaged)
+    }
 }
 
 /// The classes of failures that callers tell apart.

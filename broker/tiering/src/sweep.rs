@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use protocol::bug;
 
-use crate::{Directory, Entry, Kind, Location, Manifest, ObjectKey};
+use crate::{Directory, Entry, Kind, Location, Manifest, ObjectKey, Page};
 
 /// The objects that a sweep looks at. Each scope includes the previous ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +30,7 @@ pub enum Verdict {
     Foreign,
     /// No reader needs it.
     Obsolete,
-    /// It is in use if this page has a segment with its id that ends above the log start offset.
+    /// The decision needs this page: see [`Manifest::is_in_page`].
     AskPage(Entry),
 }
 
@@ -83,7 +83,7 @@ impl Sweep {
 }
 
 impl Manifest {
-    /// Decides on an object. The manifest must be confirmed, and its writer must have no upload in progress.
+    /// Decides on an object. The manifest must be confirmed, and its writer spares the upload in progress.
     #[must_use]
     pub fn verdict(&self, key: &str) -> Verdict {
         let Some(ObjectKey { kind, start_offset, id, .. }) = ObjectKey::parse(key) else {
@@ -100,6 +100,15 @@ impl Manifest {
             _ => None,
         };
         if named == Some(id) { Verdict::InUse } else { Verdict::Obsolete }
+    }
+
+    /// Whether an object belongs to a segment of `page` that has not expired.
+    #[must_use]
+    pub fn is_in_page(&self, page: &Page, key: &str) -> bool {
+        ObjectKey::parse(key).is_some_and(|ObjectKey { start_offset, id, .. }| {
+            let segments = page.segments_from(start_offset.max(self.start_offset));
+            segments.first().is_some_and(|segment| segment.id == id)
+        })
     }
 }
 
@@ -140,6 +149,10 @@ mod tests {
         assert_eq!(manifest.verdict(&directory.page(Offset(40), pages[1].id)), Verdict::InUse);
         let asked = manifest.verdict(&directory.aux(Offset(40), id(5, 4)));
         assert_eq!(asked, Verdict::AskPage(manifest.pages[0]));
+        let is_used = |start, sequence| {
+            manifest.is_in_page(&pages[1], &directory.aux(Offset(start), id(5, sequence)))
+        };
+        assert_eq!([is_used(40, 4), is_used(50, 5), is_used(60, 77)], [false, true, false]);
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub(crate) fn manifest(count: u8) -> Manifest {
 /// Like [`manifest`], with as many pages as are due.
 pub(crate) fn paged(count: u8, page_segments: usize) -> (Manifest, Vec<Page>) {
     let (mut manifest, mut pages) = (manifest(count), Vec::new());
-    while let Some(page) = manifest.next_page(page_segments, || id(5, 500 + pages.len() as u64)) {
+    while let Some(page) = manifest.next_page(page_segments, id(5, 500 + pages.len() as u64)) {
         manifest.add_page(&page);
         pages.push(page);
     }

@@ -74,6 +74,10 @@ impl Leader {
         (isr != self.isr).then(|| isr.iter().map(with_epoch).collect())
     }
 
+    pub(crate) fn has_pending_isr(&self) -> bool {
+        self.pending_isr.is_some()
+    }
+
     /// Removes the out-of-sync followers from `isr`.
     fn maybe_shrink_isr(
         &self,

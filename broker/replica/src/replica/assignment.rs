@@ -134,6 +134,14 @@ impl Replica {
         }
     }
 
+    /// Stops leading or following until the next assignment.
+    pub fn resign(&mut self) {
+        if self.role != Role::Offline {
+            self.role = Role::Follower { leader: None };
+            self.verifications.clear();
+        }
+    }
+
     /// Takes the replica offline after a disk failure or an inconsistency, until it is reopened.
     pub fn mark_offline(&mut self) {
         self.role = Role::Offline;

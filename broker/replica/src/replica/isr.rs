@@ -152,6 +152,19 @@ impl Replica {
         Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
     }
 
+    /// A proposal of the leader as the only member, which ends the recovery after an unclean election without
+    /// changing the ISR (KIP-704). `None` as for [`Replica::isr_change`].
+    #[must_use]
+    pub fn recovery_end(&self) -> Option<IsrProposal> {
+        self.leader().ok().filter(|leader| leader.isr().len() == 1 && !leader.has_pending_isr())?;
+        let isr = [(self.local, BrokerEpoch(-1))].into();
+        Some(IsrProposal {
+            isr,
+            leader_epoch: self.leader_epoch,
+            partition_epoch: self.partition_epoch?,
+        })
+    }
+
     /// Records that an ISR was proposed to the controller. While the proposal is pending, the high
     /// watermark waits for both the old and the new members.
     ///

@@ -8,6 +8,7 @@ use protocol::{
     api::fetch::{EpochEndOffset, PartitionData},
     bug, sometimes,
 };
+use tiering::FollowerLog;
 use tokio::time::Instant;
 
 use super::{
@@ -24,8 +25,8 @@ use crate::{
     replica_manager::{
         fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
         partition::{
-            FetchIsolation, FetchOrigin, LogReadInfo, Partition, ReadShortcuts, ReadSpec, Records,
-            StoredBatches,
+            FetchIsolation, FetchOrigin, LocatedRecords, LogReadInfo, Partition, PendingRead,
+            ReadShortcuts, ReadSpec, Records, StoredBatches,
         },
     },
     security::Operation,
@@ -44,6 +45,8 @@ pub(super) struct PartitionResult {
     /// The offset up to which this fetch may read.
     pub(super) readable_end: Offset,
     pub(super) throttling: Throttling,
+    /// Set if the records are being downloaded from the bucket.
+    pub(super) pending: Option<PendingRead>,
 }
 
 impl PartitionResult {
@@ -160,7 +163,12 @@ impl<'a> Fetch<'a> {
         if may_join_isr {
             self.broker.replicas.alter_partition.schedule_isr_check(partition);
         }
+        let mut pending = None;
         let mut records = match records {
+            Some(LocatedRecords::Remote(read)) => partition
+                .try_read_remote(&read)?
+                .map_err(|it| pending = Some(it))
+                .unwrap_or_default(),
             Some(located) => partition.read_records(located).await?,
             None => Records::default(),
         };
@@ -199,8 +207,9 @@ impl<'a> Fetch<'a> {
         // A diverging fetcher truncates and ignores these offsets, so the session must not cache
         // them.
         let offsets = diverging.is_none().then_some(offsets);
-        let (batches, throttling) = (records.batches, Throttling::None);
-        Ok(PartitionResult { partition, data, batches, offsets, readable_end, throttling })
+        let throttling = if pending.is_some() { Throttling::HeldBack } else { Throttling::None };
+        let batches = records.batches;
+        Ok(PartitionResult { partition, data, batches, offsets, readable_end, throttling, pending })
     }
 
     pub(super) fn error_result(
@@ -222,6 +231,12 @@ impl<'a> Fetch<'a> {
             let start = self.partition(requested).ok().and_then(|at| at.leader_log_start_offset());
             data.log_start_offset = start.unwrap_or(data.log_start_offset);
         }
+        if error_code == ErrorCode::OffsetMovedToTieredStorage {
+            let offsets = requested.log_start_offset..requested.fetch_offset;
+            let log = FollowerLog { offsets, last_epoch: requested.last_fetched_epoch };
+            data.tiered_start =
+                self.partition(requested).ok().and_then(|at| at.encoded_follower_start(&log));
+        }
         PartitionResult {
             partition: None,
             data,
@@ -229,6 +244,7 @@ impl<'a> Fetch<'a> {
             offsets: None,
             readable_end: Offset(-1),
             throttling: Throttling::None,
+            pending: None,
         }
     }
 }

@@ -63,7 +63,7 @@ impl<'a> Fetch<'a> {
         let sent_after = self.session_context.sent_after;
         let mut follower_to_update =
             self.follower.map(|follower| FetchOrigin { follower, sent_after });
-        let (mut has_reread, mut has_waited) = (false, false);
+        let (mut has_reread, mut has_waited, mut has_waited_for_bucket) = (false, false, false);
         loop {
             let bytes_min = i64::try_from(self.limits.bytes_min).expect("a message's size");
             let waiter = FetchWaiter::new(bytes_min);
@@ -77,6 +77,14 @@ impl<'a> Fetch<'a> {
                 return Ok(pass);
             }
             let parked_at = Instant::now();
+            let pending: Vec<_> =
+                pass.results.iter_mut().filter_map(|read| read.pending.take()).collect();
+            // Unlike in Kafka, `remote.fetch.max.wait.ms` never shortens the client's wait.
+            if let Some(first) = pending.first()
+                && !std::mem::replace(&mut has_waited_for_bucket, true)
+            {
+                deadline = deadline.max(parked_at + first.wait_max);
+            }
             let left = deadline.saturating_duration_since(parked_at);
             if left.is_zero() || self.broker.shutdown.draining.is_requested() {
                 return Ok(pass);
@@ -94,7 +102,9 @@ impl<'a> Fetch<'a> {
             has_waited = true;
             // Under constant appends, read at most once per `READING_INTERVAL`.
             let wait = if changed { until_admitted.min(READING_INTERVAL) } else { until_admitted };
-            if self.wait(&waiter, parked_at + wait.max(WAIT_MIN)).await == Wakeup::HighWatermark {
+            if self.wait(&waiter, pending, parked_at + wait.max(WAIT_MIN)).await
+                == Wakeup::HighWatermark
+            {
                 deadline = parked_at;
             }
             // A wake-up after the deadline is the node's delay, and not the client's request.

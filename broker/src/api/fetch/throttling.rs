@@ -19,6 +19,7 @@ pub(super) enum Throttling {
     /// The follower is in sync, so its records were not limited.
     InSync(ThrottleKind),
     Admitted(ThrottleKind),
+    /// The records are not available to this fetch yet, because of a throttle or a download.
     HeldBack,
 }
 

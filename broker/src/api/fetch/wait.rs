@@ -5,11 +5,16 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::select_all;
 use protocol::bug;
 use tokio::time::Instant;
 
 use super::Fetch;
-use crate::{config::ReplicaSelector, replica_manager::partition::FetchWaiter, runtime::Timer};
+use crate::{
+    config::ReplicaSelector,
+    replica_manager::partition::{FetchWaiter, PendingRead},
+    runtime::Timer,
+};
 
 /// How long after its arrival a fetch that acknowledges records waits for more, before a higher high
 /// watermark alone completes it. Under steady load the next batch carries that high watermark; an
@@ -38,13 +43,21 @@ pub(super) enum Wakeup {
 }
 
 impl Fetch<'_> {
-    /// Waits for the waiter or a shutdown, at most `until`.
-    pub(super) async fn wait(&self, waiter: &FetchWaiter, until: Instant) -> Wakeup {
+    /// Waits for the waiter, a download or a shutdown, at most `until`.
+    pub(super) async fn wait(
+        &self,
+        waiter: &FetchWaiter,
+        pending: Vec<PendingRead>,
+        until: Instant,
+    ) -> Wakeup {
+        let has_pending = !pending.is_empty();
+        let downloaded = async { select_all(pending.into_iter().map(|read| read.loaded)).await };
         let kept = &self.context.connection_state.fetch_timer;
         let mut timer = std::mem::take(&mut *lock(kept));
         let wakeup = tokio::select! {
             biased;
             () = waiter.woken() => Wakeup::ReadAgain,
+            _ = downloaded, if has_pending => Wakeup::ReadAgain,
             () = self.broker.shutdown.draining.requested() => Wakeup::ReadAgain,
             wakeup = wait_without_records(waiter, &mut timer, self.linger_end, until) => wakeup,
         };

@@ -84,7 +84,7 @@ impl Partition {
         Ok(FollowerFetch {
             position,
             last_fetched_epoch: state.log.last_epoch().unwrap_or_default(),
-            log_start_offset: state.log.log_start_offset(),
+            log_start_offset: state.fetch_log_start_offset(),
         })
     }
 

@@ -44,7 +44,9 @@ impl Partition {
         let now = state.age();
         let advance = state.replica.expire_isr_candidates(now, lag_time_max);
         state.on_external_advance(advance);
-        let proposal = state.replica.isr_change(now, lag_time_max)?;
+        let recovery_end =
+            || state.replica.recovery_end().filter(|_| state.has_recovery_to_report());
+        let proposal = state.replica.isr_change(now, lag_time_max).or_else(recovery_end)?;
         let isr = proposal.isr.keys().copied().collect();
         state.observer.emit(&Event::IsrProposed { isr: &isr, leader_epoch: proposal.leader_epoch });
         let advance = state.replica.isr_proposed(isr).ok()?;
@@ -104,11 +106,27 @@ impl Partition {
         Ok(state.replica.needs_expand_isr(broker))
     }
 
+    /// Applies an assignment, or leaves it to the end of the truncation in progress.
+    pub(super) fn apply_or_defer(&self, state: &mut super::PartitionState, assignment: Assignment) {
+        if state.log.is_truncating() {
+            state.deferred_assignment.get_or_insert(assignment);
+        } else {
+            self.apply_assignment(state, &assignment);
+        }
+    }
+
     pub(super) fn apply_assignment(
         &self,
         state: &mut super::PartitionState,
         assignment: &Assignment,
     ) {
+        if !state.hold_assignment(assignment) {
+            self.take_role(state, assignment);
+        }
+        state.update_tier_role();
+    }
+
+    fn take_role(&self, state: &mut super::PartitionState, assignment: &Assignment) {
         let before = state.assignment.take();
         if !state.assign(assignment) {
             state.assignment = before;

@@ -24,6 +24,7 @@ use super::{
     },
     follower::changed_partitions::Fetchers,
     produce::{ack_queue::AckQueue, queued_appends::QueuedAppends},
+    tier::Tier,
 };
 use crate::runtime::observer::{Event, ReplicaId};
 
@@ -39,6 +40,8 @@ pub(crate) struct PartitionState {
     /// The latest assignment that arrived during a truncation.
     pub(super) deferred_assignment: Option<Assignment>,
     pub(super) damage: super::maintenance::damage::DamageState,
+    /// Set if the topic is tiered.
+    pub(super) tier: Option<Box<Tier>>,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -95,6 +98,7 @@ impl PartitionState {
             observed_last_stable_offset: replica.last_stable_offset(),
             leader_high_watermark: None,
             last_leader_high_watermark: None,
+            tier: config.remote_log.as_ref().map(Tier::new),
             replica,
             log,
             config,
@@ -391,6 +395,17 @@ impl PartitionState {
         true
     }
 
+    /// Ends the current role without taking another, and fails the requests that wait for it.
+    pub(super) fn resign(&mut self) {
+        self.replica.resign();
+        self.queued.clear();
+        self.unreplicated.clear();
+        self.leader_high_watermark = None;
+        self.mark_changed();
+        self.wake_all_fetches();
+        self.complete_delayed_requests(None);
+    }
+
     pub(super) fn configure(&mut self, config: Arc<TopicConfig>) {
         self.log.set_config(log_config(&config, self.jitter_seed));
         let advance = self.replica.update_config(replica_config(&config));
@@ -442,6 +457,7 @@ impl PartitionState {
     /// Marks the log as closed or deleted, and fails the waiting requests with `error`.
     pub(super) fn retire(&mut self, error: ErrorCode) {
         self.is_retired = true;
+        self.tier = None;
         self.go_offline(error);
     }
 
@@ -450,6 +466,7 @@ impl PartitionState {
             self.observer.emit(&Event::Closed);
         }
         self.replica.mark_offline();
+        self.update_tier_role();
         self.queued.clear();
         self.unreplicated.clear();
         self.acks.fail(error);
@@ -468,7 +485,7 @@ impl PartitionState {
 
     /// Reports a change other than new records to the fetch sessions and the replica fetchers, which
     /// look only at the partitions that report one.
-    fn mark_changed(&mut self) {
+    pub(super) fn mark_changed(&mut self) {
         self.consumers.mark_changed();
         self.stable_consumers.mark_changed();
         self.followers.mark_changed();
@@ -558,6 +575,8 @@ pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
     let segment_jitter_ms = i64::try_from(jitter_seed % jitter_max)
         .expect("the jitter is at most segment.jitter.ms, an i64");
+    // The leader applies a tiered topic's retention to both tiers.
+    let is_tiered = config.remote_log.is_some();
     LogConfig {
         segment_bytes: config.segment_bytes,
         segment_ms: config.segment_ms,
@@ -567,7 +586,8 @@ pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
         retention_ms: config.retention_ms,
         retention_bytes: config.retention_bytes,
         compact: config.cleanup_policy.compact,
-        delete: config.cleanup_policy.delete,
+        delete: config.cleanup_policy.delete && !is_tiered,
+        is_tiered,
         min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: config.min_compaction_lag_ms,
         max_compaction_lag_ms: config.max_compaction_lag_ms,

@@ -423,6 +423,10 @@ impl ReplicaFetcher {
             ErrorCode::OffsetOutOfRange => {
                 partition.handle_out_of_range(requested.position, data.log_start_offset, now).await
             }
+            ErrorCode::OffsetMovedToTieredStorage => {
+                partition.restart_as_follower(requested.position, data.tiered_start);
+                FetchOutcome::Failed
+            }
             // One of the two brokers has stale metadata, or the leader has a failure.
             error => {
                 debug!(

@@ -79,7 +79,9 @@ impl Log {
             }
         };
         let summaries = self.segments.values().map(summarize);
-        summaries.filter(|it| it.offsets.end > it.offsets.start.max(self.log_start_offset)).collect()
+        summaries
+            .filter(|it| it.offsets.end > it.offsets.start.max(self.log_start_offset))
+            .collect()
     }
 
     /// Prepares the read of the producer snapshot at a segment's base offset.

@@ -22,8 +22,12 @@ pub(crate) enum OffsetSpec {
     MaxTimestamp,
     /// The first record at or after this timestamp.
     Time(Timestamp),
-    /// An offset in tiered storage, which is not supported. The lookup finds nothing.
-    Tiered,
+    /// The first offset that the leader has on its disk.
+    EarliestLocal,
+    /// The last offset in the bucket.
+    LatestTiered,
+    /// The first offset that is not in the bucket yet.
+    EarliestPendingUpload,
 }
 
 impl OffsetSpec {
@@ -32,9 +36,11 @@ impl OffsetSpec {
     pub(crate) fn from_request(timestamp: Timestamp, version: i16) -> Result<Self, ErrorCode> {
         match (timestamp.0, version) {
             (-1, _) => Ok(Self::Latest),
-            (-2, _) | (-4, 8..) => Ok(Self::Earliest),
+            (-2, _) => Ok(Self::Earliest),
             (-3, 7..) => Ok(Self::MaxTimestamp),
-            (-5, 9..) | (-6, 11..) => Ok(Self::Tiered),
+            (-4, 8..) => Ok(Self::EarliestLocal),
+            (-5, 9..) => Ok(Self::LatestTiered),
+            (-6, 11..) => Ok(Self::EarliestPendingUpload),
             (0.., _) => Ok(Self::Time(timestamp)),
             _ => Err(ErrorCode::UnsupportedVersion),
         }
@@ -85,7 +91,7 @@ impl Partition {
         }
     }
 
-    /// Looks up an offset for ListOffsets.
+    /// Looks up an offset for ListOffsets. `remote_timeout` replaces `remote.list.offsets.request.timeout.ms`.
     pub(crate) async fn find_offset(
         self: &Arc<Self>,
         spec: OffsetSpec,
@@ -93,16 +99,14 @@ impl Partition {
         served_by: ServedBy,
         current_leader_epoch: LeaderEpoch,
         received_at: Instant,
+        remote_timeout: Option<Duration>,
     ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
         loop {
-            let (bounds, is_behind, search) = {
+            let (bounds, is_behind, search, remote) = {
                 let state = self.state();
                 state.replica.check_leader_epoch(current_leader_epoch)?;
                 served_by.check(&state)?;
                 let bounds = state.replica.read_bounds(isolation.up_to());
-                let untimed = |offset, leader_epoch| {
-                    Some(TimestampAndOffset { timestamp: Timestamp(-1), offset, leader_epoch })
-                };
                 // Until a new leader's high watermark reaches the start of its epoch, it may be
                 // below an offset that the previous leader returned (KIP-207).
                 let leader = state.replica.leader();
@@ -111,18 +115,22 @@ impl Partition {
                         .is_ok_and(|leader| bounds.high_watermark < leader.epoch_start_offset());
                 let search = match spec {
                     OffsetSpec::Latest if is_behind => return Err(ErrorCode::OffsetNotAvailable),
-                    OffsetSpec::Latest => return Ok(untimed(bounds.up_to, bounds.leader_epoch)),
-                    OffsetSpec::Earliest => {
-                        let start = bounds.log_start_offset;
-                        let epoch =
-                            state.log.epoch_for_offset(start).unwrap_or(bounds.leader_epoch);
-                        return Ok(untimed(start, epoch));
+                    OffsetSpec::Latest => {
+                        let (offset, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
+                        return Ok(Some(TimestampAndOffset {
+                            timestamp: Timestamp(-1),
+                            offset,
+                            leader_epoch,
+                        }));
                     }
-                    OffsetSpec::Tiered => return Ok(None),
+                    OffsetSpec::Earliest
+                    | OffsetSpec::EarliestLocal
+                    | OffsetSpec::LatestTiered
+                    | OffsetSpec::EarliestPendingUpload => return state.tier_boundary(spec),
                     OffsetSpec::MaxTimestamp => state.log.find_max_timestamp(),
                     OffsetSpec::Time(timestamp) => state.log.find_timestamp(timestamp),
                 };
-                (bounds, is_behind, search)
+                (bounds, is_behind, search, state.remote_search()?)
             };
             // Finding the record reads and decompresses batches.
             let found = {
@@ -130,7 +138,17 @@ impl Partition {
                 blocking::spawn(move || search.run()).await
             };
             match found.expect("a timestamp lookup does not panic") {
-                Ok(found) => {
+                Ok(mut found) => {
+                    if let Some(remote) = &remote {
+                        found = Box::pin(self.search_remote(
+                            remote,
+                            spec,
+                            found,
+                            received_at,
+                            remote_timeout,
+                        ))
+                        .await?;
+                    }
                     let is_readable = match &found {
                         Some(found) => {
                             let epoch = bounds.leader_epoch;

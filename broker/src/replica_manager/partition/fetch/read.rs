@@ -6,6 +6,7 @@ use bytes::Bytes;
 use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
 use replica::{ReadUpTo, Role};
 use storage::Slice;
+use tiering::{FollowerLog, FollowerStart};
 
 use crate::replica_manager::partition::{
     FetchOrigin, FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts,
@@ -112,11 +113,26 @@ fn diverging_epoch(
     if spec.last_fetched_epoch < LeaderEpoch(0) {
         return Ok(None);
     }
-    let (epoch, end) = state.epoch_end_offset(spec.last_fetched_epoch);
+    let (epoch, end) = match spec.isolation {
+        FetchIsolation::LogEnd => state.epoch_end_offset(spec.last_fetched_epoch),
+        _ => state.epoch_end_offset_for_client(spec.last_fetched_epoch)?,
+    };
     if epoch < LeaderEpoch(0) {
         return Err(ErrorCode::OffsetOutOfRange);
     }
     Ok((epoch < spec.last_fetched_epoch || end < spec.offset).then_some((epoch, end)))
+}
+
+/// Checks that a follower of a tiered partition can continue from the local log.
+///
+/// Errors: OFFSET_MOVED_TO_TIERED_STORAGE; REPLICA_NOT_AVAILABLE until the leader knows where to send it.
+fn check_follower_start(state: &PartitionState, spec: &ReadSpec) -> Result<(), ErrorCode> {
+    let offsets = spec.log_start_offset..spec.offset;
+    match state.follower_start(&FollowerLog { offsets, last_epoch: spec.last_fetched_epoch }) {
+        FollowerStart::Continue => Ok(()),
+        FollowerStart::Restart(_) => Err(ErrorCode::OffsetMovedToTieredStorage),
+        FollowerStart::Wait => Err(ErrorCode::ReplicaNotAvailable),
+    }
 }
 
 impl Partition {
@@ -130,7 +146,10 @@ impl Partition {
             state.replica.check_leader_epoch(spec.current_leader_epoch)?;
         }
         spec.served_by.check(&state)?;
-        let mut bounds = state.replica.read_bounds(spec.isolation.up_to());
+        if is_replica {
+            check_follower_start(&state, spec)?;
+        }
+        let mut bounds = state.read_bounds(spec.isolation);
         let is_follower_read =
             spec.served_by == ServedBy::InSyncReplica && state.replica.leader().is_err();
         if is_follower_read {
@@ -180,7 +199,10 @@ impl Partition {
         read: &mut LogReadInfo,
     ) -> Result<(), ErrorCode> {
         let (broker, log) = (origin.follower.broker, spec.log_start_offset..spec.offset);
+        // An empty log of a tiered partition may start at the tiered offset, above this one's start.
+        let is_tiered_start = state.tier.is_some() && log.is_empty();
         if !state.electable.contains(&broker)
+            && !is_tiered_start
             && let Some(end) = state.replica.check_first_fetch(broker, log)?
         {
             read.diverging = Some((spec.last_fetched_epoch, end));
@@ -233,14 +255,14 @@ impl Partition {
     ) -> Result<Range<Offset>, ErrorCode> {
         let state = self.state();
         state.replica.leader()?;
-        let bounds = state.replica.read_bounds(isolation.up_to());
+        let bounds = state.read_bounds(isolation);
         match bounds.leader_epoch == leader_epoch {
             true => Ok(bounds.log_start_offset..bounds.up_to),
             false => Err(ErrorCode::NotLeaderOrFollower),
         }
     }
 
-    /// The log start offset, if this broker is the leader.
+    /// The local log's start offset, if this broker is the leader.
     pub(crate) fn leader_log_start_offset(&self) -> Option<Offset> {
         let state = self.state();
         state.replica.leader().ok().map(|_| state.replica.log().log_start_offset)
@@ -271,7 +293,7 @@ impl Partition {
     /// The low watermark: the smallest log start offset among the replicas on active brokers
     /// (KIP-107).
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
-        self.state().replica.low_watermark()
+        self.state().low_watermark()
     }
 
     /// Registers a waiting fetch. Returns true instead if the fetch should read again now, because

@@ -8,7 +8,7 @@ use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::
 use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
 use crate::replica_manager::partition::{
-    FetchIsolation, Partition, PartitionState, ReadSpec, StoredBatches,
+    FetchIsolation, Partition, PartitionState, ReadSpec, RemoteRead, StoredBatches,
 };
 use crate::{config::BrokerConfig, runtime::blocking};
 
@@ -39,6 +39,7 @@ impl ReadShortcuts {
 pub(crate) enum LocatedRecords {
     InLog(SliceRead),
     InMemory(StoredBatches),
+    Remote(Box<RemoteRead>),
 }
 
 /// A read of the log.
@@ -64,9 +65,12 @@ impl Partition {
         &self,
         state: &mut PartitionState,
         spec: &ReadSpec,
-        offsets: Range<Offset>,
+        mut offsets: Range<Offset>,
     ) -> Result<LocatedRecords, ErrorCode> {
         let first = if spec.min_one_batch { FirstBatch::Whole } else { FirstBatch::Limited };
+        if let Some(read) = state.locate_remote(spec, &mut offsets, first)? {
+            return Ok(LocatedRecords::Remote(read));
+        }
         let is_for_follower = spec.isolation == FetchIsolation::LogEnd;
         if is_for_follower
             && spec.shortcuts.uses_unreplicated
@@ -100,7 +104,7 @@ impl Partition {
         let located = {
             let mut state = self.state();
             // The log may have been truncated or deleted from since the first read.
-            let bounds = state.replica.read_bounds(spec.isolation.up_to());
+            let bounds = state.read_bounds(spec.isolation);
             if bounds.check(offsets.start).is_err() {
                 return Ok(Records::default());
             }
@@ -114,12 +118,19 @@ impl Partition {
         self: &Arc<Self>,
         located: LocatedRecords,
     ) -> Result<Records, ErrorCode> {
-        let SliceRead { slice, aborted, is_for_follower } = match located {
-            LocatedRecords::InLog(read) => read,
-            LocatedRecords::InMemory(batches) => {
-                return Ok(Records { batches, aborted: Vec::new() });
-            }
-        };
+        match located {
+            LocatedRecords::InMemory(batches) => Ok(Records { batches, aborted: Vec::new() }),
+            LocatedRecords::Remote(read) => Box::pin(self.read_remote(&read)).await,
+            LocatedRecords::InLog(read) => match self.read_log(read).await {
+                // Local retention has deleted the segment meanwhile. The next read finds its copy.
+                Err(ErrorCode::OffsetOutOfRange) if self.is_tiered() => Ok(Records::default()),
+                read => read,
+            },
+        }
+    }
+
+    async fn read_log(&self, read: SliceRead) -> Result<Records, ErrorCode> {
+        let SliceRead { slice, aborted, is_for_follower } = read;
         let from = slice.offsets().start;
         let fetched = self.fetch_slice(slice, is_for_follower).await?;
         let aborted = match (aborted, &fetched) {

@@ -144,7 +144,7 @@ impl Partition {
         (seen_end, seen): (Offset, CachedOffsets),
     ) -> bool {
         let mut state = self.state();
-        let bounds = state.replica.read_bounds(reader.isolation.up_to());
+        let bounds = state.read_bounds(reader.isolation);
         let is_unchanged = (bounds.up_to, CachedOffsets::of(&bounds)) == (seen_end, seen)
             && state.replica.check_leader_epoch(requested.current_leader_epoch).is_ok()
             && reader.served_by.check(&state).is_ok();

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use protocol::{LeaderEpoch, Offset, Timestamp, bug, sometimes};
+use protocol::{LeaderEpoch, Offset, ProducerStateEntry, Timestamp, bug, sometimes};
 use replica::{FetchPosition, ProducerStates, Truncation};
 use storage::Log;
 use tracing::{info, warn};
@@ -24,6 +24,17 @@ pub(in crate::replica_manager) enum Cause {
     MissedTombstones,
 }
 
+/// The parts of a truncation that do not depend on the log.
+#[derive(Debug)]
+pub(in crate::replica_manager) struct TruncationPlan {
+    pub(in crate::replica_manager) cause: Cause,
+    /// The leader epoch that an emptied log continues from.
+    pub(in crate::replica_manager) last_epoch: LeaderEpoch,
+    /// The producer state of a log that restarts at the tiered offset.
+    pub(in crate::replica_manager) producers: Option<Vec<ProducerStateEntry>>,
+    pub(in crate::replica_manager) now: Timestamp,
+}
+
 /// A truncation that failed.
 #[derive(Debug)]
 struct TruncationFailure {
@@ -37,8 +48,7 @@ fn truncate_log(
     truncation: Truncation,
     set_aside_from: Option<Offset>,
     log: &mut Log,
-    leader_epoch: LeaderEpoch,
-    now: Timestamp,
+    TruncationPlan { last_epoch, producers, now, .. }: TruncationPlan,
 ) -> Result<ProducerStates, TruncationFailure> {
     if let Some(offset) = set_aside_from {
         let path = log
@@ -56,9 +66,24 @@ fn truncate_log(
         Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
         Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
     };
-    truncated.and_then(|()| log.assign_epoch_if_emptied(leader_epoch)).map_err(|error| {
-        TruncationFailure { is_retriable: log.can_retry_truncation(&error), error }
+    truncated.map_err(|error| TruncationFailure {
+        is_retriable: log.can_retry_truncation(&error),
+        error,
     })?;
+    let is_discarded = matches!(truncation, Truncation::FullyAndStartAt(_));
+    let started = match producers {
+        Some(producers) => log
+            .start_with_producers(&producers)
+            .and_then(|()| log.assign_epoch_if_emptied(last_epoch)),
+        // Without an epoch, the next fetch shows the leader that the log has no producer state.
+        None if is_discarded && log.config().is_tiered => Ok(()),
+        None => log.assign_epoch_if_emptied(last_epoch),
+    };
+    match started {
+        // The log is empty and has no epoch, so it is started again once the disk has space.
+        Err(error) if is_discarded && error.is_resource_exhausted() => {}
+        started => started.map_err(|error| TruncationFailure { error, is_retriable: false })?,
+    }
     let mut producers = ProducerStateReplay::default();
     log.replay_producers(&mut producers)
         .map_err(|error| TruncationFailure { error, is_retriable: false })?;
@@ -75,20 +100,35 @@ impl Partition {
         now: Timestamp,
         decide: impl FnOnce(&PartitionState) -> Option<Truncation> + Send + 'static,
     ) -> FetchOutcome {
+        let plan =
+            TruncationPlan { cause, last_epoch: position.leader_epoch, producers: None, now };
+        let decide = move |state: &mut PartitionState| {
+            if !state.is_fetch_current(&position) {
+                return Err(FetchOutcome::Processed);
+            }
+            decide(state).ok_or_else(|| {
+                let partition = state.log.topic_partition();
+                warn!(%partition, ?position, "log diverges from the leader at an unknown offset");
+                FetchOutcome::Failed
+            })
+        };
+        self.run_truncation(plan, decide).await
+    }
+
+    /// Runs the truncation that `decide` returns, or ends with its outcome.
+    pub(in crate::replica_manager) async fn run_truncation(
+        self: &Arc<Self>,
+        plan: TruncationPlan,
+        decide: impl FnOnce(&mut PartitionState) -> Result<Truncation, FetchOutcome> + Send + 'static,
+    ) -> FetchOutcome {
+        let cause = plan.cause;
         let outcome = self.run_to_completion(async move |partition: Arc<Self>| {
             let _exclusive = partition.lock_exclusive().await;
             let (requested, truncation, set_aside_from, mut log) = {
                 let mut state = partition.state();
-                if !state.is_fetch_current(&position) {
-                    return Some(FetchOutcome::Processed);
-                }
-                let Some(requested) = decide(&state) else {
-                    warn!(
-                        partition = %partition.name,
-                        ?position,
-                        "log diverges from the leader at an unknown offset"
-                    );
-                    return Some(FetchOutcome::Failed);
+                let requested = match decide(&mut state) {
+                    Ok(requested) => requested,
+                    Err(outcome) => return Some(outcome),
                 };
                 let truncation = match state.config.cleanup_policy.compact {
                     true => requested.of_compacted_log(
@@ -118,12 +158,7 @@ impl Partition {
                 )
             };
             sometimes!("a follower starts to truncate");
-            let job = move || {
-                (
-                    truncate_log(truncation, set_aside_from, &mut log, position.leader_epoch, now),
-                    log,
-                )
-            };
+            let job = move || (truncate_log(truncation, set_aside_from, &mut log, plan), log);
             let (result, log) = partition.on_pool(job).await?;
             let (outcome, old_log) = {
                 let mut state = partition.state();

@@ -166,7 +166,9 @@ impl Partition {
     /// Gives up the records before the first segment.
     pub(crate) fn discard_start(&self, end: Offset) -> bool {
         let mut state = self.state();
+        // In a tiered log, that would leave a gap after the remote records.
         let is_possible = state.is_writable()
+            && state.tier.is_none()
             && !state.log.is_truncating()
             && end <= state.replica.high_watermark();
         let is_done = is_possible && state.advance_log_start_offset(end).is_ok();

@@ -45,7 +45,8 @@ impl Partition {
     }
 
     /// As the leader, moves the log start offset up to `before`; [`HIGH_WATERMARK`] stands for the high
-    /// watermark. Returns that offset. Retention deletes the files.
+    /// watermark. Returns that offset. Retention deletes the files. A tiered partition writes the offset to
+    /// its bucket first.
     ///
     /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE beyond the high watermark,
     /// POLICY_VIOLATION if `cleanup.policy` is only `compact`.
@@ -63,6 +64,9 @@ impl Partition {
         let before = if before == HIGH_WATERMARK { committed } else { before };
         if !(Offset(0)..=committed).contains(&before) {
             return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if state.request_log_start(before) {
+            return Ok(before);
         }
         let result = state.advance_log_start_offset(before);
         result.map_err(|error| self.handle_storage_error(&mut state, &error))?;

@@ -79,7 +79,7 @@ impl Partition {
         // Check leadership first: whatever else fails here, the real leader may accept the batch.
         let config = {
             let state = self.state();
-            state.replica.leader()?;
+            state.check_accepts_producers()?;
             Arc::clone(&state.config)
         };
         if self.log_dir.disk_space_state() < DiskSpaceState::Normal {
@@ -151,7 +151,7 @@ impl Partition {
         let mut appended = AppendInfo {
             base_offset: decision.base_offset(),
             log_append_time,
-            log_start_offset: state.replica.log().log_start_offset,
+            log_start_offset: state.log_start_offset(),
         };
         match decision {
             AppendDecision::New { base_offset, leader_epoch } => {

@@ -70,7 +70,11 @@ impl Partition {
         self.append_or_queue(leader_epoch, batch, AppendOrigin::Marker(marker), now)
     }
 
-    fn marker_batch(&self, marker: &TransactionMarker, now: Timestamp) -> ProducedBatch {
+    pub(in crate::replica_manager) fn marker_batch(
+        &self,
+        marker: &TransactionMarker,
+        now: Timestamp,
+    ) -> ProducedBatch {
         let timestamp_type = self.state().config.message_timestamp_type;
         ProducedBatch::for_marker(marker, timestamp_type, now)
     }
