@@ -1,6 +1,7 @@
 //! The specification of a cluster: its nodes, their roles and their settings.
 
 mod security;
+mod tiered_storage;
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,6 +11,7 @@ use protocol::{BrokerId, DirectoryId, Uuid};
 use crate::entity::{Rng, task_rng};
 
 pub use security::{SUPER_USER, USERS, password_of};
+pub(crate) use tiered_storage::{LONG_ORPHAN_GRACE, SHORT_ORPHAN_GRACE};
 
 /// The port of the broker listener.
 pub const BROKER_PORT: u16 = 9092;

@@ -3,6 +3,8 @@
 //! These checks read every log, so they also verify that no replica copied a corrupt batch
 //! (`no-corruption-replicated`, planted bug `FollowerSkipsCrcCheck`).
 
+mod tiered_storage;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
@@ -23,6 +25,7 @@ use storage::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
+pub(crate) use self::tiered_storage::wait_for_tiering;
 use crate::{
     cluster_view::ClusterView,
     machine::Machine,

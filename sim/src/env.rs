@@ -14,6 +14,13 @@ use tokio::time::Instant;
 /// The wall-clock time at the start of every simulation: 2026-01-01, in Unix milliseconds.
 const START_TIME_MS: i64 = 1_767_225_600_000;
 
+/// The time on a clock without skew that started with the run. No such clock is ahead of it.
+pub(crate) fn true_time() -> Timestamp {
+    Timestamp(
+        START_TIME_MS + i64::try_from(crate::trace::now().as_millis()).expect("a run is short"),
+    )
+}
+
 /// A machine's wall clock: simulated time plus an adjustable skew.
 #[derive(Debug)]
 pub struct SkewedClock {

@@ -24,6 +24,7 @@ pub mod machine;
 mod markers;
 pub mod nemesis;
 pub mod net;
+mod object_store;
 pub mod observer;
 pub mod planted_bugs;
 pub mod property;

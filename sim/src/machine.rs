@@ -45,6 +45,7 @@ use crate::{
     journal::{self, Change, ProcessState},
     latency::{Delayed, Latency},
     net::{DELAY_MAX, Network},
+    object_store::SimBucket,
     observer::{DiskFiles, ExitKind, Observer},
     store::SimStores,
     trace::{Trace, now},
@@ -89,6 +90,7 @@ struct Shared {
     trace: Trace,
     cast: ClusterView,
     observer: Observer,
+    bucket: Option<SimBucket>,
     state: Mutex<MachineState>,
     /// Shared with the current [`Reservation`], so that only one fault at a time targets the
     /// process.
@@ -152,7 +154,7 @@ impl Machine {
         network: &Network,
         trace: &Trace,
         directory: &Path,
-        (cast, observer): (&ClusterView, &Observer),
+        (cast, observer, bucket): (&ClusterView, &Observer, Option<&SimBucket>),
     ) -> Result<Self> {
         let address = node_spec.address();
         let node = Handle::current().create_node().name(address.to_string()).build();
@@ -173,6 +175,7 @@ impl Machine {
             trace: trace.clone(),
             cast: cast.clone(),
             observer: observer.clone(),
+            bucket: bucket.cloned(),
             state: Mutex::new(MachineState { stream, ..MachineState::default() }),
             reservation: Arc::default(),
         };
@@ -227,7 +230,13 @@ impl Machine {
             format(&config, &env, initial).map_err(|error| error.to_string())?;
             self.state().is_formatted = true;
         }
-        let node = Node::start(config, env).await.map_err(|error| {
+        let started = match &self.shared.bucket {
+            Some(bucket) => {
+                Node::start_with_object_store(config, env, bucket.client(self.id())).await
+            }
+            None => Node::start(config, env).await,
+        };
+        let node = started.map_err(|error| {
             self.state().found_no_controller = match &error {
                 Error::NotRegistered { .. } | Error::NotInService(_) => true,
                 // A broker with an empty disk, whose controllers' addresses all lead to a stranger.

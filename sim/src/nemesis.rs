@@ -12,6 +12,7 @@ pub mod io_error;
 pub mod kill;
 pub mod late_duplicate;
 pub(crate) mod moments;
+pub(crate) mod object_store;
 pub(crate) mod operations;
 pub mod partition;
 pub mod pause;
@@ -36,6 +37,7 @@ use crate::{
     entity::{Rng, task_rng},
     journal::{self, Change},
     machine::Machine,
+    object_store::SimBucket,
     schedule::Event,
     world::World,
 };
@@ -202,7 +204,7 @@ impl FaultKind {
             Self::Slowness if task_rng().gen_bool(0.5) => slow_disk::inject(target).await,
             Self::Slowness => slow_link::inject(world, target).await,
             Self::LateDuplicates => late_duplicate::inject(world).await,
-            Self::ClockJump => clock::inject(target),
+            Self::ClockJump => clock::inject(world, target),
             Self::BitRot if !target.is_alone() && task_rng().gen_bool(0.75) => {
                 file_damage::inject(world, target).await?;
             }
@@ -334,6 +336,7 @@ pub(crate) fn event_times(duration: Duration, mut gap: impl FnMut() -> Duration)
 pub async fn heal(world: &World) -> Result<()> {
     world.trace.note("heal");
     world.network.heal();
+    world.bucket.iter().for_each(SimBucket::heal);
     for machine in world.machines() {
         machine.recover();
         if machine.needs_new_disk() {

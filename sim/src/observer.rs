@@ -13,9 +13,12 @@
 //! | `losses` | the data loss that is permitted |
 //! | `quorum` | the committed metadata log |
 //! | `transactions` | the committed state of every transaction, and its checks |
+//! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
 //! | `disk` | reading a replica's files |
 //! | `coverage` | counters of rare situations that a run has reached |
 
+pub(crate) mod answers;
+mod bucket;
 pub mod coverage;
 pub mod disk;
 #[cfg(test)]
@@ -27,6 +30,7 @@ pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
 pub(crate) mod replica;
+mod tiered_storage;
 pub(crate) mod transactions;
 
 use std::{
@@ -180,8 +184,16 @@ impl Observer {
     /// that every replica has deleted may be from different histories.
     pub(crate) fn first_matching_offset(&self, partition: &TopicPartition) -> Offset {
         let model = self.model();
-        let diverged =
-            model.partition_named(partition).filter(|it| it.losses.had_unsafe_election());
+        let partition = model.partition_named(partition);
+        // A replica that starts at the tiered offset may have no batch at all.
+        if let Some(tiered) = partition.filter(|it| it.tiered_end_max > Offset(0)) {
+            return tiered
+                .replicas
+                .values()
+                .map(|replica| replica.log.start())
+                .fold(Offset(0), Offset::max);
+        }
+        let diverged = partition.filter(|it| it.losses.had_unsafe_election());
         let replicas = diverged.into_iter().flat_map(|it| it.replicas.values());
         replicas.map(|replica| replica.log.start()).min().unwrap_or(Offset(0))
     }

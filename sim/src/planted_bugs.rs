@@ -233,6 +233,21 @@ planted_bugs! {
     latest_start_offset_not_stored,
     failed_dead_letter_dropped,
     deposed_leader_delivers,
+    size_retention_counts_copies_twice,
+    local_retention_ignores_tiered_offset,
+    copy_passes_last_stable_offset,
+    copy_omits_last_batch,
+    remote_aborted_list_omits_later_markers,
+    manifest_skips_read_barrier,
+    failed_manifest_write_is_confirmed,
+    sweep_deletes_later_epochs,
+    unclean_leader_ignores_manifest,
+    tiered_start_omits_producers,
+    delete_records_skips_manifest,
+    remote_search_ignores_log_start,
+    epoch_end_ignores_remote_epochs,
+    missing_remote_segment_is_skipped,
+    remote_chunk_not_verified,
 }
 
 /// The bug with this name or code, ignoring case.

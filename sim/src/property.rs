@@ -164,6 +164,25 @@ properties! {
     /// Compaction keeps the latest committed value of every key.
     COMPACTION_KEEPS_LATEST: "compaction-keeps-latest" = "K2",
 
+    // Tiered storage
+    /// The highest manifest names only complete objects, without a gap. No key gets two contents.
+    REMOTE_LOG_COMPLETE: "remote-log-complete" = "remote-log-complete",
+    /// A remote log has the committed batches below the last stable offset, with their leader epochs and
+    /// aborted transactions, and every leader continues it.
+    REMOTE_LOG_COMMITTED: "remote-log-committed" = "remote-log-committed",
+    /// No local log starts above the tiered offset of the highest manifest.
+    TIERS_COVER_LOG: "tiers-cover-log" = "tiers-cover-log",
+    /// Fetch, ListOffsets and OffsetForLeaderEpoch answer as an untiered log would.
+    TIERED_READS_MATCH: "tiered-reads-match" = "tiered-reads-match",
+    /// A replica that started at the tiered offset has the producer state of the whole log.
+    TIERED_PRODUCERS_MATCH: "tiered-producers-match" = "tiered-producers-match",
+    /// A restored topic serves the committed records of the bucket, and changes no object that it does not own.
+    RESTORE_MATCHES: "restore-matches" = "restore-matches",
+    /// Produce, failover and reads of the tail go on while the object store fails.
+    STORE_OFF_PRODUCE_PATH: "store-off-produce-path" = "store-off-produce-path",
+    /// Once faults end, closed segments are copied, orphans are deleted, and an idle cluster sends no request.
+    TIERING_SETTLES: "tiering-settles" = "tiering-settles",
+
     // Liveness, once faults end
     /// A controller becomes active.
     CONTROLLER_ELECTED: "controller-elected" = "V1",

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    nemesis::{FaultKind, moments::MOMENTS, operations::is_operation},
+    nemesis::{FaultKind, moments::MOMENTS, object_store, operations::is_operation},
     planted_bugs,
     run::{Recording, record_scenario},
     scenario,
@@ -33,7 +33,9 @@ pub fn replay(schedule: &Schedule) -> Result<Recording> {
     for event in schedule.periods.iter().flat_map(|period| &period.events) {
         let action = &event.action;
         ensure!(
-            FaultKind::named(action).is_some() || is_operation(action),
+            FaultKind::named(action).is_some()
+                || is_operation(action)
+                || object_store::named(action).is_some(),
             "unknown action {action}"
         );
         if let Some(marker) = &event.when {

@@ -54,6 +54,8 @@ mod strangers;
 mod streams_swarm;
 mod swarm;
 mod throttles;
+mod tiered_storage;
+mod tiered_swarms;
 mod transaction_failover;
 mod transaction_fixture;
 mod transaction_swarms;
@@ -387,6 +389,34 @@ scenarios! {
     STREAMS_SWARMS on (streams_swarm::with_streams) {
         streams_swarm::streams_swarm_all_faults,
     }
+    TIERED_SWARMS on (|| tiered_swarms::with_bucket_and_spares(ClusterSpec::random())) {
+        tiered_swarms::tiered_deletion_swarm,
+        tiered_swarms::tiered_swarm_all_faults,
+    }
+    TIERED_TRANSACTION_SWARMS on (|| tiered_swarms::with_bucket_and_spares(transaction_swarms::with_transactions())) {
+        tiered_swarms::tiered_transaction_swarm,
+    }
+    TIERED_RESTORE_SWARMS on (|| transaction_swarms::with_transactions().with_tiering()) {
+        tiered_swarms::tiered_restore_swarm,
+    }
+    TIERED_SHARE_SWARMS on (|| share_swarms::with_queue().with_tiering()) {
+        tiered_swarms::tiered_share_swarm,
+    }
+    TIERED_DIVERGENCE_SWARMS on (|| divergence::three_brokers().with_tiering()) {
+        tiered_swarms::tiered_divergence_swarm,
+    }
+    TIERED_RECOVERY_SWARMS on (|| recovery::several_voters().with_tiering()) {
+        tiered_swarms::tiered_recovery_swarm,
+    }
+    TIERED_STORAGE on (tiered_storage::three_brokers_with_bucket) {
+        tiered_storage::produce_and_tail_reads_outlast_a_store_outage,
+        tiered_storage::tiered_log_answers_like_an_untiered_one,
+        tiered_storage::missing_or_damaged_object_is_never_skipped,
+        tiered_storage::deposed_leader_with_a_store_deletes_nothing,
+        tiered_storage::unclean_leader_keeps_the_tiered_records,
+        tiered_storage::new_replica_starts_at_the_tiered_offset,
+        tiered_storage::damaged_segment_is_repaired_from_the_bucket,
+    }
     BALANCING on (balancing::four_brokers) {
         balancing::balancer_fills_new_broker_and_then_rests,
         balancing::balancer_ignores_rolling_restart,
@@ -490,6 +520,19 @@ const TRANSACTION_CAMPAIGN: &str = "transactions";
 /// The name that lets the seed pick among the scenarios of share groups.
 const SHARE_CAMPAIGN: &str = "shares";
 
+/// The name that lets the seed pick among the scenarios of tiered storage.
+const TIERING_CAMPAIGN: &str = "tiering";
+
+/// Its swarms, for the seeds that end in 0 to 6.
+const TIERING_SWARMS: &[&[Scenario]] = &[
+    TIERED_SWARMS,
+    TIERED_TRANSACTION_SWARMS,
+    TIERED_RESTORE_SWARMS,
+    TIERED_SHARE_SWARMS,
+    TIERED_DIVERGENCE_SWARMS,
+    TIERED_RECOVERY_SWARMS,
+];
+
 /// The name that lets the seed pick among the swarms with operations.
 const OPERATIONS_CAMPAIGN: &str = "operations";
 
@@ -520,7 +563,8 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
 
 /// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
-/// with `shares` one of share groups, with `operations` a swarm with operations, with `security` one
+/// with `shares` one of share groups, with `tiering` one of tiered storage,
+/// with `operations` a swarm with operations, with `security` one
 /// on a secured cluster, and with `conformance` a conformance scenario.
 ///
 /// # Errors
@@ -547,6 +591,9 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(SHARE_CAMPAIGN), _) => {
             return in_rotation(&[SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY], slot);
         }
+        (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE], round),
+        (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_SWARMS[0]),
+        (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
         (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),

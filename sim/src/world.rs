@@ -15,7 +15,7 @@ use std::{
 use anyhow::{Context, Result};
 use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
 use madsim::runtime::Handle;
-use protocol::BrokerId;
+use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -24,6 +24,7 @@ use crate::{
     history::History,
     machine::{Machine, configuration},
     net::Network,
+    object_store::SimBucket,
     observer::Observer,
     schedule::Scheduler,
     trace::Trace,
@@ -53,6 +54,8 @@ pub struct World {
     pub history: History,
     /// Whether only the client history is checked, and the observer's violations are ignored.
     pub is_blind: bool,
+    /// The object store of a cluster with tiered storage.
+    pub(crate) bucket: Option<SimBucket>,
     pub(crate) scheduler: Scheduler,
     /// The real directory for RocksDB files.
     pub(crate) directory: PathBuf,
@@ -75,9 +78,17 @@ impl World {
         let config = configuration(&spec, &spec.nodes[0])?;
         let voters = spec.nodes.iter().filter(|node| node.is_controller).count();
         let observer = Observer::new(&trace, config.static_overrides, voters);
+        let bucket = spec.orphan_grace().map(|_| SimBucket::new(&observer));
         let machine = |node| {
             let directory = stores_of(directory, node)?;
-            Machine::new(&spec, node, &network, &trace, &directory, (&cast, &observer))
+            Machine::new(
+                &spec,
+                node,
+                &network,
+                &trace,
+                &directory,
+                (&cast, &observer, bucket.as_ref()),
+            )
         };
         let machines = spec.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
         Ok(Self {
@@ -87,6 +98,7 @@ impl World {
             observer,
             history: History::default(),
             is_blind: false,
+            bucket,
             scheduler: Scheduler::default(),
             directory: directory.to_owned(),
             spec: Arc::new(spec),
@@ -234,6 +246,24 @@ impl World {
             [only] => only.power_losses_of_sender(),
             _ => None,
         }
+    }
+
+    /// The object store, which the cluster must have.
+    pub(crate) fn bucket(&self) -> Result<&SimBucket> {
+        self.bucket.as_ref().context("the cluster has no object store")
+    }
+
+    /// The partitions of all topics that have a remote log.
+    pub(crate) fn tiered_partitions(&self) -> Vec<TopicPartition> {
+        let image = self.cast.image();
+        let topics =
+            image.remote_logs().all_active().filter_map(|log| image.topics().by_id(log.topic_id));
+        let names = topics.flat_map(|topic| {
+            topic
+                .partitions()
+                .map(|(partition, _)| TopicPartition { topic: topic.name.clone(), partition })
+        });
+        names.collect()
     }
 
     /// The broker that lost data and has not caught up yet.

@@ -127,7 +127,7 @@ impl TestCluster {
         let period = self.world.scheduler.begin_period(duration, || {
             let crashes = event_times(duration, || exponential(CRASH_GAP_MEAN));
             let crashes = crashes.into_iter().map(|at| Event::new(at, CRASH));
-            self.faults.draw(duration).into_iter().chain(crashes).collect()
+            self.faults.draw(&self.world, duration).into_iter().chain(crashes).collect()
         });
         try_join(
             self.faults.inject(&self.world, &period),

@@ -3,12 +3,15 @@
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
+    world::World,
 };
 
 /// The largest skew, in milliseconds.
 const SKEW_MS_MAX: i64 = 10 * 60 * 1_000;
 
 /// Moves the clock forward or back.
-pub(super) fn inject(target: &Machine) {
-    target.clock().skew(task_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX));
+pub(super) fn inject(world: &World, target: &Machine) {
+    let skew_ms = task_rng().gen_range(-SKEW_MS_MAX..=SKEW_MS_MAX);
+    world.observer.clock_jumped(skew_ms);
+    target.clock().skew(skew_ms);
 }

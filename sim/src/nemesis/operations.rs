@@ -141,7 +141,7 @@ impl Operations {
         let operator = Operator { world, admin, flush: faults.flush };
         let period = world.scheduler.begin_period(duration, || {
             let operations = self.0.iter().flat_map(|operation| operation.draw(duration));
-            faults.draw(duration).into_iter().chain(operations).collect()
+            faults.draw(world, duration).into_iter().chain(operations).collect()
         });
         let changes = try_join_all(Operation::all().map(|kind| kind.run_all(&operator, &period)));
         select! {

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{FaultKind, budget, event_times, log_uniform, moments};
+use super::{FaultKind, budget, event_times, log_uniform, moments, object_store};
 use crate::{
     entity::{Entity, Rng, seq::SliceRandom, task_rng},
     machine::Machine,
@@ -73,12 +73,12 @@ impl FaultSchedule {
     /// # Errors
     /// A fault's injection failed, or a node exited unexpectedly.
     pub async fn run(&self, world: &World, duration: Duration) -> Result<()> {
-        let period = world.scheduler.begin_period(duration, || self.draw(duration));
+        let period = world.scheduler.begin_period(duration, || self.draw(world, duration));
         self.inject(world, &period).await
     }
 
     /// Draws the faults of a period.
-    pub(crate) fn draw(&self, duration: Duration) -> Vec<Event> {
+    pub(crate) fn draw(&self, world: &World, duration: Duration) -> Vec<Event> {
         let mut rng = task_rng();
         let waiting_share = if rng.gen_bool(0.5) { WAITING_SHARE } else { 0.0 };
         let mut phase = Phase::start(self, Duration::ZERO);
@@ -91,7 +91,10 @@ impl FaultSchedule {
             let when = moments::MOMENTS.choose(&mut rng).filter(|_| waits);
             Some(Event { when: when.map(ToString::to_string), ..Event::new(at, fault.name()) })
         };
-        event_times(duration, || exponential(self.gap_mean)).into_iter().filter_map(event).collect()
+        let times = event_times(duration, || exponential(self.gap_mean));
+        let mut events: Vec<_> = times.into_iter().filter_map(event).collect();
+        events.extend(object_store::draw(world, duration));
+        events
     }
 
     /// Injects the faults of a period, and at its end aborts those still in progress.
@@ -104,7 +107,8 @@ impl FaultSchedule {
             deferred: Semaphore::new(1),
         });
         let mut faults = period.events(FaultKind::named).into_iter().peekable();
-        let (mut tasks, mut supervise_at) = (Vec::new(), Instant::now() + SUPERVISION_INTERVAL);
+        let mut tasks = object_store::spawn(world, period);
+        let mut supervise_at = Instant::now() + SUPERVISION_INTERVAL;
         loop {
             let next = faults.peek().map_or(supervise_at, |(_, due)| due.at.min(supervise_at));
             sleep_until(next.min(period.end())).await;

@@ -20,6 +20,7 @@ pub(super) mod order;
 pub(super) mod published_prefix;
 pub(super) mod reassignment;
 pub(super) mod recovered_log;
+pub(super) mod remote_log;
 pub(super) mod replication_quorum_superset;
 pub(super) mod retention;
 pub(super) mod same_applied;
@@ -202,6 +203,7 @@ pub(crate) const EVENT_CHECKS: &[EventCheck] = &[
     truncation_discipline::check,
     min_isr::check,
     best_copy::check,
+    remote_log::check,
     acked_durable::check,
     leader_completeness::check,
     replication_quorum_superset::check,

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, fmt};
 
 use protocol::{
-    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence,
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
     records::{Attributes, BatchHeader},
 };
 
@@ -15,7 +15,8 @@ pub(crate) struct BatchInfo {
     pub(crate) end: Offset,
     pub(crate) epoch: LeaderEpoch,
     crc: u32,
-    size: usize,
+    pub(crate) size: usize,
+    pub(crate) max_timestamp: Timestamp,
     pub(crate) producer: ProducerId,
     pub(crate) producer_epoch: ProducerEpoch,
     pub(crate) sequence: Sequence,
@@ -36,7 +37,8 @@ impl BatchInfo {
 
     /// The batch without the fields that compaction may change.
     pub(crate) fn compacted(self) -> Self {
-        Self { crc: 0, size: 0, attributes: self.attributes.with_delete_horizon(false), ..self }
+        let attributes = self.attributes.with_delete_horizon(false);
+        Self { crc: 0, size: 0, max_timestamp: Timestamp(-1), attributes, ..self }
     }
 
     /// Whether the batch belongs to a transaction, as records or as a marker.
@@ -62,6 +64,7 @@ impl From<&BatchHeader> for BatchInfo {
             epoch: header.partition_leader_epoch,
             crc: header.crc,
             size: header.size_in_bytes(),
+            max_timestamp: header.max_timestamp,
             producer: header.producer_id,
             producer_epoch: header.producer_epoch,
             sequence: header.base_sequence,
@@ -177,8 +180,6 @@ impl Log {
 /// The header of a batch with one record per offset and no producer id.
 #[cfg(test)]
 pub(crate) fn header(base: i64, end: i64, epoch: i32) -> BatchHeader {
-    use protocol::Timestamp;
-
     let count = i32::try_from(end - base).unwrap();
     BatchHeader {
         base_offset: Offset(base),

@@ -17,9 +17,11 @@ use protocol::{
     records::BatchHeader,
 };
 use replica::{Acks, Assignment};
+use tiering::Retention;
 
 use super::{
     ExitKind,
+    bucket::Bucket,
     coverage::{self as point, Coverage},
     disk::DiskLog,
     invariant::{self, Entry, EventContext, PartitionTransition},
@@ -27,7 +29,7 @@ use super::{
     losses::Election,
     partition::{Appender, Partition, PartitionId, apply_change},
     quorum::{Outcome, Quorum},
-    replica::Replica,
+    replica::{Replica, Role},
     transactions::Transactions,
 };
 use crate::property::{Finding, Violation};
@@ -47,6 +49,7 @@ pub(crate) struct Model {
     pub(crate) topics: BTreeMap<TopicId, Topic>,
     pub(crate) partitions: BTreeMap<PartitionId, Partition>,
     pub(crate) transactions: Transactions,
+    pub(crate) bucket: Bucket,
     pub(crate) coverage: Coverage,
 }
 
@@ -79,6 +82,8 @@ pub(crate) struct Topic {
     pub(crate) is_compacted: bool,
     /// Whether `retention.bytes` has ever been set.
     pub(crate) has_size_retention: bool,
+    /// The shortest retention that it ever had.
+    pub(crate) retention: Retention,
     /// Whether an unclean election is currently allowed.
     pub(crate) is_unclean_allowed: bool,
     /// Whether an operator has requested an unclean election.
@@ -299,6 +304,9 @@ impl Model {
         let committed_end = partition.true_high_watermark();
         self.apply_event(partition_id, id.broker, event, found);
         self.commit_transactions(partition_id, committed_end)?;
+        if matches!(event, Event::Opened { .. } | Event::LogStartMoved { .. }) {
+            self.check_local_starts(partition_id)?;
+        }
         match event {
             Event::Opened { .. }
             | Event::Truncated { .. }
@@ -330,8 +338,12 @@ impl Model {
     }
 
     pub(crate) fn partition_named(&self, name: &TopicPartition) -> Option<&Partition> {
+        self.partitions.get(&self.id_of(name)?)
+    }
+
+    pub(crate) fn id_of(&self, name: &TopicPartition) -> Option<PartitionId> {
         let topic = self.quorum.image.topics().get(name.topic.as_str())?;
-        self.partitions.get(&PartitionId { topic: topic.id, partition: name.partition })
+        Some(PartitionId { topic: topic.id, partition: name.partition })
     }
 
     pub(crate) fn check_read_committed(
@@ -491,7 +503,11 @@ impl Model {
             .map_err(|finding| self.violation(finding, None))
     }
 
-    fn violation(&self, finding: Finding, partition_id: Option<PartitionId>) -> Violation {
+    pub(super) fn violation(
+        &self,
+        finding: Finding,
+        partition_id: Option<PartitionId>,
+    ) -> Violation {
         let Finding { property, details } = finding;
         Violation {
             property,
@@ -627,6 +643,7 @@ impl Model {
                 is_synced: true,
                 is_compacted: false,
                 has_size_retention: false,
+                retention: Retention::default(),
                 is_unclean_allowed: false,
                 is_unclean_requested: false,
             });
@@ -634,6 +651,10 @@ impl Model {
             known.is_synced &= config.flush_messages == Some(1);
             known.is_compacted |= config.cleanup_policy.compact;
             known.has_size_retention |= config.retention_bytes.is_some();
+            known.retention = Retention {
+                ms: known.retention.ms.into_iter().chain(config.retention_ms).min(),
+                bytes: known.retention.bytes.into_iter().chain(config.retention_bytes).min(),
+            };
             known.is_unclean_allowed =
                 config.unclean_leader_election_enable || known.is_unclean_requested;
         }
@@ -748,7 +769,15 @@ impl Model {
                     coverage.reach_if(leader_epoch < decided_epoch, point::ZOMBIE_APPENDS);
                 }
             }
-            Event::Truncating { from } => replica.begin_truncation(from),
+            Event::Truncating { from } => {
+                // An elected replica gives up its role without an event, and may restart at the tiered offset.
+                if partition.tiered_end_max > Offset(0)
+                    && replica.awaits_role(id, &partition.elected)
+                {
+                    replica.role = Role::None;
+                }
+                replica.begin_truncation(from);
+            }
             Event::Truncated { log_end_offset } => {
                 let before = replica.log.clone();
                 replica.truncate(log_end_offset);
@@ -806,10 +835,15 @@ impl Model {
         coverage.reach_if(led && !leads && lags, point::LEADER_DEPOSED_WITH_UNCOMMITTED);
         coverage.reach_if(!led && leads && lags, point::NEW_LEADER_LAGS_HIGH_WATERMARK);
         if leads && assignment.leader_epoch >= decided_epoch {
+            let may_adopt = partition.losses.is_election_pending()
+                || partition.committed.end() < partition.tiered_end_max;
             let lost = partition.settle(id, assignment.leader_epoch);
             coverage.reach_if(lost > 0, point::COMMITTED_LOST);
             if lost > 0 {
                 self.transactions.committed_records_lost();
+            }
+            if may_adopt {
+                self.adopt_remote_log(partition_id);
             }
         }
     }

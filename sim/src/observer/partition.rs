@@ -52,6 +52,12 @@ pub(crate) struct Partition {
     /// The brokers that a reassignment removed, and that have not been in the ISR since. Each may
     /// delete its log at any time.
     pub(super) removed: BTreeSet<BrokerId>,
+    /// The highest tiered offset, and the highest log start offset, of any manifest so far.
+    pub(crate) tiered_end_max: Offset,
+    pub(crate) log_start_max: Offset,
+    /// The highest offsets of the DeleteRecords requests and responses that a client has reported.
+    pub(crate) deletion_requested: Offset,
+    pub(crate) deletion_acknowledged: Offset,
 }
 
 /// One process of one broker.
@@ -207,6 +213,11 @@ impl Batches {
         let chain = successors(self.get(last), |known| self.0.get(&known.previous?));
         let mut batches = chain.map(|known| &known.batch);
         batches.find(|batch| batch.base < offset).filter(|batch| offset <= batch.end)
+    }
+
+    /// The size of all batches, of any replica, from `offset` on.
+    pub(crate) fn size_from(&self, offset: Offset) -> u64 {
+        self.0.range((offset, LeaderEpoch(-1))..).map(|(_, known)| known.batch.size as u64).sum()
     }
 
     /// Records a batch and its predecessor.

@@ -93,6 +93,20 @@ impl Replica {
         }
     }
 
+    /// Whether the replica was elected in a later epoch than that of its role.
+    pub(crate) fn awaits_role(
+        &self,
+        local: BrokerId,
+        elected: &BTreeMap<LeaderEpoch, Option<BrokerId>>,
+    ) -> bool {
+        let (Role::Follower { leader_epoch, .. } | Role::Leader(LeaderState { leader_epoch, .. })) =
+            &self.role
+        else {
+            return false;
+        };
+        elected.iter().any(|(epoch, leader)| epoch > leader_epoch && *leader == Some(local))
+    }
+
     /// The end of the records that have reached the device.
     pub(crate) fn durable_end(&self) -> Offset {
         self.synced_end.max(self.recovered_end)

@@ -111,8 +111,14 @@ impl Transactions {
 
     /// Whether the record at this offset belongs to a transaction that a commit marker has ended.
     pub(crate) fn is_committed(&self, at: &TopicPartition, offset: Offset) -> bool {
-        let ended = self.partitions.get(at).and_then(|known| known.ended.range(..=offset).last());
-        ended.is_some_and(|(_, (batch, committed))| offset < batch.end && *committed)
+        self.outcome(at, offset) == Some(true)
+    }
+
+    /// Whether the transaction of the record at this offset was committed. `None` unless it has ended.
+    pub(crate) fn outcome(&self, at: &TopicPartition, offset: Offset) -> Option<bool> {
+        let (_, (batch, committed)) =
+            self.partitions.get(at)?.ended.range(..=offset).next_back()?;
+        (offset < batch.end).then_some(*committed)
     }
 
     /// The outcomes that coordinators have decided, in the order of their commits.

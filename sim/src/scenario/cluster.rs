@@ -27,6 +27,7 @@ use crate::{
         producer_ids::ProducerIdWorkload,
         shared_topics::ConcurrentAdmins,
         small_topic,
+        tiered_topics::tiered_if_possible,
         topics::{TopicAdminWorkload, describe_all},
         unclean_topic::UncleanTopicWriter,
     },
@@ -84,7 +85,7 @@ pub(super) async fn swarm(
     world.start().await?;
     let cluster = world.client().await?;
     let count = task_rng().gen_range(1..5);
-    let topic = small_topic("orders", count, faults.flush);
+    let topic = tiered_if_possible(&world, small_topic("orders", count, faults.flush));
     let topic = match task_rng().gen_bool(0.25) {
         true => topic.config("message.timestamp.type", "LogAppendTime"),
         false => topic,

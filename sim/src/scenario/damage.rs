@@ -67,7 +67,11 @@ pub(super) async fn damage_swarm(world: World) -> Result<()> {
 }
 
 /// A replica's files with this extension, in order.
-fn files(machine: &Machine, partition: &TopicPartition, extension: &str) -> Result<Vec<PathBuf>> {
+pub(super) fn files(
+    machine: &Machine,
+    partition: &TopicPartition,
+    extension: &str,
+) -> Result<Vec<PathBuf>> {
     let name = partition.to_string();
     let log = machine.logs().into_iter().find(|log| log.ends_with(&name)).context("no such log")?;
     Ok(file_damage::files_in(machine, &log, |name| name.ends_with(extension)))

@@ -25,7 +25,10 @@ use crate::{
     machine::Machine,
     nemesis::{self, FaultKind},
     property::{REPLICAS_CONVERGE, Violation},
-    workload::{Flush, create, small_topic},
+    workload::{
+        Flush, create, small_topic,
+        tiered_topics::{delete_records, tiered_if_possible},
+    },
     world::World,
 };
 
@@ -92,7 +95,8 @@ impl Swarm {
                 .config("unclean.leader.election.enable", "true")
         };
         // With `retention.bytes` set, the checks allow replicas to start at different offsets.
-        let mut deleted = topic("deleted").config("retention.bytes", "1000000000");
+        let mut deleted =
+            tiered_if_possible(&world, topic("deleted")).config("retention.bytes", "1000000000");
         if task_rng().gen_bool(0.3) {
             // Each replica applies retention by itself, so a follower may delete before its leader.
             deleted = deleted.config("retention.ms", "2000");
@@ -186,10 +190,10 @@ impl Swarm {
             let end = self.world.observer.last_stable_offset(at);
             before.insert(at.clone(), Offset((end.0 - kept).max(0)));
         }
-        let results = Admin::new(cluster.clone()).delete_records(&before).await?;
+        let errors = delete_records(&self.world, &Admin::new(cluster.clone()), &before).await?;
         // Below `min.insync.replicas`, a new leader's high watermark stays behind.
-        let mut errors = results.into_values().filter_map(Result::err);
-        let unexpected = errors.find(|error| error.code() != Some(ErrorCode::OffsetOutOfRange));
+        let unexpected =
+            errors.into_iter().find(|error| error.code() != Some(ErrorCode::OffsetOutOfRange));
         unexpected.map_or(Ok(()), Err).context("deleting records")
     }
 

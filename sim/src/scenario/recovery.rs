@@ -35,6 +35,7 @@ use crate::{
         produce::{ProducerWorkload, Writer},
         producer_ids::ProducerIdWorkload,
         small_topic,
+        tiered_topics::tiered_if_possible,
     },
     world::World,
 };
@@ -206,7 +207,7 @@ pub(super) async fn recovery_swarm(world: World) -> Result<()> {
     world.start().await?;
     let (cluster, stop) = (world.client().await?, StopSignal::default());
     let topic = small_topic("orders", task_rng().gen_range(1..5), flush);
-    let partitions = create(&cluster, topic).await?;
+    let partitions = create(&cluster, tiered_if_possible(&world, topic)).await?;
     let writers = [Writer::SAFE.with_delivery_timeout(Duration::from_secs(600))];
     let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
     let id_requester = ProducerIdWorkload::start(&world, &stop);

@@ -28,6 +28,7 @@ use crate::{
         produce::{Addressing, ProducerWorkload, Writer},
         queue::{GROUP, Queue, QueueSettings, check_drained, consumer, describe_members},
         small_topic,
+        tiered_topics::tiered_if_possible,
         transactions::{
             application::Application, atomic_writes::AtomicWrites, producer::Protocols,
         },
@@ -124,7 +125,7 @@ impl Swarm {
         let topics = [OFFSETS, SHARE_STATE, TRANSACTION_STATE];
         create_coordinator_topics(world, &cluster, flush, &topics).await?;
         let topic = small_topic("orders", task_rng().gen_range(1..=3), flush);
-        let partitions = create(&cluster, topic).await?;
+        let partitions = create(&cluster, tiered_if_possible(world, topic)).await?;
         Queue::create_dead_letter_topic(&cluster, flush).await?;
         let queue = Queue::new(world, &cluster, &partitions[0].topic, settings).await?;
         let consumer_count = task_rng().gen_range(2..=5);

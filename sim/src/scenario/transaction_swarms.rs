@@ -26,6 +26,7 @@ use crate::{
         Flush, StopSignal, create,
         members::RebalanceProtocol,
         small_topic,
+        tiered_topics::tiered_if_possible,
         transactions::{
             atomic_writes::{AtomicWrites, SLOTS},
             pipeline::Pipeline,
@@ -219,6 +220,7 @@ impl Swarm {
     ) -> Result<Vec<TopicPartition>> {
         let topic = small_topic(name, partitions, self.faults.flush)
             .config("internal.segment.bytes", task_rng().gen_range(1_500..6_000).to_string());
+        let topic = if configs.is_empty() { tiered_if_possible(&self.world, topic) } else { topic };
         create(
             &self.cluster,
             configs.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value)),

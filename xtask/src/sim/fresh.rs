@@ -8,10 +8,11 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 11] = [
+const TURNS: [Option<&str>; 12] = [
     None,
     Some(TRANSACTIONS),
     Some("shares"),
+    Some("tiering"),
     Some("conformance"),
     None,
     Some("operations"),

@@ -64,10 +64,10 @@ pub(crate) fn check_candidates(model: &Model, _: PartitionId, partition: &Partit
         let absent = partition.committed.before(start).filter(|batch| batch.end == start);
         if let Some(known) = absent.and_then(|batch| partition.batches.get(batch)) {
             demand!(
-                known.is_deleted,
+                known.is_deleted || start <= partition.tiered_end_max,
                 LEADER_COMPLETENESS,
                 "broker {broker} may become leader, but its log starts after the committed {}, \
-                 which no replica has deleted",
+                 which is neither deleted nor tiered",
                 known.batch
             );
         }

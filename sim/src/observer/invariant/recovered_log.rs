@@ -67,7 +67,8 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
     let EventContext { broker, partition, replica, .. } = context;
     let (before, synced_end) = (&replica.log, replica.synced_end);
     let starts = partition.replicas.values().map(|replica| replica.log.start());
-    let deleted_end = starts.max().unwrap_or_default().max(before.start());
+    let deleted_end =
+        starts.max().unwrap_or_default().max(before.start()).max(partition.tiered_end_max);
     demand!(
         context.may_lose_prefix() || log.start() <= deleted_end,
         RECOVERED_LOG_VALID,

@@ -1,0 +1,44 @@
+//! The settings of a cluster with tiered storage. Chunks, pages and the cache are so small that every run has
+//! segments of several parts, pages and evictions.
+
+use std::time::Duration;
+
+use super::ClusterSpec;
+use crate::entity::{Rng, task_rng};
+
+const ENABLED: &str = "remote.log.storage.system.enable=true";
+
+/// An `ottla.remote.orphan.grace.ms` with which brokers search for orphans while faults go on.
+pub(crate) const SHORT_ORPHAN_GRACE: Duration = Duration::from_secs(15);
+
+/// One that outlasts every period of faults, and so every deposed leader.
+pub(crate) const LONG_ORPHAN_GRACE: Duration = Duration::from_secs(80);
+
+fn grace_setting(grace: Duration) -> String {
+    format!("ottla.remote.orphan.grace.ms={}", grace.as_millis())
+}
+
+impl ClusterSpec {
+    /// Gives the cluster a simulated object store. The seed picks the sizes and the intervals.
+    pub(crate) fn with_tiering(self) -> Self {
+        let mut rng = task_rng();
+        let grace = if rng.gen_bool(0.25) { LONG_ORPHAN_GRACE } else { SHORT_ORPHAN_GRACE };
+        self.with(ENABLED)
+            .with("ottla.remote.storage.url=s3://simulated")
+            .with(grace_setting(grace))
+            .with(format!("ottla.remote.chunk.bytes={}", 1 << rng.gen_range(8..13)))
+            .with(format!("ottla.remote.page.segments={}", rng.gen_range(1..8)))
+            .with(format!("ottla.remote.cache.bytes={}", 1 << rng.gen_range(12..18)))
+            .with(format!("remote.log.manager.task.interval.ms={}", rng.gen_range(100..1_000)))
+            .with("remote.log.manager.task.retry.backoff.ms=100")
+            .with("remote.log.manager.task.retry.backoff.max.ms=2000")
+            .with("ottla.remote.offsets.interval.ms=5000")
+            .with(format!("follower.fetch.last.tiered.offset.enable={}", rng.gen_bool(0.7)))
+    }
+
+    /// The orphan grace of a cluster with tiered storage; `None` for any other.
+    pub(crate) fn orphan_grace(&self) -> Option<Duration> {
+        let mut graces = [SHORT_ORPHAN_GRACE, LONG_ORPHAN_GRACE].into_iter();
+        graces.find(|grace| self.settings.contains(&grace_setting(*grace)))
+    }
+}

@@ -1,0 +1,366 @@
+//! The simulated object store: one bucket that all nodes share, with latency and faults.
+//!
+//! A write or a deletion lands from a task of the store's own, so it takes effect even if its sender has
+//! given up or died. The observer checks the bucket after each one.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    ops::{Bound, Range},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use madsim::runtime::{Handle, NodeHandle};
+use protocol::{BrokerId, sometimes};
+use tiering::{
+    DELETE_KEYS_MAX, Kind, Listing, ObjectKey, ObjectStore, StoreError, StoreErrorKind, StoreFuture,
+};
+use tokio::time::sleep;
+
+use crate::{
+    cluster_spec::SHORT_ORPHAN_GRACE,
+    entity::{Rng, Stream},
+    observer::Observer,
+    trace::now,
+};
+
+/// The latest that a change lands after its request. It is beyond the brokers' timeout.
+const LANDING_TIME_MAX: Duration = SHORT_ORPHAN_GRACE.saturating_sub(Duration::from_secs(1));
+
+/// The longest delay of [`Effect::Slow`].
+const SLOWNESS_MAX: Duration = Duration::from_secs(6);
+
+/// The number of keys in a full page of a listing.
+const PAGE_KEYS: usize = 1_000;
+
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The objects of a bucket, by key.
+pub(crate) type Objects = BTreeMap<String, Bytes>;
+
+/// A kind of request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verb {
+    Put,
+    Get,
+    List,
+    Delete,
+}
+
+/// The effect of a fault on a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// 500 or 503.
+    Unavailable,
+    /// 403.
+    Denied,
+    /// The request takes seconds.
+    Slow,
+    /// The request, or its body, makes no progress until the fault ends.
+    Stalled,
+    /// A write succeeds, or a part of a deletion does, and the response is an error.
+    FailsAfterLanding,
+    /// A change fails or times out, and lands much later.
+    LandsLate,
+    /// A change succeeds, and lands again much later.
+    LandsTwice,
+    /// A body ends early.
+    ShortBody,
+    /// A body has a flipped bit.
+    FlippedBit,
+    /// An object is not found.
+    Missing,
+    /// A page of a listing has few keys.
+    ShortPages,
+}
+
+impl Effect {
+    pub(crate) fn applies_to(self, verb: Verb) -> bool {
+        match self {
+            Self::Unavailable | Self::Denied | Self::Slow | Self::Stalled => true,
+            Self::FailsAfterLanding | Self::LandsLate | Self::LandsTwice => {
+                matches!(verb, Verb::Put | Verb::Delete)
+            }
+            Self::ShortBody | Self::FlippedBit | Self::Missing => verb == Verb::Get,
+            Self::ShortPages => verb == Verb::List,
+        }
+    }
+}
+
+/// A fault, and the requests that it hits. `None` selects all.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fault {
+    pub(crate) effect: Effect,
+    pub(crate) broker: Option<BrokerId>,
+    pub(crate) verb: Option<Verb>,
+    pub(crate) kind: Option<Kind>,
+    pub(crate) probability: f64,
+}
+
+impl Fault {
+    /// A fault that hits every request.
+    pub(crate) fn new(effect: Effect) -> Self {
+        Self { effect, broker: None, verb: None, kind: None, probability: 1.0 }
+    }
+
+    fn selects(&self, broker: BrokerId, verb: Verb, key: &str) -> bool {
+        self.effect.applies_to(verb)
+            && self.broker.is_none_or(|it| it == broker)
+            && self.verb.is_none_or(|it| it == verb)
+            && self.kind.is_none_or(|kind| ObjectKey::parse(key).is_some_and(|it| it.kind == kind))
+    }
+}
+
+/// A fault that lasts until this is dropped.
+#[must_use]
+pub(crate) struct InjectedFault(SimBucket, u64);
+
+impl Drop for InjectedFault {
+    fn drop(&mut self) {
+        self.0.state().faults.remove(&self.1);
+    }
+}
+
+/// The bucket of a cluster. Clones share it.
+#[derive(Clone)]
+pub(crate) struct SimBucket {
+    node: NodeHandle,
+    observer: Observer,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    objects: Objects,
+    faults: BTreeMap<u64, Fault>,
+    fault_count: u64,
+    stream: Stream,
+    /// The usual time in each direction.
+    latency: Duration,
+    last_request: (Duration, String),
+}
+
+/// A change of the bucket.
+#[derive(Clone)]
+enum Change {
+    Put(String, Bytes),
+    Delete(Vec<String>),
+}
+
+impl SimBucket {
+    pub(crate) fn new(observer: &Observer) -> Self {
+        let mut stream = Stream::named("bucket");
+        let latency = Duration::from_micros(stream.gen_range(500..15_000));
+        Self {
+            node: Handle::current().create_node().name("object store").build(),
+            observer: observer.clone(),
+            state: Arc::new(Mutex::new(State { stream, latency, ..State::default() })),
+        }
+    }
+
+    /// The handle for one node.
+    pub(crate) fn client(&self, broker: BrokerId) -> Arc<dyn ObjectStore> {
+        Arc::new(Client { bucket: self.clone(), broker })
+    }
+
+    pub(crate) fn inject(&self, fault: Fault) -> InjectedFault {
+        let mut state = self.state();
+        state.fault_count += 1;
+        let id = state.fault_count;
+        state.faults.insert(id, fault);
+        InjectedFault(self.clone(), id)
+    }
+
+    /// Ends all faults. Changes that are on their way still land.
+    pub(crate) fn heal(&self) {
+        self.state().faults.clear();
+    }
+
+    pub(crate) fn objects(&self) -> Objects {
+        self.state().objects.clone()
+    }
+
+    /// Adds the objects that another cluster has left.
+    pub(crate) fn preload(&self, objects: &Objects) {
+        self.observer.objects_found(objects);
+        self.state().objects.extend(objects.clone());
+    }
+
+    /// The time and a description of the latest request.
+    pub(crate) fn last_request(&self) -> (Duration, String) {
+        self.state().last_request.clone()
+    }
+
+    fn land_after(&self, delay: Duration, change: Change) {
+        let bucket = self.clone();
+        self.node.spawn(async move {
+            sleep(delay).await;
+            bucket.land(change);
+        });
+    }
+
+    fn land(&self, change: Change) {
+        match change {
+            Change::Put(key, bytes) => {
+                tracing::debug!(target: "sim::bucket", "{:.6} put {key}", now().as_secs_f64());
+                self.observer.object_written(&key, &bytes);
+                self.state().objects.insert(key, bytes);
+            }
+            Change::Delete(keys) => keys.iter().for_each(|key| {
+                tracing::debug!(target: "sim::bucket", "{:.6} delete {key}", now().as_secs_f64());
+                self.observer.object_deleted(key);
+                self.state().objects.remove(key);
+            }),
+        }
+    }
+
+    /// The time of a request or of its response, with a long tail.
+    fn delay(&self) -> Duration {
+        let State { stream, latency, .. } = &mut *self.state();
+        let factor_max = if stream.gen_bool(0.02) { 40.0 } else { 2.0 };
+        latency.mul_f64(stream.gen_range(0.5..factor_max))
+    }
+
+    fn draw<T>(&self, draw: impl FnOnce(&mut Stream) -> T) -> T {
+        draw(&mut self.state().stream)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One node's handle.
+struct Client {
+    bucket: SimBucket,
+    broker: BrokerId,
+}
+
+impl Client {
+    /// Applies the faults that are the same for all requests, and returns any other that hits this one.
+    async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
+        let Self { bucket, broker } = self;
+        let hit = {
+            let State { faults, stream, last_request, .. } = &mut *bucket.state();
+            *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));
+            let mut selected = faults.iter().filter(|(_, it)| it.selects(*broker, verb, key));
+            selected
+                .find(|(_, it)| stream.gen_bool(it.probability))
+                .map(|(id, it)| (*id, it.effect))
+        };
+        let Some((id, effect)) = hit else { return Ok(None) };
+        match effect {
+            Effect::Unavailable => return self.fail(StoreErrorKind::Unavailable).await,
+            Effect::Denied => return self.fail(StoreErrorKind::Denied).await,
+            Effect::Missing => return self.fail(StoreErrorKind::NotFound).await,
+            Effect::Slow => {
+                sleep(bucket.draw(|it| it.gen_range(Duration::ZERO..SLOWNESS_MAX))).await
+            }
+            Effect::Stalled => {
+                while bucket.state().faults.contains_key(&id) {
+                    sleep(STALL_POLL_INTERVAL).await;
+                }
+            }
+            _ => {}
+        }
+        Ok(Some(effect))
+    }
+
+    async fn fail<T>(&self, kind: StoreErrorKind) -> Result<T, StoreError> {
+        sleep(self.bucket.delay()).await;
+        Err(StoreError::new(kind, format!("the simulated store responds with {kind:?}")))
+    }
+
+    async fn change(&self, effect: Option<Effect>, mut change: Change) -> Result<(), StoreError> {
+        let (bucket, delay) = (&self.bucket, self.bucket.delay());
+        if let (Some(Effect::FailsAfterLanding), Change::Delete(keys)) = (effect, &mut change) {
+            keys.retain(|_| bucket.draw(|it| it.gen_bool(0.5)));
+        }
+        if matches!(effect, Some(Effect::LandsLate | Effect::LandsTwice)) {
+            sometimes!("a change of the bucket lands late");
+            let late = bucket.draw(|it| it.gen_range(delay..LANDING_TIME_MAX));
+            bucket.land_after(late, change.clone());
+        }
+        if effect == Some(Effect::LandsLate) {
+            if bucket.draw(|it| it.gen_bool(0.2)) {
+                sleep(LANDING_TIME_MAX).await;
+            }
+            return self.fail(StoreErrorKind::Unavailable).await;
+        }
+        bucket.land_after(delay, change);
+        // The clock's resolution must not let the response overtake the change.
+        sleep(delay + Duration::from_millis(1) + bucket.delay()).await;
+        match effect {
+            Some(Effect::FailsAfterLanding) => self.fail(StoreErrorKind::Unavailable).await,
+            _ => Ok(()),
+        }
+    }
+}
+
+impl ObjectStore for Client {
+    fn put<'a>(&'a self, key: &'a str, pieces: Vec<Bytes>) -> StoreFuture<'a, ()> {
+        Box::pin(async move {
+            let effect = self.admit(Verb::Put, key).await?;
+            self.bucket.observer.object_sent(key);
+            self.change(effect, Change::Put(key.to_owned(), pieces.concat().into())).await
+        })
+    }
+
+    fn get<'a>(&'a self, key: &'a str, range: Option<Range<u64>>) -> StoreFuture<'a, Bytes> {
+        Box::pin(async move {
+            let (bucket, effect) = (&self.bucket, self.admit(Verb::Get, key).await?);
+            sleep(bucket.delay()).await;
+            let object = bucket.state().objects.get(key).cloned();
+            let Some(object) = object else { return self.fail(StoreErrorKind::NotFound).await };
+            let at = |position| usize::try_from(position).unwrap_or(usize::MAX).min(object.len());
+            let mut body =
+                object[range.map_or(0..object.len(), |it| at(it.start)..at(it.end))].to_vec();
+            let position = bucket.draw(|it| it.gen_range(0..body.len().max(1)));
+            match (effect, body.get_mut(position)) {
+                (Some(Effect::FlippedBit), Some(byte)) => *byte ^= 1 << (position % 8),
+                (Some(Effect::ShortBody), _) => body.truncate(position),
+                _ => {}
+            }
+            sleep(bucket.delay()).await;
+            Ok(body.into())
+        })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str, after: Option<&'a str>) -> StoreFuture<'a, Listing> {
+        Box::pin(async move {
+            let (bucket, effect) = (&self.bucket, self.admit(Verb::List, prefix).await?);
+            sleep(bucket.delay()).await;
+            let count = match effect {
+                Some(Effect::ShortPages) => bucket.draw(|it| it.gen_range(1..8)),
+                _ => PAGE_KEYS,
+            };
+            let from =
+                after.filter(|it| *it >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+            let keys: Vec<_> = {
+                let state = bucket.state();
+                let keys =
+                    state.objects.range::<str, _>((from, Bound::Unbounded)).map(|(key, _)| key);
+                keys.take_while(|key| key.starts_with(prefix)).take(count).cloned().collect()
+            };
+            sleep(bucket.delay()).await;
+            let is_truncated = keys.len() == count;
+            Ok(Listing::new(keys, is_truncated))
+        })
+    }
+
+    fn delete<'a>(&'a self, keys: &'a [String]) -> StoreFuture<'a, ()> {
+        assert!((1..=DELETE_KEYS_MAX).contains(&keys.len()), "S3 refuses {} keys", keys.len());
+        Box::pin(async move {
+            let effect = self.admit(Verb::Delete, &keys[0]).await?;
+            self.change(effect, Change::Delete(keys.to_vec())).await
+        })
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SimBucket({})", self.broker)
+    }
+}

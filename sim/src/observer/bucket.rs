@@ -1,0 +1,258 @@
+//! The model of the bucket: its objects, and the highest manifest of each remote log.
+//!
+//! A manifest is checked when it becomes the highest, because a restore or a new leader may load it from then
+//! on. Only the segments that its predecessor lacks are read. The others still exist, since every deletion is
+//! checked too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use metadata::record::RemoteLogRecord;
+use protocol::{
+    Offset, PartitionIndex, Stored, Timestamp,
+    records::{Batches, crc32c, validate},
+};
+use tiering::{Entry, Kind, Manifest, ObjectKey, Page, SegmentIndex, log_prefix, unseal};
+
+use super::{
+    invariant::remote_log,
+    log::{BatchInfo, Log},
+    model::{CheckResult, Model},
+    partition::PartitionId,
+};
+use crate::{
+    format::CLUSTER_ID,
+    property::{Finding, REMOTE_LOG_COMPLETE, TIERING_SETTLES, Violation, demand},
+};
+
+/// The objects, and the remote logs that they form.
+#[derive(Debug, Default)]
+pub(crate) struct Bucket {
+    objects: BTreeMap<String, Bytes>,
+    /// Every object of a partition that was ever written.
+    written: BTreeMap<String, Bytes>,
+    /// By prefix and partition.
+    logs: BTreeMap<(String, PartitionIndex), RemoteLog>,
+    /// The objects of another cluster.
+    foreign: BTreeSet<String>,
+    /// The objects that a broker sent after it had lost the partition, or the topic its remote log.
+    sent_by_deposed: BTreeSet<String>,
+    /// The furthest that any clock was ever ahead.
+    pub(crate) skew_ms_max: i64,
+}
+
+/// A partition's highest manifest.
+#[derive(Clone, Debug)]
+pub(crate) struct RemoteLog {
+    pub(crate) manifest: Manifest,
+    /// Its segments, with those in pages, that end above the log start offset.
+    pub(crate) segments: Vec<Entry>,
+}
+
+/// The contents of a remote segment.
+pub(crate) struct Segment {
+    pub(crate) index: SegmentIndex,
+    pub(crate) batches: Vec<BatchInfo>,
+}
+
+impl RemoteLog {
+    fn names(&self, key: &ObjectKey<'_>) -> bool {
+        let is_named = |entry: &Entry| {
+            entry.id == key.id && self.manifest.directory_of(entry) == key.directory
+        };
+        match key.kind {
+            Kind::Manifest => {
+                self.manifest.id == key.id && self.manifest.directory() == key.directory
+            }
+            Kind::Page => self.manifest.pages.iter().any(is_named),
+            Kind::Data => {
+                let at = self.segments.partition_point(|it| it.start_offset < key.start_offset);
+                self.segments[at..].iter().take(2).any(is_named)
+            }
+        }
+    }
+}
+
+impl Bucket {
+    pub(crate) fn add_foreign(&mut self, objects: &BTreeMap<String, Bytes>) {
+        self.foreign.extend(objects.keys().cloned());
+        self.objects.extend(objects.clone());
+    }
+
+    fn object(&self, key: &str) -> Result<&Bytes, Finding> {
+        self.objects.get(key).ok_or_else(|| incomplete(key, "it does not exist"))
+    }
+
+    fn remote_log(&self, key: &str) -> Result<RemoteLog, Finding> {
+        let manifest: Manifest = decode(key, self.object(key)?)?;
+        let mut segments = Vec::new();
+        for entry in &manifest.pages {
+            let key = manifest.directory_of(entry).page(entry.start_offset, entry.id);
+            segments.extend(decode::<Page>(&key, self.object(&key)?)?.segments);
+        }
+        segments.extend(&manifest.segments);
+        segments.retain(|entry| entry.end_offset > manifest.start_offset);
+        Ok(RemoteLog { manifest, segments })
+    }
+
+    /// Reads and verifies all objects of a segment.
+    pub(crate) fn segment(&self, manifest: &Manifest, entry: &Entry) -> Result<Segment, Finding> {
+        let (directory, size) = (manifest.directory_of(entry), |bytes: &[u8]| bytes.len() as u64);
+        let key = directory.aux(entry.start_offset, entry.id);
+        let aux = self.object(&key)?;
+        demand!(
+            size(aux) == entry.index_size + entry.snapshot_size,
+            REMOTE_LOG_COMPLETE,
+            "{key} has {} bytes, but the manifest has {entry:?}",
+            aux.len()
+        );
+        let at = |position| usize::try_from(position).expect("objects are small");
+        let index: SegmentIndex = decode(&key, &aux.slice(..at(entry.index_size)))?;
+        let mut batches = Vec::new();
+        for (part, chunk) in index.chunks_from(Offset(0)) {
+            let key = directory.part(entry.start_offset, entry.id, part);
+            let bytes = self.object(&key)?.get(at(chunk.range().start)..at(chunk.range().end));
+            let bytes = bytes.filter(|bytes| i64::from(crc32c(bytes)) == chunk.crc);
+            for batch in Batches::new(bytes.ok_or_else(|| incomplete(&key, "a chunk is damaged"))?)
+            {
+                let header = batch.and_then(|(header, bytes)| validate(bytes).map(|_| header));
+                batches.push(BatchInfo::from(&header.map_err(|error| incomplete(&key, error))?));
+            }
+        }
+        Ok(Segment { index, batches })
+    }
+
+    /// The batches of a remote log that was checked.
+    pub(crate) fn batches<'a>(&'a self, log: &'a RemoteLog) -> impl Iterator<Item = BatchInfo> {
+        let segments = log.segments.iter().filter_map(|it| self.segment(&log.manifest, it).ok());
+        segments.flat_map(|it| it.batches).filter(|batch| batch.end > log.manifest.start_offset)
+    }
+}
+
+impl Model {
+    /// The record of a tiered partition's remote log, and its highest manifest.
+    pub(crate) fn remote_log(
+        &self,
+        id: PartitionId,
+    ) -> Option<(&RemoteLogRecord, Option<&RemoteLog>)> {
+        let record = self.quorum.image.remote_logs().active(id.topic)?;
+        Some((record, self.bucket.logs.get(&(prefix_of(record), id.partition))))
+    }
+
+    /// The partition of an object, unless its remote log is deleted.
+    fn partition_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
+        let mut active = self.quorum.image.remote_logs().all_active();
+        let record = active.find(|record| prefix_of(record) == key.directory.prefix)?;
+        Some(PartitionId { topic: record.topic_id, partition: key.directory.partition })
+    }
+
+    /// The partition whose highest manifest names an object.
+    fn user_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
+        let active = self.quorum.image.remote_logs().all_active();
+        let mut ids =
+            active.map(|it| PartitionId { topic: it.topic_id, partition: key.directory.partition });
+        ids.find(|id| {
+            self.remote_log(*id).and_then(|(_, log)| log).is_some_and(|log| log.names(key))
+        })
+    }
+
+    pub(crate) fn object_sent(&mut self, key: &str) {
+        let Some(parsed) = ObjectKey::parse(key) else { return };
+        let partition = self.partition_of(&parsed).and_then(|id| self.partitions.get(&id));
+        if partition.is_none_or(|partition| partition.leader_epoch() > parsed.id.leader_epoch) {
+            self.bucket.sent_by_deposed.insert(key.to_owned());
+        }
+    }
+
+    /// Checks and records a write. `now` is the time on a clock without skew.
+    pub(crate) fn object_written(
+        &mut self,
+        key: &str,
+        bytes: &Bytes,
+        now: Timestamp,
+    ) -> CheckResult {
+        let Some(parsed) = ObjectKey::parse(key) else { return Ok(()) };
+        let id = self.partition_of(&parsed);
+        let before = self.bucket.written.insert(key.to_owned(), bytes.clone());
+        if before.is_some_and(|before| before != bytes) {
+            return Err(self.violation(incomplete(key, "it is written with two contents"), id));
+        }
+        self.bucket.objects.insert(key.to_owned(), bytes.clone());
+        let Some(id) = id.filter(|_| parsed.kind == Kind::Manifest) else { return Ok(()) };
+        let name = (parsed.directory.prefix.to_owned(), id.partition);
+        if self.bucket.logs.get(&name).is_some_and(|log| log.manifest.id >= parsed.id) {
+            return Ok(());
+        }
+        let clock_max = Timestamp(now.0 + self.bucket.skew_ms_max);
+        let check = |log| remote_log::check_manifest(self, id, &log, clock_max).map(|()| log);
+        let log = self.bucket.remote_log(key).and_then(check);
+        let log = log.map_err(|finding| self.violation(finding, Some(id)))?;
+        let partition = self.partitions.entry(id).or_default();
+        partition.tiered_end_max = partition.tiered_end_max.max(log.manifest.end_offset);
+        partition.log_start_max = partition.log_start_max.max(log.manifest.start_offset);
+        self.bucket.logs.insert(name, log);
+        self.check_local_starts(id)
+    }
+
+    /// Checks and records a deletion.
+    pub(crate) fn object_deleted(&mut self, key: &str) -> CheckResult {
+        self.bucket.objects.remove(key);
+        match ObjectKey::parse(key).and_then(|key| self.user_of(&key)) {
+            Some(id) => {
+                Err(self.violation(incomplete(key, "it is deleted while in use"), Some(id)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that the bucket has the records that replicas lack.
+    pub(crate) fn check_local_starts(&self, id: PartitionId) -> CheckResult {
+        remote_log::check_local_starts(self, id)
+            .map_err(|finding| self.violation(finding, Some(id)))
+    }
+
+    /// Makes the remote log a part of the committed log, when a leader has taken over with it. A restore brings
+    /// records, and so does a leader that committed them after an unclean election had deposed it.
+    pub(crate) fn adopt_remote_log(&mut self, id: PartitionId) {
+        let Some((_, Some(log))) = self.remote_log(id) else { return };
+        let (batches, end): (Vec<_>, _) =
+            (self.bucket.batches(log).collect(), log.manifest.end_offset);
+        let committed = &mut self.partitions.entry(id).or_default().committed;
+        let known = batches.iter().take_while(|batch| committed.has(batch)).count();
+        if known == batches.len() && committed.end() >= end {
+            return;
+        }
+        match (known, batches.get(known)) {
+            (1.., Some(next)) => committed.truncate(next.base),
+            (_, next) => *committed = Log::empty_at(next.map_or(end, |next| next.base)),
+        }
+        batches[known..].iter().for_each(|batch| committed.append(*batch));
+        self.transactions.committed_records_lost();
+    }
+
+    /// Checks that a highest manifest names every object. The sweep may have preceded a deposed leader's writes,
+    /// unless the orphan grace `outlasts_faults`.
+    pub(crate) fn check_no_orphans(&self, outlasts_faults: bool) -> CheckResult {
+        let Bucket { objects, foreign, sent_by_deposed, .. } = &self.bucket;
+        let is_excused =
+            |key| foreign.contains(key) || !outlasts_faults && sent_by_deposed.contains(key);
+        let is_unused =
+            |key: &str| ObjectKey::parse(key).is_some_and(|key| self.user_of(&key).is_none());
+        objects.keys().find(|key| !is_excused(*key) && is_unused(key)).map_or(Ok(()), |key| {
+            let details = format!("no manifest names {key}, but it is not deleted");
+            Err(Violation { property: TIERING_SETTLES, partition: None, details })
+        })
+    }
+}
+
+fn prefix_of(record: &RemoteLogRecord) -> String {
+    log_prefix(CLUSTER_ID, record.topic_id, record.generation)
+}
+
+fn decode<T: Stored>(key: &str, bytes: &Bytes) -> Result<T, Finding> {
+    unseal(bytes).map_err(|error| incomplete(key, error))
+}
+
+fn incomplete(key: &str, reason: impl std::fmt::Display) -> Finding {
+    Finding { property: REMOTE_LOG_COMPLETE, details: format!("object {key}: {reason}") }
+}
