@@ -152,7 +152,7 @@ enum Change {
 impl SimBucket {
     pub(crate) fn new(observer: &Observer) -> Self {
         let mut stream = Stream::named("bucket");
-        let latency = Duration::from_micros(stream.gen_range(500..15_000));
+        let latency = Duration::from_micros(stream.gen_range(500..8_000));
         Self {
             node: Handle::current().create_node().name("object store").build(),
             observer: observer.clone(),

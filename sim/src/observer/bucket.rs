@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use metadata::record::RemoteLogRecord;
 use protocol::{
-    Offset, PartitionIndex, Stored, Timestamp,
+    BrokerId, Offset, PartitionIndex, Stored, Timestamp,
     records::{Batches, crc32c, validate},
 };
 use tiering::{Entry, Kind, Manifest, ObjectKey, Page, SegmentIndex, log_prefix, unseal};
@@ -211,23 +211,27 @@ impl Model {
             .map_err(|finding| self.violation(finding, Some(id)))
     }
 
-    /// Makes the remote log a part of the committed log, when a leader has taken over with it. A restore brings
-    /// records, and so does a leader that committed them after an unclean election had deposed it.
-    pub(crate) fn adopt_remote_log(&mut self, id: PartitionId) {
+    /// Extends the committed log when a leader takes over after an unsafe election or a restore. The remote log
+    /// may have records of another cluster, or of a leader that committed them after it was deposed. The leader
+    /// may have committed records that an interim leader lacked, and copies them without any follower's fetch.
+    pub(crate) fn adopt_remote_log(&mut self, id: PartitionId, leader: BrokerId) {
         let Some((_, Some(log))) = self.remote_log(id) else { return };
         let (batches, end): (Vec<_>, _) =
             (self.bucket.batches(log).collect(), log.manifest.end_offset);
-        let committed = &mut self.partitions.entry(id).or_default().committed;
+        let partition = self.partitions.entry(id).or_default();
+        let (end_before, committed) = (partition.committed.end(), &mut partition.committed);
         let known = batches.iter().take_while(|batch| committed.has(batch)).count();
-        if known == batches.len() && committed.end() >= end {
-            return;
-        }
+        let is_whole = known == batches.len() && end_before >= end;
         match (known, batches.get(known)) {
+            _ if is_whole => {}
             (1.., Some(next)) => committed.truncate(next.base),
             (_, next) => *committed = Log::empty_at(next.map_or(end, |next| next.base)),
         }
         batches[known..].iter().for_each(|batch| committed.append(*batch));
-        self.transactions.committed_records_lost();
+        partition.commit(leader, partition.replicas[&leader].high_watermark);
+        if !is_whole || partition.committed.end() != end_before {
+            self.transactions.committed_records_lost();
+        }
     }
 
     /// Checks that a highest manifest names every object. The sweep may have preceded a deposed leader's writes,

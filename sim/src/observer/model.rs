@@ -843,7 +843,7 @@ impl Model {
                 self.transactions.committed_records_lost();
             }
             if may_adopt {
-                self.adopt_remote_log(partition_id);
+                self.adopt_remote_log(partition_id, id);
             }
         }
     }

@@ -203,18 +203,16 @@ pub(super) async fn missing_or_damaged_object_is_never_skipped(world: World) -> 
     probed(&world, scenario).await
 }
 
-/// A leader that is cut off from the cluster still reaches the store. It resumes a search for obsolete objects, or a
+/// A leader that is cut off from the cluster still reaches the store. It searches for orphans, or resumes a
 /// copy, after its successor has written a manifest. It must delete no object of the successor, and no local record.
 pub(super) async fn deposed_leader_with_a_store_deletes_nothing(world: World) -> Result<()> {
     let scenario = async {
         let (mut fixture, bucket) = (start(&world, tiered_topic(&world)).await?, world.bucket()?);
-        for verb in [Verb::List, Verb::Put] {
+        let grace = world.spec().orphan_grace().context("the cluster is not tiered")?;
+        for is_copying in [false, true] {
             let (at, leader) = (fixture.partition.clone(), world.leader(&fixture.partition).await?);
-            let stall = bucket.inject(Fault {
-                broker: Some(leader.id()),
-                verb: Some(verb),
-                ..Fault::new(Effect::Stalled)
-            });
+            let stalled = Fault { broker: Some(leader.id()), ..Fault::new(Effect::Stalled) };
+            let stall = is_copying.then(|| bucket.inject(stalled));
             fixture.write(RECORDS).await?;
             sleep(TASK_TIME / 2).await;
             // The successor's tiered offset stays behind.
@@ -235,7 +233,7 @@ pub(super) async fn deposed_leader_with_a_store_deletes_nothing(world: World) ->
                 })
                 .await?;
             drop(stall);
-            sleep(TASK_TIME).await;
+            sleep(if is_copying { TASK_TIME } else { grace }).await;
             drop((isolation, refusals));
             world.wait_for_isr_size(&at, 3).await?;
             write_and_tier(&mut fixture).await?;

@@ -1,7 +1,7 @@
 //! Sends single Fetch, ListOffsets and OffsetForLeaderEpoch requests about random places of every topic that may
 //! be tiered. The observer compares each answer with the committed log.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use client::cluster::Pool;
 use protocol::{
@@ -17,16 +17,23 @@ use protocol::{
         },
     },
 };
-use tokio::{task::JoinHandle, time::sleep};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
 
 use crate::{
-    entity::{self, Rng, seq::SliceRandom, task_rng},
+    entity::{self, Rng, seq::IteratorRandom, task_rng},
     observer::answers::{Answer, Before},
     world::World,
 };
 
 /// The number of requests in flight.
 const PROBES: usize = 2;
+
+/// How long a partition is probed after its last change. The chunks that probes leave half read fill a small
+/// cache, and would hold up a scenario's final read.
+const IDLE_TIME: Duration = Duration::from_secs(3);
 
 /// The last Fetch version that identifies topics by name.
 const VERSION_WITH_TOPIC_NAMES: i16 = 12;
@@ -49,15 +56,18 @@ impl Drop for Probes {
 }
 
 async fn run(world: World) {
-    let (mut pool, mut partitions) = (None, Vec::new());
+    let (mut pool, mut changes) = (None, BTreeMap::new());
     loop {
         sleep(Duration::from_millis(task_rng().gen_range(1..150))).await;
-        // A topic stays in the list when its tiering is disabled.
-        let new: Vec<_> =
-            world.tiered_partitions().into_iter().filter(|at| !partitions.contains(at)).collect();
-        partitions.extend(new);
-        let Some(at) = partitions.choose(&mut task_rng()) else { continue };
+        // A topic stays in the map when its tiering is disabled.
+        world.tiered_partitions().into_iter().for_each(|at| _ = changes.entry(at).or_insert(None));
+        let Some((at, change)) = changes.iter_mut().choose(&mut task_rng()) else { continue };
+        let state =
+            world.observer.before_request(at).map(|it| (it.leader_epoch, it.start_min, it.end));
+        change.take_if(|(known, _)| *known != state);
+        let is_idle = change.get_or_insert_with(|| (state, Instant::now())).1.elapsed() > IDLE_TIME;
         match &pool {
+            Some(_) if is_idle => {}
             Some(pool) => _ = probe(&world, pool, at).await,
             None => pool = world.client().await.ok().map(Pool::new),
         }
