@@ -41,7 +41,7 @@ pub mod object_store {
 const METADATA_CACHE_BYTES: usize = 16 << 20;
 
 /// How long a chunk stays in the cache for a consumer that has not read all of it, even if others wait for room.
-const CHUNK_HOLD: Duration = Duration::from_secs(10);
+const CHUNK_HOLD: Duration = Duration::from_secs(3);
 
 /// How often the caches release the entries that are no longer read.
 const CACHE_EXPIRY_INTERVAL: Duration = Duration::from_secs(10);

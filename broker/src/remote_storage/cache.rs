@@ -2,7 +2,7 @@
 //!
 //! A load runs on its own task, so it outlives the fetch that started it, and all readers of a range share it.
 //! An entry that its reader has yet to finish is held for a while: under overload further readers wait, rather
-//! than evict each other's downloads.
+//! than evict each other's downloads. A prefetched entry yields to a reader, since its own may never come.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,6 +66,8 @@ struct Slot<V> {
     size: usize,
     /// `None` during the load.
     evictable_at: Option<Instant>,
+    /// Whether only a prefetch has asked for it.
+    is_unread: bool,
 }
 
 /// Fails a load whose task has panicked or was dropped, so that its slot can go.
@@ -183,7 +185,8 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
         Load: Future<Output = Result<V, StoreError>> + Send + 'static,
     {
         let (mut state, now) = (self.state(), Instant::now());
-        if let Some(Slot { loaded, evictable_at, .. }) = state.slots.get(key) {
+        if let Some(Slot { loaded, evictable_at, is_unread, .. }) = state.slots.get_mut(key) {
+            *is_unread &= is_prefetch;
             let (loaded, evictable_at) = (Arc::clone(loaded), *evictable_at);
             let has_failed = matches!(loaded.result.get(), Some(Err(_)));
             match evictable_at {
@@ -207,13 +210,18 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
         while state.bytes.saturating_add(size) > less_reserve(self.bytes_max)
             && (is_prefetch || state.bytes > 0)
         {
-            let (_, oldest) = state.evictable.first().filter(|(at, _)| *at <= now).cloned()?;
+            let mut candidates = state.evictable.iter();
+            let is_free = |(at, key): &&(Instant, CacheKey)| {
+                *at <= now || (!is_prefetch && state.slots[key].is_unread)
+            };
+            let (_, oldest) = candidates.find(is_free).cloned()?;
             self.remove(&mut state, &oldest);
         }
         let loaded = Arc::new(Loaded { result: OnceLock::new(), ended: Notify::new() });
-        state
-            .slots
-            .insert(key.clone(), Slot { loaded: Arc::clone(&loaded), size, evictable_at: None });
+        state.slots.insert(
+            key.clone(),
+            Slot { loaded: Arc::clone(&loaded), size, evictable_at: None, is_unread: is_prefetch },
+        );
         state.bytes += size;
         self.metrics.remote.cached_bytes.fetch_add(count(size), Ordering::Relaxed);
         drop(state);
@@ -302,6 +310,11 @@ mod tests {
             cache.prefetch(&key(position), SIZE, || ready(Ok(position)));
         }
         assert_eq!(cache.state().slots.len(), 3);
+        let start = Instant::now();
+        for position in 10..14 {
+            cache.get(&key(position), SIZE, || ready(Ok(position))).await.unwrap();
+        }
+        assert_eq!(start.elapsed(), Duration::ZERO, "the prefetched entries have yielded");
     }
 
     #[tokio::test(start_paused = true)]

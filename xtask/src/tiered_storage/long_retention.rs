@@ -109,6 +109,10 @@ impl Run {
     fn recover(&mut self) -> Result<()> {
         self.site.cluster.start()?;
         self.site.cluster.wait_until_healthy(TIMEOUT, || Ok(()))?;
+        // A controller on a new disk votes only later, and the next kill must leave a quorum.
+        for node in 1..=NODES {
+            self.site.cli().run(&format!("cluster can-stop {node} --wait"))?;
+        }
         wait::retry("each node leads a partition", TIMEOUT, || {
             self.site.cli().run(&format!("topic elect {TOPIC}"))?;
             let leaders = BTreeSet::from_iter(self.site.tiers()?.iter().map(|it| it.leader));
