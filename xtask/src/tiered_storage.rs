@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use site::{Site, TOPIC};
 
 /// Settings with which segments are copied and deleted within a second, and manifests have pages.
-pub(crate) const FAST_TIERING_SETTINGS: [&str; 6] = [
+pub(crate) const FAST_TIERING_SETTINGS: [&str; 7] = [
+    "log.retention.check.interval.ms=500",
     "remote.log.manager.task.interval.ms=200",
     "remote.log.manager.task.retry.backoff.ms=200",
     "remote.log.manager.task.retry.backoff.max.ms=1000",
