@@ -389,8 +389,10 @@ scenarios! {
     STREAMS_SWARMS on (streams_swarm::with_streams) {
         streams_swarm::streams_swarm_all_faults,
     }
-    TIERED_SWARMS on (|| tiered_swarms::with_bucket_and_spares(ClusterSpec::random())) {
+    TIERED_DELETION_SWARMS on (|| tiered_swarms::with_bucket_and_spares(ClusterSpec::random())) {
         tiered_swarms::tiered_deletion_swarm,
+    }
+    TIERED_SWARMS on (tiered_swarms::with_larger_chunks) {
         tiered_swarms::tiered_swarm_all_faults,
     }
     TIERED_TRANSACTION_SWARMS on (|| tiered_swarms::with_bucket_and_spares(transaction_swarms::with_transactions())) {
@@ -415,6 +417,7 @@ scenarios! {
         tiered_storage::deposed_leader_with_a_store_deletes_nothing,
         tiered_storage::unclean_leader_keeps_the_tiered_records,
         tiered_storage::new_replica_starts_at_the_tiered_offset,
+        tiered_storage::duplicated_writes_leave_no_orphans,
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
     }
     BALANCING on (balancing::four_brokers) {
@@ -525,6 +528,7 @@ const TIERING_CAMPAIGN: &str = "tiering";
 
 /// Its swarms, for the seeds that end in 0 to 6.
 const TIERING_SWARMS: &[&[Scenario]] = &[
+    TIERED_DELETION_SWARMS,
     TIERED_SWARMS,
     TIERED_TRANSACTION_SWARMS,
     TIERED_RESTORE_SWARMS,
@@ -592,7 +596,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
             return in_rotation(&[SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY], slot);
         }
         (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE], round),
-        (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_SWARMS[0]),
+        (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_DELETION_SWARMS[0]),
         (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),

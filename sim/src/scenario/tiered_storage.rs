@@ -285,6 +285,23 @@ pub(super) async fn new_replica_starts_at_the_tiered_offset(world: World) -> Res
     probed(&world, scenario).await
 }
 
+/// No write fails, but manifests land a second time after they were deleted.
+pub(super) async fn duplicated_writes_leave_no_orphans(world: World) -> Result<()> {
+    let scenario = async {
+        let mut fixture = start(&world, tiered_topic(&world)).await?;
+        // A new leader's search for orphans is over.
+        sleep(world.spec().orphan_grace().context("the cluster is not tiered")?).await;
+        let _fault = world
+            .bucket()?
+            .inject(Fault { verb: Some(Verb::Put), ..Fault::new(Effect::LandsTwice) });
+        for _ in 0..4 {
+            write_and_tier(&mut fixture).await?;
+        }
+        fixture.expect_acked_records().await
+    };
+    probed(&world, scenario).await
+}
+
 /// The only replica repairs a damaged segment from the bucket.
 pub(super) async fn damaged_segment_is_repaired_from_the_bucket(world: World) -> Result<()> {
     let scenario = async {

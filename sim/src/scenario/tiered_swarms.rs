@@ -56,6 +56,13 @@ pub(super) fn with_bucket_and_spares(spec: ClusterSpec) -> ClusterSpec {
     with_spare_nodes(spec).with_tiering()
 }
 
+/// A fetch returns one chunk at most, and the cluster swarm's final read has megabytes.
+pub(super) fn with_larger_chunks() -> ClusterSpec {
+    let chunk_bytes = task_rng().gen_range(2_048..8_192);
+    with_bucket_and_spares(ClusterSpec::random())
+        .with(format!("ottla.remote.chunk.bytes={chunk_bytes}"))
+}
+
 /// Runs a scenario while probes read its tiered topics, and then waits for tiering to settle.
 pub(super) fn probed(
     world: &World,

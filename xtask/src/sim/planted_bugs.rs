@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 21] = [
+pub(crate) const QUICK_BUGS: [&str; 24] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -37,6 +37,9 @@ pub(crate) const QUICK_BUGS: [&str; 21] = [
     "ShareAckBeforeStore",
     "SessionCloseTakesBackDelivery",
     "FailedDeadLetterDropped",
+    "LocalRetentionIgnoresTieredOffset",
+    "ManifestSkipsReadBarrier",
+    "TieredStartOmitsProducers",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
