@@ -16,16 +16,36 @@ pub(super) struct Sweeper {
     /// The time after which a failed write is taken to land no more.
     grace: Duration,
     scheduled: Option<(Instant, SweepScope)>,
-    /// When the search for orphans is due, and when for those of the latest failed write.
-    orphans: Option<(Instant, Instant)>,
+    /// The search for the objects of failed writes and of earlier leaders.
+    orphans: Repeated,
+    /// The search for obsolete objects that a duplicate of a successful write has brought back.
+    duplicates: Repeated,
     running: Option<Sweep>,
+}
+
+/// The times of a sweep for the earliest and for the latest of its causes.
+#[derive(Debug, Default)]
+struct Repeated(Option<(Instant, Instant)>);
+
+impl Repeated {
+    fn add(&mut self, at: Instant) {
+        self.0 = Some((self.0.map_or(at, |(first, _)| first), at));
+    }
+
+    fn take_due(&mut self, now: Instant) -> bool {
+        let Some((_, last)) = self.0.take_if(|(first, _)| *first <= now) else { return false };
+        self.0 = (last > now).then_some((last, last));
+        true
+    }
 }
 
 impl Sweeper {
     /// The sweeper of a new leader, whose predecessors may have left orphans.
     pub(super) fn new(config: &RemoteStorageConfig) -> Self {
         let (delay, grace) = (config.task_interval, config.orphan_grace);
-        let mut sweeper = Self { delay, grace, scheduled: None, orphans: None, running: None };
+        let (orphans, duplicates) = Default::default();
+        let mut sweeper =
+            Self { delay, grace, scheduled: None, orphans, duplicates, running: None };
         sweeper.expect_orphans();
         sweeper
     }
@@ -35,12 +55,12 @@ impl Sweeper {
         let (_, scheduled) =
             self.scheduled.get_or_insert_with(|| (Instant::now() + self.delay, scope));
         *scheduled = scope.max(*scheduled);
+        self.duplicates.add(Instant::now() + self.grace);
     }
 
     /// Schedules a search for the objects of a write that has failed, and may still land.
     pub(super) fn expect_orphans(&mut self) {
-        let at = Instant::now() + self.grace;
-        self.orphans = Some((self.orphans.map_or(at, |(first, _)| first), at));
+        self.orphans.add(Instant::now() + self.grace);
     }
 
     /// Handles one page of a listing, if a sweep is due. Returns whether it did. `confirmed` must be the latest
@@ -90,9 +110,11 @@ impl Sweeper {
 
     fn take_due(&mut self) -> Option<SweepScope> {
         let now = Instant::now();
-        if let Some((_, last)) = self.orphans.take_if(|(first, _)| *first <= now) {
-            self.orphans = (last > now).then_some((last, last));
+        if self.orphans.take_due(now) {
             return Some(SweepScope::Orphans);
+        }
+        if self.duplicates.take_due(now) {
+            return Some(SweepScope::Expired);
         }
         self.scheduled.take_if(|(at, _)| *at <= now).map(|(_, scope)| scope)
     }
