@@ -102,8 +102,14 @@ impl ReplicaManager {
             clock: Arc::clone(&env.clock),
             metrics: Arc::clone(&log_dirs.metrics),
         };
-        let manage =
-            |storage| RemoteLogManager::new(storage, Arc::clone(&cluster), supervisor.clone());
+        let manage = |storage| {
+            RemoteLogManager::new(
+                Arc::clone(&config),
+                storage,
+                Arc::clone(&cluster),
+                supervisor.clone(),
+            )
+        };
         Self {
             remote_logs: remote.clone().map(manage),
             remote,

@@ -95,7 +95,7 @@ async fn read(
     })
     .await?;
     for key in old.uploads() {
-        match unless_store_fails(bucket.get_sealed(&key).await)? {
+        match unless_store_fails(bucket.get(&key, None, |bytes| tiering::unseal(&bytes)).await)? {
             Ok(upload) => inventory.add_offsets(upload),
             Err(error) => unread_uploads.push(error),
         }

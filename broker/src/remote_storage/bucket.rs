@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use protocol::{BrokerEpoch, LeaderEpoch, Stored};
+use protocol::{BrokerEpoch, LeaderEpoch};
 use tiering::{
     DELETE_KEYS_MAX, Damaged, Directory, Kind, Listing, Manifest, ObjectId, ObjectKey, ObjectStore,
     StoreError, StoreErrorKind, unseal,
@@ -90,11 +90,6 @@ impl Bucket {
             Ok(decode(bytes)?)
         };
         self.request(StoreOperation::Get, key, size, read).await
-    }
-
-    /// Reads an object that holds one sealed record.
-    pub(crate) async fn get_sealed<T: Stored>(&self, key: &str) -> Result<T, StoreError> {
-        self.get(key, None, |bytes| unseal(&bytes)).await
     }
 
     /// One page of the keys below `prefix`.

@@ -3,6 +3,7 @@
 //! Each tiered replica has a task, which is idle unless the replica leads. It is aborted when the leader epoch
 //! ends. That is safe at any point: an unfinished write is like one that lands late.
 
+mod description;
 mod leader;
 mod loading;
 mod sweeper;
@@ -27,6 +28,7 @@ use tracing::error;
 use super::partition::{Partition, Term, TierSignals};
 use crate::{
     cluster::{ClusterView, ReadBarrier},
+    config::BrokerConfig,
     remote_storage::{Pace, RemoteStorage, Slots},
     runtime::Supervisor,
 };
@@ -67,6 +69,7 @@ impl From<ErrorCode> for Failure {
 /// The components and limits that the tasks share.
 #[derive(Debug)]
 pub(super) struct RemoteLogManager {
+    config: Arc<BrokerConfig>,
     storage: Arc<RemoteStorage>,
     cluster: Arc<ClusterView>,
     supervisor: Supervisor,
@@ -78,11 +81,13 @@ pub(super) struct RemoteLogManager {
 
 impl RemoteLogManager {
     pub(super) fn new(
+        config: Arc<BrokerConfig>,
         storage: Arc<RemoteStorage>,
         cluster: Arc<ClusterView>,
         supervisor: Supervisor,
     ) -> Arc<Self> {
         Arc::new(Self {
+            config,
             storage,
             cluster,
             supervisor,

@@ -55,7 +55,7 @@ protocol::wire_struct! {
         name: TopicName { 0.. },
         partition_count: i32 { 0.. },
         replication_factor: i16 { 0.. },
-        /// The topic's own overrides, ascending by name.
+        /// The overrides to create it with, ascending by name.
         configs: Vec<ConfigEntry> { 0.. },
     }
 }

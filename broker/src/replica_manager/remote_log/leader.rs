@@ -6,17 +6,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use metadata::ConfigResource;
 use protocol::{Offset, ProducerStateEntry, bug, sometimes};
 use tiering::{
-    ConfigEntry, Manifest, Page, Retention, SweepScope, TopicDescription, copy_backlog,
-    is_roll_due, local_start, next_to_copy, seal,
+    Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
+    seal,
 };
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::{
-    Context, Failure, MANIFEST_REQUESTS_MAX, loading::Loaded, sweeper::Sweeper, upload::Upload,
+    Context, Failure, MANIFEST_REQUESTS_MAX, description::describe, loading::Loaded,
+    sweeper::Sweeper, upload::Upload,
 };
 use crate::{
     remote_storage::RemoteLogReader,
@@ -91,6 +91,7 @@ pub(super) async fn run(context: Context) {
     let mut leader = Leader {
         manifest: Manifest::clone(&manifest),
         commit_at: Some(Instant::now()),
+        described_at: None,
         confirmed: None,
         first_page: None,
         lost_markers,
@@ -115,6 +116,8 @@ struct Leader {
     manifest: Manifest,
     /// Set while `manifest` has changes that are not confirmed: the latest time to write it.
     commit_at: Option<Instant>,
+    /// The index of the metadata that `manifest` describes the topic by.
+    described_at: Option<i64>,
     /// The last confirmed manifest of this leader epoch.
     confirmed: Option<Arc<Manifest>>,
     /// The page in which retention is at work. Holding it keeps an idle partition free of requests.
@@ -200,23 +203,14 @@ impl Leader {
 
     /// Updates the manifest's description of the topic. Returns whether it has changed.
     fn describe_topic(&mut self) -> bool {
-        let (image, (id, index)) =
-            (self.context.manager.cluster.metadata.image(), self.context.partition.key());
-        let Some(topic) = image.topics().by_id(id) else { return false };
-        // A reassignment in progress has both the old and the new replicas.
-        let replicas =
-            topic.partition(index).map_or(0, |it| it.replicas.len() - it.adding_replicas.len());
-        let configs = image.configs().of(&ConfigResource::topic(topic.name.as_str())).iter();
-        let description = TopicDescription {
-            id,
-            name: topic.name.clone(),
-            partition_count: i32::try_from(topic.partitions().count()).unwrap_or(i32::MAX),
-            replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
-            configs: configs
-                .map(|(name, value)| ConfigEntry { name: name.clone(), value: value.clone() })
-                .collect(),
-        };
-        std::mem::replace(&mut self.manifest.topic, description) != self.manifest.topic
+        let Context { manager, partition, .. } = &self.context;
+        let index = manager.cluster.metadata.index();
+        if self.described_at.replace(index) == Some(index) {
+            return false;
+        }
+        describe(&manager.config, &manager.cluster.metadata.image(), partition.key()).is_some_and(
+            |topic| std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic,
+        )
     }
 
     fn reader(&self) -> Option<RemoteLogReader> {
