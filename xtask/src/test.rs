@@ -329,16 +329,31 @@ fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
 fn build_simulation(context: &mut StepContext<'_>) -> Result<Outcome> {
     context.build(sim::build(context.toolchain).arg("--quiet"))?;
     if context.level > Quick {
-        let mut command = cargo_test(context, BuildMode::Simulation)?;
-        context.build(command.arg("--no-run"))?;
+        for mut command in simulation_test_commands(context)? {
+            context.build(command.arg("--no-run"))?;
+        }
     }
     Ok(Outcome::Passed(String::new()))
 }
 
 fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
-    let mut command = cargo_test(context, BuildMode::Simulation)?;
-    command.arg("--").args((context.level == Full).then_some("--include-ignored"));
-    context.tests(&mut command)
+    let [mut unit, mut integration] = simulation_test_commands(context)?;
+    for command in [&mut unit, &mut integration] {
+        command.arg("--").args((context.level == Full).then_some("--include-ignored"));
+    }
+    context.tests(&mut unit)?;
+    context.tests(&mut integration)
+}
+
+/// The commands for the simulator's unit tests and for its integration tests. The former compile the
+/// `sim` crate a second time and run for seconds, so it is not optimised for them.
+fn simulation_test_commands(context: &mut StepContext<'_>) -> Result<[Command; 2]> {
+    let mut unit = context.cargo(BuildMode::Simulation, "test");
+    unit.args(["--quiet", "--package", "sim", "--lib"]);
+    unit.args(["--config", "profile.sim.package.sim.opt-level=0"]);
+    let mut integration = cargo_test(context, BuildMode::Simulation)?;
+    integration.args(["--test", "*"]);
+    Ok([unit, integration])
 }
 
 fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {
