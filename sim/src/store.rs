@@ -97,7 +97,8 @@ impl SimStores {
         }
     }
 
-    /// Whether a write to an open store has failed.
+    /// Whether a write to a store has failed since it was last opened. A node that is exiting for that
+    /// reason may have closed it already.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         locked(&self.volumes).values().any(|volume| locked(volume).has_failed)
@@ -154,6 +155,7 @@ impl Stores for SimStores {
                 return Err(Error::InUse { path: path.to_owned() });
             }
             volume.base = Some(self.open_base(&self.real_path(path))?);
+            volume.has_failed = false;
             volume.make_durable()?;
             volume.openings += 1;
             volume.openings
@@ -175,7 +177,6 @@ impl Volume {
     fn close(&mut self) {
         self.base = None;
         self.fails_after = None;
-        self.has_failed = false;
         self.overlay.clear();
     }
 
