@@ -116,7 +116,7 @@ pub(crate) fn kafkajs(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 /// The interpreter of the virtual environment that holds all Python clients.
-fn clients_python(project: &Project) -> Result<PathBuf> {
+pub(crate) fn clients_python(project: &Project) -> Result<PathBuf> {
     let requirements = std::fs::read_to_string(project.clients().join("requirements.txt"))
         .context("reading the clients' requirements")?;
     python::environment(project, "clients", &requirements)

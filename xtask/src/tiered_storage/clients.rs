@@ -2,6 +2,7 @@
 //! ledger of the records that their `read_committed` consumers must return.
 
 use super::site::{TIMEOUT, TOPIC};
+use crate::clients::clients_python;
 use crate::kafka::Kafka;
 use crate::maven::FAST_START_OPTIONS;
 use crate::python;
@@ -32,11 +33,9 @@ pub(super) const LIBRARIES: [Library; 2] = [Library::Java, Library::ConfluentKaf
 impl Library {
     /// The adapter's command without its address. Fails with `Missing` without Python.
     fn command(self, context: &StepContext<'_>, kafka: &Kafka) -> Result<Command> {
-        let clients = context.project.clients();
-        let sources = clients.join("transactions");
+        let sources = context.project.clients().join("transactions");
         if self == Self::ConfluentKafka {
-            let requirements = std::fs::read_to_string(clients.join("requirements.txt"))?;
-            let python = python::environment(context.project, "clients", &requirements)?;
+            let python = clients_python(context.project)?;
             return Ok(python::program(&python, &sources, "with_confluent_kafka.py"));
         }
         let mut java = Command::new("java");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protocol::{Offset, ProducerStateEntry, bug};
-use tiering::{Directory, Kind, Lineage, Manifest, ObjectKey, log_prefix};
+use tiering::{Directory, Kind, Lineage, Manifest, ObjectKey};
 
 use super::{Context, Failure, MANIFEST_REQUESTS_MAX};
 use crate::remote_storage::RemoteLogReader;
@@ -60,7 +60,7 @@ impl Context {
     /// The highest manifest, that of a restore's source, or a new one.
     async fn find_manifest(&self) -> Result<Manifest, Failure> {
         let (log, bucket) = (&self.term.log, &self.storage().bucket);
-        let prefix = log_prefix(&self.manager.cluster.cluster_id, log.topic_id, log.generation);
+        let prefix = log.prefix(&self.manager.cluster.cluster_id);
         let directory = Directory { prefix: &prefix, partition: self.partition.name().partition };
         let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX).await;
         let writer = self.writer()?;

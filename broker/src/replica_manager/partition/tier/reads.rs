@@ -11,7 +11,7 @@ use protocol::{
     sometimes,
 };
 use storage::{FirstBatch, TimestampOffset};
-use tiering::{BatchLimits, Directory, StoreError, log_prefix};
+use tiering::{BatchLimits, Directory, StoreError};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
 
@@ -283,7 +283,7 @@ impl Partition {
         let (storage, prefix, loaded) = {
             let state = self.state();
             let tier = state.tier.as_ref()?;
-            let prefix = log_prefix(cluster_id, self.topic_id, tier.log.generation);
+            let prefix = tier.log.prefix(cluster_id);
             (tier.storage.clone()?, prefix, tier.leadership.manifest.clone())
         };
         let directory = Directory { prefix: &prefix, partition: self.name.partition };
