@@ -168,6 +168,14 @@ api_keys! {
     ScrubReplica = 10_041,
     /// Ottla's extension, broker listeners only: gives up damaged records that no replica has.
     DiscardDamage = 10_042,
+    /// Ottla's extension: creates, changes, promotes or deletes a mirror.
+    ManageMirror = 10_060,
+    /// Ottla's extension, broker listeners only: the mirrors and their progress.
+    DescribeMirrors = 10_061,
+    /// Ottla's extension, from a broker to the controller: the changes in a mirror's source.
+    UpdateMirror = 10_062,
+    /// Ottla's extension, between brokers: the last copy of group offsets before a promotion.
+    CopyMirrorOffsets = 10_063,
 }
 
 impl ApiKey {

@@ -284,6 +284,22 @@ bugs! {
     MissingRemoteSegmentIsSkipped,
     /// A read does not verify the batches that it has downloaded.
     RemoteChunkNotVerified,
+    /// Mirrored batches leave producer state, which a local producer with the same id then meets.
+    MirrorKeepsProducerState,
+    /// A mirror continues from its log end without comparing its log with the source's.
+    MirrorIgnoresDivergence,
+    /// A copied group offset may lie beyond the mirror's high watermark.
+    MirrorOffsetsNotClamped,
+    /// A promotion completes although a partition lags.
+    PromotionIgnoresLag,
+    /// A promotion completes without a last copy of the group offsets.
+    PromotionSkipsOffsetCopy,
+    /// A failover leaves the mirrored transactions open.
+    FailoverKeepsTransactionsOpen,
+    /// A transaction whose marker the source's retention has deleted stays open in the mirror.
+    SkippedRangeKeepsTransactions,
+    /// The leader of a read-only mirror topic writes the markers of a local coordinator.
+    MirrorAcceptsLocalMarkers,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -1,0 +1,91 @@
+//! DescribeMirrors (key 10061, an Ottla extension): the mirrors, and the progress of their partitions. The
+//! broker that receives it collects the progress from all brokers.
+
+use super::manage_mirror::MirrorConfigEntry;
+use crate::{BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
+
+crate::api! {
+    key DescribeMirrors, versions 0..=0, flexible 0..;
+
+    /// Selects mirrors.
+    request DescribeMirrorsRequest {
+        /// Null selects all. An unknown name gets RESOURCE_NOT_FOUND.
+        name: Option<String> { 0.. },
+        /// Between brokers: describes only this broker's own work, and the partitions that it leads.
+        is_local: bool { 0.. },
+    }
+
+    /// The mirrors, by name.
+    response DescribeMirrorsResponse {
+        error_code: ErrorCode { 0.. },
+        error_message: Option<String> { 0.. },
+        mirrors: Vec<DescribedMirror> { 0.. },
+    }
+
+    struct DescribedMirror {
+        name: String { 0.. },
+        source_cluster_id: String { 0.. },
+        /// The keys that are set.
+        configs: Vec<MirrorConfigEntry> { 0.. },
+        is_paused: bool { 0.. },
+        /// Whether a promotion or a failover of all topics has ended the mirror.
+        is_stopped: bool { 0.. },
+        /// The regular expression of the promotion in progress.
+        promotion: Option<String> { 0.. },
+        /// The conditions that a promotion still waits for.
+        promotion_waits: Vec<String> { 0.. },
+        /// The age of the oldest of the brokers' last complete copies of group offsets; -1 = unknown.
+        offsets_age_ms: i64 { 0.., default -1 },
+        /// Failures that are not those of one partition.
+        problems: Vec<MirrorProblem> { 0.. },
+        /// By name.
+        topics: Vec<MirrorTopic> { 0.. },
+    }
+
+    struct MirrorProblem {
+        /// The source's topic that is affected, if it is only one.
+        topic: Option<TopicName> { 0.. },
+        cause: String { 0.. },
+        remedy: String { 0.. },
+    }
+
+    struct MirrorTopic {
+        name: TopicName { 0.. },
+        topic_id: TopicId { 0.. },
+        /// Whether a promotion or a failover has made it writable.
+        is_stopped: bool { 0.. },
+        /// By index.
+        partitions: Vec<MirrorPartition> { 0.. },
+    }
+
+    struct MirrorPartition {
+        partition_index: PartitionIndex { 0.. },
+        /// -1 if no leader has described the partition. Only `problem` is valid then.
+        leader_id: BrokerId { 0.. },
+        leader_epoch: LeaderEpoch { 0.. },
+        /// The end of the copied records that are committed here; -1 until a new leader knows it.
+        high_watermark: Offset { 0.., default -1 },
+        /// The end of the copied records. It stays at its last value once the topic is writable; -1 = unknown.
+        copied_end_offset: Offset { 0.., default -1 },
+        /// The source's high watermark at the last contact; -1 = this leader has had none.
+        source_end_offset: Offset { 0.., default -1 },
+        source_leader_epoch: LeaderEpoch { 0.. },
+        /// The time since the last contact; -1 = this leader has had none.
+        contact_age_ms: i64 { 0.., default -1 },
+        /// `source_end_offset` minus `high_watermark`; -1 = unknown.
+        lag_records: i64 { 0.., default -1 },
+        /// The time since the copy was last known to be complete; 0 while it is, -1 = unknown.
+        lag_ms: i64 { 0.., default -1 },
+        /// How long `source_end_offset` had stood still at the last contact.
+        quiet_ms: i64 { 0.. },
+        /// The copied transactions that have no marker yet. A writable topic accepts producers once it has
+        /// aborted them.
+        open_transactions: i32 { 0.. },
+        /// The copied transactions that this leader has aborted after a failover.
+        aborted_transactions: i32 { 0.. },
+        /// The offsets that the source's retention deleted before this leader could copy them.
+        skipped_offsets: i64 { 0.. },
+        /// Why the partition is not being copied.
+        problem: Option<MirrorProblem> { 0.. },
+    }
+}

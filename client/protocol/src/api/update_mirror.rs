@@ -1,0 +1,54 @@
+//! UpdateMirror (key 10062, an Ottla extension): a mirror's coordinator has the controller apply the changes
+//! that it has found in the source.
+
+use super::{create_acls::AclCreation, manage_mirror::MirrorConfigEntry};
+use crate::{ErrorCode, LeaderEpoch, TopicId, TopicName, Uuid};
+
+crate::api! {
+    key UpdateMirror, versions 0..=0, flexible 0..;
+
+    /// The changes. They are refused with INVALID_UPDATE_VERSION unless the mirror has this id and epoch.
+    request UpdateMirrorRequest {
+        name: String { 0.. },
+        mirror_id: Uuid { 0.. },
+        mirror_epoch: i32 { 0.. },
+        /// The topics to create or change.
+        topics: Vec<SourceTopic> { 0.. },
+        /// All ACLs that the mirror is to have copied; null leaves them unchanged.
+        acls: Option<Vec<AclCreation>> { 0.. },
+        /// Completes the promotion in progress, if these are exactly its read-only topics. The request then has
+        /// no other change.
+        promoted: Option<Vec<PromotedTopic>> { 0.. },
+    }
+
+    /// The result.
+    response UpdateMirrorResponse {
+        error_code: ErrorCode { 0.. },
+        error_message: Option<String> { 0.. },
+        /// The topics whose change was refused. The other changes are applied.
+        refused: Vec<RefusedTopic> { 0.. },
+    }
+
+    struct SourceTopic {
+        name: TopicName { 0.. },
+        /// Zero if the source has no topic ids.
+        source_topic_id: TopicId { 0.. },
+        partition_count: i32 { 0.. },
+        /// The highest among its partitions.
+        source_leader_epoch: LeaderEpoch { 0.. },
+        /// The topic configs to set or remove.
+        configs: Vec<MirrorConfigEntry> { 0.. },
+    }
+
+    struct PromotedTopic {
+        topic_id: TopicId { 0.. },
+        /// The number of partitions that the coordinator has checked.
+        partition_count: i32 { 0.. },
+    }
+
+    struct RefusedTopic {
+        name: TopicName { 0.. },
+        error_code: ErrorCode { 0.. },
+        error_message: String { 0.. },
+    }
+}
