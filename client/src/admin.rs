@@ -14,6 +14,7 @@ mod features;
 mod groups;
 mod hanging;
 mod log_dirs;
+mod mirrors;
 mod offsets;
 mod partitions;
 mod producers;
