@@ -37,6 +37,8 @@ pub struct Delta {
     pub configs: BTreeMap<ConfigResource, Overrides>,
     /// The topics whose active remote log was added, replaced or removed.
     pub remote_logs: BTreeSet<TopicId>,
+    /// The topics whose mirror record was added, replaced or removed.
+    pub mirror_topics: BTreeSet<TopicId>,
 }
 
 /// Omits the values of the overrides, because a broker's can be passwords.
@@ -51,6 +53,7 @@ impl std::fmt::Debug for Delta {
             .field("topics", &self.topics)
             .field("configs", &keys)
             .field("remote_logs", &self.remote_logs)
+            .field("mirror_topics", &self.mirror_topics)
             .finish()
     }
 }
@@ -107,6 +110,7 @@ impl ClusterImage {
         self.compare_topics(newer, &mut delta);
         self.compare_configs(newer, &mut delta);
         self.compare_remote_logs(newer, &mut delta);
+        self.compare_mirror_topics(newer, &mut delta);
         delta
     }
 
@@ -149,6 +153,14 @@ impl ClusterImage {
             let topics = before.all_active().chain(after.all_active()).map(|log| log.topic_id);
             delta.remote_logs =
                 topics.filter(|id| before.active(*id) != after.active(*id)).collect();
+        }
+    }
+
+    fn compare_mirror_topics(&self, newer: &Self, delta: &mut Delta) {
+        let (before, after) = (self.mirrors(), newer.mirrors());
+        if !Arc::ptr_eq(before, after) {
+            let topics = before.topics().chain(after.topics()).map(|topic| topic.topic_id);
+            delta.mirror_topics = topics.filter(|id| before.topic(*id) != after.topic(*id)).collect();
         }
     }
 

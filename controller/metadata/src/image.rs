@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use protocol::ProducerId;
+use protocol::{ProducerId, acl::Acl};
 
 use crate::{
     MetadataRecord, MetadataVersion, RecordBatch,
@@ -23,6 +23,7 @@ mod broker;
 mod config;
 mod credentials;
 mod feature;
+mod mirror;
 mod partition;
 mod remote_log;
 mod topic;
@@ -30,6 +31,7 @@ mod topic;
 pub use broker::{BrokerRegistration, Brokers};
 pub use config::{ConfigResource, Configs, ResourceType};
 pub use feature::Features;
+pub use mirror::Mirrors;
 pub use partition::Partition;
 pub use remote_log::RemoteLogs;
 pub use topic::{Topic, Topics};
@@ -43,6 +45,7 @@ pub struct ClusterImage {
     brokers: Arc<Brokers>,
     topics: Arc<Topics>,
     remote_logs: Arc<RemoteLogs>,
+    mirrors: Arc<Mirrors>,
     credentials: credentials::Credentials,
     configs: Arc<Configs>,
     client_quotas: Arc<ClientQuotas>,
@@ -77,6 +80,12 @@ impl ClusterImage {
     #[must_use]
     pub fn remote_logs(&self) -> &Arc<RemoteLogs> {
         &self.remote_logs
+    }
+
+    /// The mirrors and their topics. Images share the pointer until one changes.
+    #[must_use]
+    pub fn mirrors(&self) -> &Arc<Mirrors> {
+        &self.mirrors
     }
 
     /// The dynamic configuration.
@@ -141,7 +150,7 @@ impl ClusterImage {
                 Arc::make_mut(&mut self.client_quotas).replay(record)
             }
             MetadataRecord::Acl(record) => Arc::make_mut(&mut self.acls).insert(&record.0),
-            MetadataRecord::RemoveAcl(record) => Arc::make_mut(&mut self.acls).remove(&record.0),
+            MetadataRecord::RemoveAcl(record) => self.remove_acl(&record.0),
             MetadataRecord::FeatureLevel(record) => self.replay_feature_level(record),
             MetadataRecord::ProducerIds(record) => self.replay_producer_ids(record),
             MetadataRecord::ScramCredential(record) => self.credentials.set_scram(record),
@@ -150,6 +159,14 @@ impl ClusterImage {
             MetadataRecord::RemoveDelegationToken(record) => self.credentials.remove_token(record),
             MetadataRecord::Recovery(record) => self.recovery = Arc::new(record.clone()),
             MetadataRecord::History(record) => self.history = record.into(),
+            MetadataRecord::Mirror(record) => self.mirrors_mut().set(record),
+            MetadataRecord::RemoveMirror(record) => self.mirrors_mut().remove(record),
+            MetadataRecord::MirrorTopic(record) => {
+                let id = record.topic_id;
+                assert!(self.topics.by_id(id).is_some(), "mirror topic {id} does not exist");
+                self.mirrors_mut().set_topic(record);
+            }
+            MetadataRecord::MirrorAcl(record) => self.mirrors_mut().set_acl(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -171,6 +188,7 @@ impl ClusterImage {
         records.extend(self.configs.to_records().map(MetadataRecord::from));
         records.extend(self.client_quotas.to_records().map(MetadataRecord::from));
         records.extend(self.acl_records());
+        records.extend(self.mirrors.to_records());
         records.push(
             ProducerIdsRecord { next_producer_id: self.next_producer_id(), ..Default::default() }
                 .into(),
@@ -227,6 +245,20 @@ impl ClusterImage {
         if self.remote_logs.last(id).is_some() {
             Arc::make_mut(&mut self.remote_logs).drop_deleted(id, false);
         }
+        if self.mirrors.topic(id).is_some() {
+            self.mirrors_mut().remove_topic(id);
+        }
+    }
+
+    fn remove_acl(&mut self, acl: &Acl) {
+        Arc::make_mut(&mut self.acls).remove(acl);
+        if self.mirrors.copiers_of(acl).next().is_some() {
+            self.mirrors_mut().forget_acl(acl, |_| true);
+        }
+    }
+
+    fn mirrors_mut(&mut self) -> &mut Mirrors {
+        Arc::make_mut(&mut self.mirrors)
     }
 
     fn brokers_mut(&mut self) -> &mut Brokers {

@@ -49,8 +49,8 @@ pub use event::Event;
 pub use feature::Feature;
 pub use history::HistoryPosition;
 pub use image::{
-    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Partition,
-    RemoteLogs, ResourceType, Topic, Topics,
+    BrokerRegistration, Brokers, ClusterImage, ConfigResource, Configs, Features, Mirrors,
+    Partition, RemoteLogs, ResourceType, Topic, Topics,
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};

@@ -20,6 +20,7 @@ mod damage;
 mod feature;
 mod generation;
 mod history;
+mod mirror;
 mod partition;
 mod producer_ids;
 mod remote_log;
@@ -40,6 +41,9 @@ pub use damage::{DamageKind, ReplicaDamage};
 pub use feature::{FeatureLevelRecord, NoOpRecord};
 pub use generation::{QuorumGeneration, RecoveryRecord};
 pub use history::{HistoryEpoch, HistoryRecord};
+pub use mirror::{
+    MirrorAclRecord, MirrorConfigEntry, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord,
+};
 pub use partition::{LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord};
 pub use producer_ids::ProducerIdsRecord;
 pub use remote_log::{RemoteLogRecord, RemoteLogState};
@@ -143,6 +147,14 @@ family! {
     Recovery(RecoveryRecord) { 3 => 0 }
     /// The history that identifies this metadata log.
     History(HistoryRecord) { 5 => 0 }
+    /// The state of a mirror.
+    Mirror(MirrorRecord) { 5 => 0 }
+    /// Deletes a mirror.
+    RemoveMirror(RemoveMirrorRecord) { 5 => 0 }
+    /// The state of a topic that a mirror has created.
+    MirrorTopic(MirrorTopicRecord) { 5 => 0 }
+    /// Whether a mirror has created an ACL.
+    MirrorAcl(MirrorAclRecord) { 5 => 0 }
     /// Has no effect.
     NoOp(NoOpRecord) { 1 => 0 }
 }

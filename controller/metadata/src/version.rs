@@ -40,6 +40,8 @@ impl MetadataVersion {
     pub const HISTORY: Self = Self(5);
     /// The first level with tiered topics.
     pub const TIERED_STORAGE: Self = Self(5);
+    /// The first level with mirrors.
+    pub const MIRRORING: Self = Self(5);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use regex::bytes::{Regex, RegexBuilder};
+use regex::bytes::Regex;
 
-use super::{ConfigDef, ConfigEntry, ConfigSource, InvalidConfig, Layers, Overrides};
+use super::{
+    ConfigDef, ConfigEntry, ConfigSource, InvalidConfig, Layers, Overrides, name_pattern::compile,
+};
 
 /// The push interval of a client that no subscription gives a shorter one.
 pub const PUSH_INTERVAL_MS_DEFAULT: i32 = 300_000;
@@ -101,20 +103,9 @@ fn parse_patterns(items: &[String]) -> Result<Vec<(Selector, Regex)>, InvalidCon
         last.insert(*name, (item, *selector, pattern.trim()));
     }
     let compiled = last.into_values().map(|(item, selector, pattern)| {
-        Ok((selector, compile(pattern).map_err(|_| illegal(item))?))
+        Ok((selector, compile(pattern, PATTERN_BYTES_MAX).map_err(|_| illegal(item))?))
     });
     compiled.collect()
-}
-
-/// Compiles a pattern to match whole values, in linear time. Character classes are ASCII.
-fn compile(pattern: &str) -> Result<Regex, regex::Error> {
-    let build = |pattern: &str| {
-        let mut builder = RegexBuilder::new(pattern);
-        builder.unicode(false).size_limit(PATTERN_BYTES_MAX).dfa_size_limit(PATTERN_BYTES_MAX);
-        builder.build()
-    };
-    // The pattern alone comes first, so that an unbalanced parenthesis can't close the group.
-    build(pattern).and_then(|_| build(&format!("^(?:{pattern})$")))
 }
 
 /// Describes a subscription for DescribeConfigs, sorted by key.

@@ -6,7 +6,7 @@ use super::{
     ConfigEntry, ConfigSource, ConfigValue, InvalidConfig, Layers, RemoteConfig, TOPIC_KEYS,
     remote, topic_key,
 };
-use crate::record::RemoteLogRecord;
+use crate::record::{MirrorTopicRecord, RemoteLogRecord};
 
 /// The effective configuration of a topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,6 +43,9 @@ pub struct TopicConfig {
     pub min_compaction_lag_ms: i64,
     /// The minimum ISR size for acks=all, before it is capped at the replication factor.
     pub min_insync_replicas: usize,
+    /// The topic's state if a mirror has created it. The image has it, so [`TopicConfig::resolve`]
+    /// leaves it to the caller.
+    pub mirror: Option<Arc<MirrorTopicRecord>>,
     /// The keys of tiered storage.
     pub remote: RemoteConfig,
     /// The topic's active remote log: it is tiered exactly if it has one. The image has it, so
@@ -145,6 +148,7 @@ impl TopicConfig {
             min_compaction_lag_ms: long("min.compaction.lag.ms"),
             min_insync_replicas: usize::try_from(long("min.insync.replicas"))
                 .expect("min.insync.replicas is a positive int"),
+            mirror: None,
             remote: RemoteConfig::resolve(&value),
             remote_log: None,
             retention_bytes: u64::try_from(long("retention.bytes")).ok(),

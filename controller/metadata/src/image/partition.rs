@@ -173,6 +173,7 @@ impl Partition {
             self.leader = some_broker(leader);
             self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
         }
+        self.leader_epoch = self.leader_epoch.max(record.leader_epoch_min.unwrap_or_default());
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
         self.check();
     }

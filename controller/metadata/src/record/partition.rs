@@ -68,6 +68,8 @@ protocol::stored! {
         lossy_epoch: Option<LeaderEpoch> { 2.., tag 13 },
         /// The comparison that chose `leader`. It is informational, and not part of the image.
         comparison: LogComparison { 2.., tag 14 },
+        /// The least leader epoch after the change. It keeps a mirror topic above its source.
+        leader_epoch_min: Option<LeaderEpoch> { 2.., tag 15 },
     }
 }
 

@@ -1,0 +1,256 @@
+//! The configuration of a mirror: its keys, their validation and their effective values.
+
+use std::time::Duration;
+
+use super::{ConfigDef, NamePattern, Overrides, topic_key};
+use crate::{generation::reports::INTERNAL_TOPICS, record::MirrorConfigEntry};
+
+pub(crate) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+const TOPIC_CONFIG_PREFIX: &str = "mirror.topic.config.";
+
+/// The maximum number of a mirror's keys.
+pub(crate) const MIRROR_KEYS_MAX: usize = 200;
+const KEY_BYTES_MAX: usize = 200;
+/// The maximum size of all keys and values. A bundle of public authorities takes half of it.
+const CONFIG_BYTES_MAX: usize = 512 << 10;
+
+crate::config_keys! {
+    /// The keys of a mirror, beside the client's security keys and `mirror.topic.config.KEY`.
+    pub MIRROR_KEYS;
+
+    /// Brokers of the source, as a list of `HOST:PORT`.
+    "bootstrap.servers": String = "";
+    /// Whether the ACLs of the mirrored topics, of groups and of transactional ids are copied.
+    "mirror.acls.enable": Boolean = "false";
+    /// A regular expression for the groups whose offsets are not copied.
+    "mirror.groups.exclude": String = "";
+    /// A regular expression for the groups whose offsets are copied.
+    "mirror.groups.include": String = ".*";
+    /// The time between two searches for new topics, partitions, configs and ACLs, in milliseconds.
+    "mirror.metadata.refresh.interval.ms": Int = "10000", at_least(10);
+    /// The time between two copies of the groups' offsets, in milliseconds.
+    "mirror.offsets.interval.ms": Int = "5000", at_least(10);
+    /// How long the source must receive no record before a promotion completes, in milliseconds.
+    "mirror.promote.quiet.ms": Int = "5000", at_least(0);
+    /// The replication factor of new topics; -1 is this cluster's default.
+    "mirror.replication.factor": Short = "-1", at_least(-1);
+    /// The rate at which each broker may copy, in bytes per second; -1 is no limit.
+    "mirror.throttle.bytes.per.second": Long = "-1", at_least(-1);
+    /// A regular expression for further topic configs that are not copied.
+    "mirror.topic.properties.exclude": String = "";
+    /// A regular expression for the topics that are not copied. Kafka's internal topics never are.
+    "mirror.topics.exclude": String = "__.*";
+    /// A regular expression for the topics that are copied.
+    "mirror.topics.include": String = ".*";
+}
+
+/// The prefixes of the topic keys that describe the source's brokers or storage, and not its data.
+const UNCOPIED_TOPIC_KEYS: [&str; 7] = [
+    "follower.replication.throttled.",
+    "leader.replication.throttled.",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+    "local.retention.",
+    "remote.",
+    "internal.",
+];
+
+/// Whether a key says where the source is, or how to log in there.
+#[must_use]
+pub fn is_mirror_connection_key(key: &str) -> bool {
+    [BOOTSTRAP_SERVERS, "security.protocol"].contains(&key)
+        || ["ssl.", "sasl.", "https."].iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// Whether a key's value may be shown.
+pub(crate) fn is_public_mirror_key(key: &str) -> bool {
+    ["security.protocol", "sasl.mechanism", "sasl.mechanisms"].contains(&key)
+        || key.starts_with(TOPIC_CONFIG_PREFIX)
+        || mirror_key(key).is_some()
+}
+
+fn mirror_key(name: &str) -> Option<&'static ConfigDef> {
+    MIRROR_KEYS.iter().find(|def| def.name == name)
+}
+
+/// The effective configuration of a mirror.
+#[derive(Clone)]
+pub struct MirrorConfig {
+    /// Brokers of the source, separated by commas.
+    pub bootstrap_servers: String,
+    /// The other connection keys. Their values are secrets.
+    pub security: Vec<(String, String)>,
+    /// Whether ACLs are copied.
+    pub copies_acls: bool,
+    /// The configs of all its topics, which win over the source's.
+    pub topic_configs: Overrides,
+    /// That of new topics; -1 for the cluster's default.
+    pub replication_factor: i16,
+    /// The throttle of each broker.
+    pub bytes_per_second_max: Option<u64>,
+    /// The time between two searches for changes in the source's metadata.
+    pub refresh_interval: Duration,
+    /// The time between two copies of the groups' offsets.
+    pub offsets_interval: Duration,
+    /// How long the source's ends must stand still before a promotion.
+    pub quiet_period: Duration,
+    /// The included and the excluded names.
+    topics: [NamePattern; 2],
+    groups: [NamePattern; 2],
+    excluded_configs: NamePattern,
+}
+
+impl MirrorConfig {
+    /// Validates and parses a complete configuration. An entry with a null value counts as absent.
+    ///
+    /// # Errors
+    /// The first unknown key or invalid value. The message has no sensitive value.
+    pub fn parse(entries: &[MirrorConfigEntry]) -> Result<Self, String> {
+        let bytes: usize = values(entries).map(|(key, value)| key.len() + value.len()).sum();
+        if entries.len() > MIRROR_KEYS_MAX || bytes > CONFIG_BYTES_MAX {
+            return Err(format!(
+                "A mirror may have at most {MIRROR_KEYS_MAX} config keys, of {CONFIG_BYTES_MAX} \
+                 bytes with their values."
+            ));
+        }
+        for entry in entries {
+            check_mirror_key(&entry.name)?;
+        }
+        values(entries).try_for_each(|(key, value)| check_value(key, value))?;
+        let config = Self::resolve(entries);
+        if config.bootstrap_servers.is_empty() {
+            return Err(format!("A mirror needs {BOOTSTRAP_SERVERS}, the source's address."));
+        }
+        Ok(config)
+    }
+
+    /// Parses a stored configuration, which may have keys of a later build.
+    pub(crate) fn resolve(entries: &[MirrorConfigEntry]) -> Self {
+        let value = |name: &str| {
+            let def = mirror_key(name).expect("the key is in MIRROR_KEYS");
+            let set = values(entries).filter(|(key, _)| *key == name).last();
+            let parsed = set.and_then(|(_, text)| def.parse(text).ok());
+            parsed.or_else(|| def.default_value()).expect("these keys have a default")
+        };
+        let pattern = |name: &str| NamePattern::new(value(name).text()).unwrap_or_default();
+        let time = |name: &str| Duration::from_millis(value(name).number().unsigned_abs());
+        let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+        let security = values(entries)
+            .filter(|(key, _)| *key != BOOTSTRAP_SERVERS && is_mirror_connection_key(key));
+        let topic_configs = values(entries)
+            .filter_map(|(key, value)| Some((key.strip_prefix(TOPIC_CONFIG_PREFIX)?, value)));
+        Self {
+            bootstrap_servers: value(BOOTSTRAP_SERVERS).text().to_owned(),
+            security: security.map(owned).collect(),
+            copies_acls: value("mirror.acls.enable").boolean(),
+            topic_configs: topic_configs.map(owned).collect(),
+            replication_factor: i16::try_from(value("mirror.replication.factor").number())
+                .expect("the key is a short"),
+            bytes_per_second_max: value("mirror.throttle.bytes.per.second")
+                .number()
+                .try_into()
+                .ok(),
+            refresh_interval: time("mirror.metadata.refresh.interval.ms"),
+            offsets_interval: time("mirror.offsets.interval.ms"),
+            quiet_period: time("mirror.promote.quiet.ms"),
+            topics: ["mirror.topics.include", "mirror.topics.exclude"].map(pattern),
+            groups: ["mirror.groups.include", "mirror.groups.exclude"].map(pattern),
+            excluded_configs: pattern("mirror.topic.properties.exclude"),
+        }
+    }
+
+    /// Whether a topic of the source is copied, unless the mirror has stopped it.
+    #[must_use]
+    pub fn selects_topic(&self, name: &str) -> bool {
+        let [included, excluded] = &self.topics;
+        included.matches(name) && !excluded.matches(name) && !INTERNAL_TOPICS.contains(&name)
+    }
+
+    /// Whether the offsets of a group are copied.
+    #[must_use]
+    pub fn selects_group(&self, group_id: &str) -> bool {
+        let [included, excluded] = &self.groups;
+        included.matches(group_id) && !excluded.matches(group_id)
+    }
+
+    /// Whether a topic key follows the source. Vendors' keys, throttles, and the keys of durability
+    /// and of tiered storage never do.
+    #[must_use]
+    pub fn copies_config(&self, key: &str) -> bool {
+        topic_key(key).is_some()
+            && !UNCOPIED_TOPIC_KEYS.iter().any(|prefix| key.starts_with(prefix))
+            && !self.excluded_configs.matches(key)
+    }
+}
+
+impl std::fmt::Debug for MirrorConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("MirrorConfig");
+        fields.field("bootstrap_servers", &self.bootstrap_servers).finish_non_exhaustive()
+    }
+}
+
+fn values(entries: &[MirrorConfigEntry]) -> impl Iterator<Item = (&str, &str)> {
+    entries.iter().filter_map(|entry| Some((entry.name.as_str(), entry.value.as_deref()?)))
+}
+
+/// Checks that a mirror can have a key.
+pub(crate) fn check_mirror_key(key: &str) -> Result<(), String> {
+    // A malformed key is not shown: it may be a line of a file, with a password.
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if key.is_empty() || key.len() > KEY_BYTES_MAX || !key.bytes().all(is_legal) {
+        return Err(format!(
+            "A mirror's config key must have 1 to {KEY_BYTES_MAX} ASCII letters, digits, '.', '_' \
+             or '-'."
+        ));
+    }
+    match key.strip_prefix(TOPIC_CONFIG_PREFIX) {
+        Some(name) if topic_key(name).is_none() => Err(format!("Unknown topic config name: {name}")),
+        Some(_) => Ok(()),
+        None if is_mirror_connection_key(key) || mirror_key(key).is_some() => Ok(()),
+        None => Err(format!("Unknown mirror config name: {key}")),
+    }
+}
+
+fn check_value(key: &str, value: &str) -> Result<(), String> {
+    let invalid = |reason: &str| Err(format!("Invalid value for configuration {key}: {reason}."));
+    let def = key.strip_prefix(TOPIC_CONFIG_PREFIX).map_or_else(|| mirror_key(key), topic_key);
+    let Some(def) = def else {
+        return match names_file(key, value) {
+            true => invalid(
+                "brokers read no file for a mirror. Give certificates and keys as PEM text, and \
+                 the https URL of an identity provider",
+            ),
+            false => Ok(()),
+        };
+    };
+    let parsed = def.parse(value).map_err(|error| error.to_string())?;
+    match key {
+        BOOTSTRAP_SERVERS if !value.split(',').all(is_address) => {
+            invalid("expected a list of HOST:PORT")
+        }
+        "mirror.replication.factor" | "mirror.throttle.bytes.per.second" if parsed.number() == 0 => {
+            invalid("expected at least 1, or -1")
+        }
+        _ if key.ends_with(".include") || key.ends_with(".exclude") => {
+            NamePattern::new(parsed.text()).map(drop).or_else(|reason| invalid(&reason))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The address is public, so it must not have a user and a password.
+fn is_address(text: &str) -> bool {
+    text.trim().rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty() && !host.contains('@') && port.parse::<u16>().is_ok()
+    })
+}
+
+/// Whether a client would read a file because of this setting. A broker's files, such as its own key
+/// store, must not serve as a mirror's credentials, nor be sent to the source as a token.
+fn names_file(key: &str, value: &str) -> bool {
+    let is_file_url = value.trim().get(..5).is_some_and(|it| it.eq_ignore_ascii_case("file:"));
+    key.ends_with(".location")
+        || key.ends_with(".url") && is_file_url
+        || key == "sasl.jaas.config" && value.contains("store.location")
+}

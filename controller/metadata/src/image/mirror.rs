@@ -1,0 +1,127 @@
+//! The mirrors, their topics, and the ACLs that they have created.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use protocol::{TopicId, Uuid, acl::Acl};
+
+use crate::{
+    MetadataRecord,
+    record::{AclRecord, MirrorAclRecord, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord},
+};
+
+/// The mirrors by name, and their topics by id.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Mirrors {
+    by_name: BTreeMap<String, Arc<MirrorRecord>>,
+    topics: Arc<BTreeMap<TopicId, Arc<MirrorTopicRecord>>>,
+    /// By mirror id. No set is empty, and the cluster has each of the ACLs.
+    acls: BTreeMap<Uuid, Arc<BTreeSet<Acl>>>,
+}
+
+impl Mirrors {
+    /// The mirror with this name.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Arc<MirrorRecord>> {
+        self.by_name.get(name)
+    }
+
+    /// All mirrors, sorted by name.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<MirrorRecord>> {
+        self.by_name.values()
+    }
+
+    /// Whether there is no mirror. The stopped topics of deleted mirrors may remain.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    /// The state of a topic that a mirror has created, also if it is stopped.
+    #[must_use]
+    pub fn topic(&self, topic_id: TopicId) -> Option<&Arc<MirrorTopicRecord>> {
+        self.topics.get(&topic_id)
+    }
+
+    /// The topics of all mirrors, including deleted mirrors, sorted by id.
+    pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<MirrorTopicRecord>> {
+        self.topics.values()
+    }
+
+    /// The read-only and the stopped topics of one mirror, sorted by id.
+    pub fn topics_of(&self, mirror_id: Uuid) -> impl Iterator<Item = &Arc<MirrorTopicRecord>> {
+        self.topics().filter(move |topic| topic.mirror_id == mirror_id)
+    }
+
+    /// Whether only a mirror writes to the topic.
+    #[must_use]
+    pub fn is_read_only(&self, topic_id: TopicId) -> bool {
+        self.topic(topic_id).is_some_and(|topic| !topic.is_stopped)
+    }
+
+    /// The ACLs that a mirror has created, in order. An ACL that an administrator created first, or
+    /// has deleted since, is not among them.
+    pub fn copied_acls(&self, mirror_id: Uuid) -> impl Iterator<Item = &Acl> {
+        self.acls.get(&mirror_id).into_iter().flat_map(|acls| acls.iter())
+    }
+
+    /// The ids of the mirrors that have copied an ACL.
+    pub(crate) fn copiers_of(&self, acl: &Acl) -> impl Iterator<Item = Uuid> {
+        self.acls.iter().filter(|(_, acls)| acls.contains(acl)).map(|(id, _)| *id)
+    }
+
+    /// The part of a snapshot that has the mirrors. It must follow the topics and the ACLs.
+    pub(super) fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let mirrors = self.iter().map(|mirror| MirrorRecord::clone(mirror).into());
+        let topics = self.topics().map(|topic| MirrorTopicRecord::clone(topic).into());
+        let acls = self.acls.iter().flat_map(|(&mirror_id, acls)| {
+            acls.iter().map(move |acl| {
+                MirrorAclRecord { mirror_id, acl: AclRecord(acl.clone()), is_copied: true }.into()
+            })
+        });
+        mirrors.chain(topics).chain(acls)
+    }
+
+    pub(super) fn set(&mut self, record: &MirrorRecord) {
+        self.by_name.insert(record.name.clone(), Arc::new(record.clone()));
+    }
+
+    pub(super) fn remove(&mut self, RemoveMirrorRecord { name }: &RemoveMirrorRecord) {
+        let mirror = self.by_name.remove(name).expect("the removed mirror exists");
+        let are_stopped = self.topics_of(mirror.id).all(|topic| topic.is_stopped);
+        assert!(are_stopped, "removed mirror {name} has a read-only topic");
+        // Its ACLs now belong to the cluster, so no other mirror removes them either.
+        for acl in self.acls.remove(&mirror.id).unwrap_or_default().iter() {
+            self.forget_acl(acl, |_| true);
+        }
+    }
+
+    pub(super) fn set_topic(&mut self, record: &MirrorTopicRecord) {
+        Arc::make_mut(&mut self.topics).insert(record.topic_id, Arc::new(record.clone()));
+    }
+
+    pub(super) fn remove_topic(&mut self, topic_id: TopicId) {
+        Arc::make_mut(&mut self.topics).remove(&topic_id);
+    }
+
+    pub(super) fn set_acl(&mut self, record: &MirrorAclRecord) {
+        if record.is_copied {
+            let acls = self.acls.entry(record.mirror_id).or_default();
+            Arc::make_mut(acls).insert(record.acl.0.clone());
+        } else {
+            self.forget_acl(&record.acl.0, |id| id == record.mirror_id);
+        }
+    }
+
+    /// Removes an ACL from the copied ones of the selected mirrors.
+    pub(super) fn forget_acl(&mut self, acl: &Acl, is_selected: impl Fn(Uuid) -> bool) {
+        self.acls.retain(|id, acls| {
+            if is_selected(*id) && acls.contains(acl) {
+                Arc::make_mut(acls).remove(acl);
+            }
+            !acls.is_empty()
+        });
+    }
+}

@@ -1,0 +1,114 @@
+//! The records of mirrors, which copy topics from another cluster with identical offsets.
+
+pub use protocol::api::manage_mirror::MirrorConfigEntry;
+use protocol::{
+    Context, DecodeError, LeaderEpoch, Reader, Sink, Stored, Timestamp, TopicId, Uuid, Wire,
+};
+
+use super::AclRecord;
+use crate::config::{MirrorConfig, is_public_mirror_key};
+
+protocol::stored! {
+    /// The whole state of one mirror. It replaces the record with the same name.
+    type 90, versions 0..=0;
+    MirrorRecord {
+        name: String { 0.. },
+        /// Tells it from an earlier mirror of the same name.
+        id: Uuid { 0.. },
+        /// Rises with every change of this record. Copied topics and ACLs do not change it.
+        epoch: i32 { 0.. },
+        source_cluster_id: String { 0.. },
+        /// Sorted by key. They include the credentials for the source.
+        configs: Vec<MirrorConfigEntry> { 0.. },
+        is_paused: bool { 0.. },
+        /// The pattern of the promotion in progress.
+        promotion: Option<String> { 0.. },
+        /// The patterns of the completed promotions and failovers. The mirror creates no matching
+        /// topic.
+        stopped_topics: Vec<String> { 0.. },
+    }
+
+    /// Deletes a mirror. The records of its stopped topics stay, and so do its ACLs.
+    #[derive(Eq)]
+    type 91, versions 0..=0;
+    RemoveMirrorRecord {
+        name: String { 0.. },
+    }
+
+    /// The state of a topic that a mirror has created. It lasts as long as the topic, because it
+    /// tells the mirrored batches from the local ones.
+    #[derive(Eq)]
+    type 92, versions 0..=0;
+    MirrorTopicRecord {
+        topic_id: TopicId { 0.. },
+        /// The mirror's name.
+        mirror: String { 0.. },
+        mirror_id: Uuid { 0.. },
+        /// Zero if unknown.
+        source_topic_id: TopicId { 0.. },
+        /// It is above every leader epoch of the source, and no local leader epoch is below it.
+        first_local_epoch: LeaderEpoch { 0.. },
+        created_at: Timestamp { 0.. },
+        /// Whether a promotion or a failover has made the topic writable.
+        is_stopped: bool { 0.. },
+    }
+}
+
+impl Eq for MirrorRecord {}
+
+impl MirrorRecord {
+    /// The pattern of a promotion or a failover of the whole mirror.
+    pub const ALL_TOPICS: &'static str = ".*";
+
+    /// Whether the whole mirror was promoted or failed over. No broker contacts its source again.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.stopped_topics.iter().any(|pattern| pattern == Self::ALL_TOPICS)
+    }
+
+    /// The parsed configuration. Each call compiles its patterns.
+    #[must_use]
+    pub fn config(&self) -> MirrorConfig {
+        MirrorConfig::resolve(&self.configs)
+    }
+
+    /// The configuration, with null for the sensitive values.
+    #[must_use]
+    pub fn public_configs(&self) -> Vec<MirrorConfigEntry> {
+        let redact = |entry: &MirrorConfigEntry| MirrorConfigEntry {
+            name: entry.name.clone(),
+            value: entry.value.clone().filter(|_| is_public_mirror_key(&entry.name)),
+        };
+        self.configs.iter().map(redact).collect()
+    }
+}
+
+/// Whether a mirror has created an ACL, and therefore removes it when the source does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorAclRecord {
+    /// The mirror's id.
+    pub mirror_id: Uuid,
+    /// The ACL, which the cluster has.
+    pub acl: AclRecord,
+    /// False if the ACL stays, but no longer follows this mirror's source.
+    pub is_copied: bool,
+}
+
+/// The ACL comes last, so its tagged fields end the record.
+impl Wire for MirrorAclRecord {
+    fn encode(&self, out: &mut impl Sink, cx: Context) {
+        self.mirror_id.encode(out, cx);
+        self.is_copied.encode(out, cx);
+        self.acl.encode(out, cx);
+    }
+
+    fn decode(from: &mut Reader, cx: Context) -> Result<Self, DecodeError> {
+        let (mirror_id, is_copied) = (Uuid::decode(from, cx)?, bool::decode(from, cx)?);
+        Ok(Self { mirror_id, is_copied, acl: AclRecord::decode(from, cx)? })
+    }
+}
+
+impl Stored for MirrorAclRecord {
+    const TYPE: u32 = 93;
+    const VERSIONS: std::ops::RangeInclusive<i16> = 0..=0;
+}
