@@ -290,6 +290,53 @@ groups:
           description: "Its disks grow. Check the copy quota, the number of copiers and the link to the store."
           runbook: docs/operate/tiered-storage.md#a-growing-copy-lag
 
+  - name: ottla-mirrors
+    rules:
+      - alert: OttlaMirrorFailing
+        expr: >-
+          sum by (cluster, mirror) (ottla_mirror_failed_partitions{job="ottla", topic=""}) > 0
+          or sum by (cluster, mirror) (ottla_mirror_problems{job="ottla"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has failed partitions or problems"
+          description: "Its copy is incomplete. `ottla mirror status` gives each cause and its remedy."
+          runbook: docs/operate/troubleshoot.md#a-failing-mirror
+
+      # Set the threshold by the loss that you tolerate in a failover.
+      - alert: OttlaMirrorLagging
+        expr: >-
+          (max by (cluster, mirror) (ottla_mirror_lag_seconds{job="ottla", topic=""}) > 300
+          or sum by (cluster, mirror) (ottla_mirror_unknown_lag_partitions{job="ottla"}) > 0)
+          unless on (cluster, mirror) ottla_mirror_paused{job="ottla"} > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} is far behind, or its lag is unknown"
+          description: >-
+            A failover would lose the records that it lacks. Check its throttle and the link to the source.
+            `ottla mirror status` shows the lag.
+          runbook: docs/operate/troubleshoot.md#a-lagging-mirror
+
+      # A broker often skips offsets before its first scrape with the mirror, which `increase` would miss.
+      - alert: OttlaMirrorSkippedOffsets
+        expr: >-
+          sum by (cluster, mirror) (
+            ottla_mirror_skipped_offsets_total{job="ottla"} > 0
+            unless ottla_mirror_skipped_offsets_total{job="ottla"}
+              == last_over_time(ottla_mirror_skipped_offsets_total{job="ottla"}[1d] offset 1h)
+          )
+        labels:
+          severity: critical
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} of cluster {{ $labels.cluster }} has skipped offsets"
+          description: >-
+            The source deleted them before they were copied. `ottla mirror status` and the brokers' logs name the
+            partitions. Raise the source's retention.
+          runbook: docs/operate/troubleshoot.md#skipped-offsets
+
   - name: ottla-requests
     rules:
       - alert: OttlaSlowProduce

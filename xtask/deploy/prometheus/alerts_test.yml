@@ -245,6 +245,67 @@ tests:
           - { labels: '{alertname="OttlaTieringProblem", instance="n3"}', value: 1 }
           - { labels: '{alertname="OttlaCopyLagGrowing", instance="n1"}', value: 1 }
 
+  - name: a mirror warns of lasting failures and of a long or unknown lag, unless it is paused
+    interval: 1m
+    input_series:
+      # The failed partition moves to another leader.
+      - series: 'ottla_mirror_failed_partitions{job="ottla", cluster="c", instance="n1", mirror="failed"}'
+        values: 1x17 0x2
+      - series: 'ottla_mirror_failed_partitions{job="ottla", cluster="c", instance="n2", mirror="failed"}'
+        values: 0x17 1x2
+      - series: 'ottla_mirror_problems{job="ottla", cluster="c", instance="n1", mirror="refused"}'
+        values: 2x20
+      - series: 'ottla_mirror_failed_partitions{job="ottla", cluster="c", instance="n1", mirror="brief"}'
+        values: 0x17 3x2
+      - series: 'ottla_mirror_lag_seconds{job="ottla", cluster="c", instance="n1", mirror="slow"}'
+        values: 400+60x20
+      - series: 'ottla_mirror_paused{job="ottla", cluster="c", instance="n1", mirror="slow"}'
+        values: 0x20
+      - series: 'ottla_mirror_lag_seconds{job="ottla", cluster="c", instance="n2", mirror="slow"}'
+        values: 0x20
+      - series: 'ottla_mirror_unknown_lag_partitions{job="ottla", cluster="c", instance="n1", mirror="unknown"}'
+        values: 1x20
+      - series: 'ottla_mirror_unknown_lag_partitions{job="ottla", cluster="c", instance="n1", mirror="brief"}'
+        values: 0x17 3x2
+      - series: 'ottla_mirror_lag_seconds{job="ottla", cluster="c", instance="n1", mirror="brief"}'
+        values: 2x17 400x2
+      - series: 'ottla_mirror_lag_seconds{job="ottla", cluster="c", instance="n1", mirror="paused"}'
+        values: 400+60x20
+      - series: 'ottla_mirror_unknown_lag_partitions{job="ottla", cluster="c", instance="n2", mirror="paused"}'
+        values: 1x20
+      - series: 'ottla_mirror_paused{job="ottla", cluster="c", instance="n1", mirror="paused"}'
+        values: 1x20
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname, mirror) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples:
+          - { labels: '{alertname="OttlaMirrorFailing", mirror="failed"}', value: 1 }
+          - { labels: '{alertname="OttlaMirrorFailing", mirror="refused"}', value: 1 }
+          - { labels: '{alertname="OttlaMirrorLagging", mirror="slow"}', value: 1 }
+          - { labels: '{alertname="OttlaMirrorLagging", mirror="unknown"}', value: 1 }
+
+  - name: skipped offsets are critical for an hour, also those before the first scrape
+    interval: 1m
+    input_series:
+      - series: 'ottla_mirror_skipped_offsets_total{job="ottla", cluster="c", instance="n1", mirror="overtaken"}'
+        values: 0x69 500x70
+      - series: 'ottla_mirror_skipped_offsets_total{job="ottla", cluster="c", instance="n1", mirror="resumed"}'
+        values: _x70 500x70
+      # Scrapes failed an hour before the first check.
+      - series: 'ottla_mirror_skipped_offsets_total{job="ottla", cluster="c", instance="n1", mirror="old"}'
+        values: 500x17 stale _x4 500x117
+      - series: 'ottla_mirror_skipped_offsets_total{job="ottla", cluster="c", instance="n1", mirror="complete"}'
+        values: 0x140
+    promql_expr_test:
+      - eval_time: 80m
+        expr: count by (alertname, mirror) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples:
+          - { labels: '{alertname="OttlaMirrorSkippedOffsets", mirror="overtaken"}', value: 1 }
+          - { labels: '{alertname="OttlaMirrorSkippedOffsets", mirror="resumed"}', value: 1 }
+      - eval_time: 135m
+        expr: count by (alertname, mirror) (ALERTS{alertstate="firing", cluster="c"})
+        exp_samples: []
+
   - name: a certificate warns at 14 days and is critical at 2, and a refused renewal warns
     interval: 15s
     input_series:
