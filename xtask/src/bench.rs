@@ -13,15 +13,16 @@ use std::process::{Command, ExitCode};
 
 const COMPARE: &str = "compare";
 const TIERED: &str = "tiered";
+const MIRRORING: &str = "mirroring";
 
 /// The first words that select a group of benchmarks instead of those of a single node.
-const GROUPS: [&str; 6] = [COMPARE, "growth", "cluster", "network", "security", TIERED];
+const GROUPS: [&str; 7] = [COMPARE, "growth", "cluster", "network", "security", TIERED, MIRRORING];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// `list` lists the benchmarks. A first word of compare, growth (many partitions, segments,
-    /// groups and connections), cluster, network, security or tiered selects that group. Other words
-    /// select the benchmarks whose names contain one of them.
+    /// groups and connections), cluster, network, security, tiered or mirroring selects that group.
+    /// Other words select the benchmarks whose names contain one of them.
     words: Vec<String>,
     /// Smaller loads, and no repetitions.
     #[arg(long)]
@@ -98,13 +99,15 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
             build(&mut sim::build(&toolchain))?;
             run.arg("--sim").arg(sim::program(&project));
         }
-        Some(group @ (COMPARE | TIERED)) => {
+        Some(group @ (COMPARE | TIERED | MIRRORING)) => {
             let log = StepLog::create(directory.join("build.log"))?;
             let see_log = format!("see {}", log.path().display());
             let mut context =
                 StepContext { project: &project, toolchain: &toolchain, log, level: Level::Full };
             if group == TIERED {
                 run.arg("--minio").arg(programs::minio(&mut context).context(see_log)?);
+            } else if group == MIRRORING {
+                add_kafka_and_mirror_maker(&mut context, &mut run).context(see_log)?;
             } else {
                 add_kafka_and_client(&mut context, options.against.is_some(), &mut run)
                     .context(see_log)?;
@@ -141,6 +144,12 @@ fn add_kafka_and_client(
             eprintln!("skipping the franz-go benchmarks: {}", error.downcast::<Missing>()?)
         }
     }
+    Ok(())
+}
+
+fn add_kafka_and_mirror_maker(context: &mut StepContext<'_>, run: &mut Command) -> Result<()> {
+    run.args(["--kafka", Kafka::prepare(context)?.class_path()]);
+    run.arg("--mirror-maker").arg(clients::mirror_maker_class_path(context)?);
     Ok(())
 }
 
@@ -191,6 +200,7 @@ mod tests {
             ("--baseline cluster commits", Some("compare"), "commits"),
             ("--baseline old growth", Some("growth"), ""),
             ("tiered leader", Some("tiered"), "leader"),
+            ("mirroring lag", Some("mirroring"), "lag"),
             ("--ottla new start cluster", None, "start cluster"),
         ] {
             assert_eq!(selection(line), Some((group.map(str::to_owned), words.to_owned())));

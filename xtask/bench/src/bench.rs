@@ -37,6 +37,8 @@ pub(crate) struct Bench {
     /// Another build of Ottla to compare with, if one was given.
     pub(crate) baseline: Option<PathBuf>,
     pub(crate) kafka: Option<Kafka>,
+    /// The class path of MirrorMaker 2, if its jars were fetched.
+    pub(crate) mirror_maker: Option<String>,
     /// The franz-go client program, if it was built.
     pub(crate) franz_go: Option<PathBuf>,
     /// The librdkafka client program, if it was built.
@@ -60,6 +62,8 @@ pub(crate) enum Side {
     Kafka,
     /// Another build of Ottla.
     Baseline,
+    /// MirrorMaker 2, with Ottla as its destination.
+    MirrorMaker,
 }
 
 impl Side {
@@ -69,6 +73,7 @@ impl Side {
             Self::Ottla => "Ottla",
             Self::Kafka => "Kafka",
             Self::Baseline => "baseline",
+            Self::MirrorMaker => "MirrorMaker",
         }
     }
 }
@@ -122,9 +127,12 @@ pub(crate) struct Options {
     /// Another build of ottla, for the groups compare, growth and security.
     #[arg(long, value_name = "PROGRAM")]
     baseline: Option<PathBuf>,
-    /// Also run the group compare on Apache Kafka.
+    /// Apache Kafka: another side of the group compare, and the source of the group mirroring.
     #[arg(long, value_name = "CLASS_PATH")]
     kafka: Option<String>,
+    /// MirrorMaker 2, for the group mirroring.
+    #[arg(long, value_name = "CLASS_PATH")]
+    mirror_maker: Option<String>,
     #[arg(long)]
     quick: bool,
     /// How long compare and growth measure each cell.
@@ -133,7 +141,8 @@ pub(crate) struct Options {
     /// How long Kafka's warm-up may take for each cell.
     #[arg(long, value_name = "SECONDS")]
     warm_up: Option<u64>,
-    /// A group (compare, growth, cluster, network, security or tiered), and words that select its cells.
+    /// A group (compare, growth, cluster, network, security, tiered or mirroring), and words that
+    /// select its cells.
     words: Vec<String>,
 }
 
@@ -143,6 +152,7 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
         ottla: options.ottla,
         baseline: options.baseline,
         kafka: options.kafka.map(Kafka::new),
+        mirror_maker: options.mirror_maker,
         franz_go: options.franz_go,
         comparisons: Comparisons::new(options.seconds, options.warm_up, quick),
         rdkafka: options.rdkafka,
@@ -158,9 +168,10 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     }
     let group = filters.first().map(String::as_str);
     ensure!(
-        bench.kafka.is_none() || group == Some(cells::COMPARE),
-        "only the cells of the group `{}` run on Kafka",
-        cells::COMPARE
+        bench.kafka.is_none() || matches!(group, Some(cells::COMPARE | cells::MIRRORING)),
+        "only the cells of the groups `{}` and `{}` use Kafka",
+        cells::COMPARE,
+        cells::MIRRORING
     );
     for program in std::iter::once(&bench.ottla).chain(&bench.baseline) {
         ensure!(program.is_file(), "{} is not a file", program.display());
@@ -170,10 +181,8 @@ pub(crate) fn run(options: Options) -> Result<ExitCode> {
     }
     // The network cells write too little for the first use of memory to matter, and the others
     // here touch the memory that they need.
-    let touches_memory = !matches!(
-        group,
-        Some(cells::NETWORK | cells::SECURITY | cells::COMPARE | cells::GROWTH | cells::TIERED)
-    );
+    let touches_memory =
+        group.is_none_or(|group| group == cells::CLUSTER || !cells::is_group(group));
 
     remove_abandoned(&parent);
     std::fs::create_dir_all(&bench.directory).context("creating a directory")?;
@@ -281,7 +290,9 @@ impl Bench {
         let server = match side {
             Side::Ceiling => Server::stub(&self.directory.join("stub"), &setup.stub_options())?,
             Side::Ottla => Server::ottla(&self.ottla, &self.ottla_directory())?,
-            Side::Kafka | Side::Baseline => bail!("only a comparison starts {}", side.name()),
+            Side::Kafka | Side::Baseline | Side::MirrorMaker => {
+                bail!("only a comparison starts {}", side.name())
+            }
         };
         let configs: &[(&str, &str)] = if setup.sync { &[("flush.messages", "1")] } else { &[] };
         server.create_topic(&TopicName::from(TOPIC), setup.partitions, configs)?;

@@ -6,6 +6,7 @@ mod growth;
 mod latency;
 mod librdkafka;
 mod memory;
+mod mirroring;
 mod network;
 mod produce;
 mod read;
@@ -33,16 +34,24 @@ pub(crate) const GROWTH: &str = "growth";
 /// The first argument that selects the cells of tiered storage.
 pub(crate) const TIERED: &str = "tiered";
 
+/// The first argument that selects the cells of mirroring, beside MirrorMaker 2.
+pub(crate) const MIRRORING: &str = "mirroring";
+
 type Cells = fn() -> Vec<Cell>;
 
-const GROUPS: [(&str, Cells); 6] = [
+const GROUPS: [(&str, Cells); 7] = [
     (COMPARE, compare::cells),
     (GROWTH, growth::cells),
     (CLUSTER, cluster::cells),
     (NETWORK, network::cells),
     (SECURITY, security::cells),
     (TIERED, tiered::cells),
+    (MIRRORING, mirroring::cells),
 ];
+
+pub(crate) fn is_group(word: &str) -> bool {
+    GROUPS.iter().any(|(name, _)| *name == word)
+}
 
 /// Selects cells by name, in table order: those of a group if the first filter names one, otherwise
 /// single-node cells.
@@ -102,6 +111,7 @@ mod tests {
         assert_eq!(select(&["cluster", "transaction"]).len(), 6);
         assert_eq!(select(&["compare", "share"]).len(), 5);
         assert_eq!(select(&["tiered"]).len(), 4);
+        assert_eq!(select(&["mirroring", "backlog"]).len(), 2);
         assert!(select(&["kill -9", "cluster"]).iter().all(|cell| cell.name.contains("10 GB")));
     }
 }

@@ -3,7 +3,7 @@
 
 pub(crate) mod meter;
 pub(crate) mod target;
-mod warm_up;
+pub(crate) mod warm_up;
 
 use crate::bench::{Bench, Side};
 use crate::cell::{Cell, CellResults};

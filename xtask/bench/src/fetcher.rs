@@ -19,7 +19,7 @@ pub(crate) struct Fetcher {
     connection: Connection,
     topic: TopicName,
     /// The next offset of each partition.
-    positions: BTreeMap<PartitionIndex, i64>,
+    pub(crate) positions: BTreeMap<PartitionIndex, i64>,
     pub(crate) partition_bytes_max: i32,
 }
 

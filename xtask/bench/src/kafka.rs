@@ -62,8 +62,7 @@ impl Kafka {
 
     /// Nodes that are never frozen keep Kafka's default failure detection.
     pub(crate) fn layout(&self, directory: &Path, nodes: u16, is_frozen: bool) -> Layout {
-        let jvm_options =
-            JVM_OPTIONS.into_iter().chain(MEASUREMENT_OPTIONS).map(str::to_owned).collect();
+        let jvm_options = jvm_options().map(str::to_owned).collect();
         let program = Program::Kafka { class_path: self.class_path.clone(), jvm_options };
         let timeouts =
             TIMEOUTS.iter().filter(|_| is_frozen).map(|key| format!("{key}={TIMEOUT_MS}"));
@@ -90,6 +89,11 @@ impl Kafka {
         ]);
         command
     }
+}
+
+/// The options of each JVM under measurement.
+pub(crate) fn jvm_options() -> impl Iterator<Item = &'static str> {
+    JVM_OPTIONS.into_iter().chain(MEASUREMENT_OPTIONS)
 }
 
 /// Whether a thread's name is that of one of the JVM's JIT compilers.

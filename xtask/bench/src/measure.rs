@@ -50,6 +50,7 @@ pub(crate) struct Measure {
     pub(crate) ceiling: Vec<f64>,
     pub(crate) kafka: Vec<f64>,
     pub(crate) baseline: Vec<f64>,
+    pub(crate) mirror_maker: Vec<f64>,
 }
 
 /// Whether an aim was met, and the relative miss: 0.2 means missed by 20 %.
@@ -61,7 +62,8 @@ pub(crate) struct Verdict {
 
 impl Measure {
     pub(crate) fn new(quantity: Quantity) -> Self {
-        Self { quantity, ottla: vec![], ceiling: vec![], kafka: vec![], baseline: vec![] }
+        let [ottla, ceiling, kafka, baseline, mirror_maker] = Default::default();
+        Self { quantity, ottla, ceiling, kafka, baseline, mirror_maker }
     }
 
     pub(crate) fn add(&mut self, side: Side, value: f64) {
@@ -70,6 +72,7 @@ impl Measure {
             Side::Ottla => self.ottla.push(value),
             Side::Kafka => self.kafka.push(value),
             Side::Baseline => self.baseline.push(value),
+            Side::MirrorMaker => self.mirror_maker.push(value),
         }
     }
 
@@ -79,6 +82,7 @@ impl Measure {
             Side::Ottla => &self.ottla,
             Side::Kafka => &self.kafka,
             Side::Baseline => &self.baseline,
+            Side::MirrorMaker => &self.mirror_maker,
         }
     }
 
@@ -126,6 +130,7 @@ impl Measure {
                     "ceiling": { "median": median(&self.ceiling), "repeats": self.ceiling },
                     "kafka": rival(Side::Kafka),
                     "baseline": rival(Side::Baseline),
+                    "mirror_maker": rival(Side::MirrorMaker),
                     "ratio": self.ratio(),
                     "aim": match self.quantity.aim {
                         Aim::None => Value::Null,

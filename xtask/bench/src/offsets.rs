@@ -1,4 +1,4 @@
-//! Coordinator lookup and offset commits by clients that are not group members.
+//! Coordinator lookup, and the offset commits and fetches of clients that are not group members.
 
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -8,6 +8,7 @@ use protocol::api::find_coordinator::KEY_GROUP;
 use protocol::api::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use protocol::api::offset_fetch::OffsetFetchRequest;
 use protocol::{BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, TopicName};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,6 +17,9 @@ use testkit::wait;
 
 /// The last OffsetCommit version that identifies topics by name.
 const COMMIT_VERSION: i16 = 9;
+
+/// The last OffsetFetch version for a single group.
+const FETCH_VERSION: i16 = 7;
 
 /// Waits until every group has a coordinator, and returns the coordinators.
 pub(crate) fn coordinators(
@@ -74,6 +78,20 @@ pub(crate) fn send_to_any_node(cluster: &Cluster, request: &OffsetCommitRequest)
     wait::until("a node accepts the commit", TIMEOUT, || {
         Ok(cluster.addresses().into_iter().any(accepts))
     })
+}
+
+/// The committed offsets of a group that reads one topic.
+pub(crate) fn committed(
+    cluster: &Cluster,
+    group: &GroupId,
+) -> Result<BTreeMap<PartitionIndex, i64>> {
+    let (_, coordinator) = coordinators(cluster, std::slice::from_ref(group))?[group];
+    let request =
+        OffsetFetchRequest { group_id: group.clone(), topics: None, ..Default::default() };
+    let response = Connection::open(coordinator)?.call(&request, FETCH_VERSION)?;
+    ensure!(response.error_code.is_none(), "offset fetch failed: {}", response.error_code);
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    Ok(partitions.map(|it| (it.partition_index, it.committed_offset.0)).collect())
 }
 
 /// Generates `count` group ids.

@@ -62,7 +62,7 @@ impl Report {
     }
 
     pub(crate) fn to_markdown(&self) -> String {
-        let mut others = vec![Side::Kafka, Side::Baseline, Side::Ceiling];
+        let mut others = vec![Side::Kafka, Side::MirrorMaker, Side::Baseline, Side::Ceiling];
         others.retain(|side| self.has(*side));
         let mut header = vec!["workload", "measure", Side::Ottla.name()];
         for side in &others {
@@ -196,7 +196,7 @@ pub(crate) fn progress_line(measure: &Measure) -> String {
     let quantity = measure.quantity;
     let all = |values: &[f64]| values.iter().map(|&v| figure(v)).collect::<Vec<_>>().join(" ");
     let mut out = format!("{}, {}: {}", quantity.name, quantity.unit, all(&measure.ottla));
-    for side in [Side::Kafka, Side::Baseline] {
+    for side in [Side::Kafka, Side::MirrorMaker, Side::Baseline] {
         if let Some(times) = relation(measure, side) {
             write!(out, "; {} {}; times better {times}", side.name(), all(measure.values(side)))
                 .expect("writing to a String cannot fail");

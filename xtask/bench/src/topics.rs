@@ -1,5 +1,7 @@
-//! Admin requests: topic creation and deletion, leader lookup and election, and waiting for metadata changes.
+//! Admin requests: topic creation and deletion, leader lookup and election, end offsets, and waiting
+//! for metadata changes.
 
+use crate::cluster::Leaders;
 use crate::connection::Connection;
 use anyhow::{Context, Result, bail, ensure};
 use protocol::api::alter_partition_reassignments::{
@@ -14,10 +16,14 @@ use protocol::api::describe_quorum::{
     DescribeQuorumPartition, DescribeQuorumRequest, DescribeQuorumTopic, METADATA_TOPIC,
 };
 use protocol::api::elect_leaders::{ELECTION_PREFERRED, ElectLeadersRequest};
+use protocol::api::list_offsets::{
+    LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+};
 use protocol::api::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
 };
-use protocol::{BrokerId, ErrorCode, TopicId, TopicName};
+use protocol::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use testkit::wait;
@@ -28,6 +34,7 @@ const CREATE_TOPICS_VERSION: i16 = 5;
 const DELETE_TOPICS_VERSION: i16 = 5;
 const DESCRIBE_QUORUM_VERSION: i16 = 0;
 const ELECT_LEADERS_VERSION: i16 = 1;
+const LIST_OFFSETS_VERSION: i16 = 6;
 const REASSIGN_VERSION: i16 = 0;
 
 /// The limit for a metadata change to become visible.
@@ -218,6 +225,40 @@ pub(crate) fn leaders(
         .filter(has_leader)
         .map(|partition| (partition.partition_index.0, partition.leader_id))
         .collect())
+}
+
+/// The high watermark of each partition.
+pub(crate) type EndOffsets = BTreeMap<PartitionIndex, i64>;
+
+pub(crate) fn end_offsets(leaders: &Leaders, topic: &TopicName) -> Result<EndOffsets> {
+    let mut ends = EndOffsets::new();
+    for (&leader, partitions) in leaders {
+        ends.extend(end_offsets_on(&mut Connection::open(leader)?, topic, partitions)?);
+    }
+    Ok(ends)
+}
+
+/// Like [`end_offsets`], for the partitions of one leader.
+pub(crate) fn end_offsets_on(
+    leader: &mut Connection,
+    topic: &TopicName,
+    partitions: &[i32],
+) -> Result<EndOffsets> {
+    let partitions = partitions.iter().map(|&index| ListOffsetsPartition {
+        partition_index: index.into(),
+        timestamp: LATEST,
+        ..ListOffsetsPartition::default()
+    });
+    let request = ListOffsetsRequest {
+        topics: vec![ListOffsetsTopic { name: topic.clone(), partitions: partitions.collect() }],
+        ..ListOffsetsRequest::default()
+    };
+    let topics = leader.call(&request, LIST_OFFSETS_VERSION)?.topics;
+    let ends = topics.iter().flat_map(|topic| &topic.partitions).map(|found| {
+        ensure!(found.error_code.is_none(), "ListOffsets of {topic}: {:?}", found.error_code);
+        Ok((found.partition_index, found.offset.0))
+    });
+    ends.collect()
 }
 
 /// Returns the node id of the active controller.

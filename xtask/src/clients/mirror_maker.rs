@@ -25,8 +25,7 @@ pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
         Err(error) => return Outcome::skip_if_missing(error),
     };
     let directory = context.project.target.join("mirror-maker");
-    let pom = context.project.clients().join("mirror-maker/pom.xml");
-    let class_path = maven::class_path(context, &pom, &directory.join("jars"))?;
+    let class_path = class_path(context)?;
     let page = std::fs::read_to_string(context.project.root.join("docs/start/migrate.md"))?;
     let binary = ottla(context)?;
     let source = Cluster::launch(kafka.layout(&directory.join("source"), 1))?;
@@ -41,6 +40,13 @@ pub(crate) fn mirror_maker(context: &mut StepContext<'_>) -> Result<Outcome> {
         Ok(())
     })?;
     Ok(Outcome::Passed(summary))
+}
+
+/// Fetches MirrorMaker's jars on first use.
+pub(crate) fn class_path(context: &mut StepContext<'_>) -> Result<String> {
+    let pom = context.project.clients().join("mirror-maker/pom.xml");
+    let jars = context.project.target.join("mirror-maker/jars");
+    maven::class_path(context, &pom, &jars)
 }
 
 /// The page's `mm2.properties`, with these addresses.

@@ -41,7 +41,7 @@ impl Mark {
             Self::Machine => "the machine was saturated",
             Self::Generator => "the load generator limited the throughput",
             Self::Others => "other processes used more than a quarter of the machine",
-            Self::Warming => "Kafka's warm-up reached its time limit",
+            Self::Warming => "the JVM's warm-up reached its limit",
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::secured_node::client_configs;
 use crate::share_groups;
 use crate::socket::Socket;
 use crate::topics::{self, TopicLayout};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use protocol::TopicName;
 use rustls::ClientConfig;
 use std::net::SocketAddr;
@@ -123,6 +123,7 @@ impl Target {
                 start(kafka.layout(&directory, nodes, topology.freezes_kafka()))
             }
             Side::Ceiling => stub_without_topic(&directory),
+            Side::MirrorMaker => bail!("MirrorMaker is no broker"),
         }?;
         let turn_time = if bench.quick { TURN_TIME_QUICK } else { TURN_TIME };
         let target = Self {

@@ -13,19 +13,19 @@ const IMPROVEMENT_MIN: f64 = 0.03;
 const COMPILER_SHARE_MAX: f64 = 0.1;
 
 #[derive(Debug, Default)]
-pub(super) struct WarmUp {
+pub(crate) struct WarmUp {
     costs: Vec<f64>,
     compiler_shares: Vec<f64>,
 }
 
 impl WarmUp {
     /// Adds a turn's cost, and the JIT compilers' share of its CPU time.
-    pub(super) fn add(&mut self, cost: f64, compiler_share: f64) {
+    pub(crate) fn add(&mut self, cost: f64, compiler_share: f64) {
         self.costs.push(cost);
         self.compiler_shares.push(compiler_share);
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         // The median of the last complete window, or of the one `age` windows before it.
         let window = |values: &[f64], age: usize| median(values.rchunks_exact(WINDOW).nth(age)?);
         let costs = window(&self.costs, 0).zip(window(&self.costs, 1));
