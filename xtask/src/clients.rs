@@ -25,7 +25,7 @@ pub(crate) use cli::cli_commands;
 pub(crate) use java::{client as java, dump_log_segments};
 pub(crate) use kill::kill_under_load;
 pub(crate) use metadata_quorum::metadata_quorum;
-pub(crate) use mirror_maker::mirror_maker;
+pub(crate) use mirror_maker::{class_path as mirror_maker_class_path, mirror_maker};
 pub(crate) use reassign_partitions::reassign_partitions;
 pub(crate) use recovery::recovery;
 pub(crate) use shipped_config::shipped_config;
