@@ -26,8 +26,13 @@ pub trait CommittedOffsets {
         OffsetsPage { offsets: self.group_offsets(group_id).collect(), next_after: None }
     }
 
+    /// A group's committed offset for a partition.
+    fn get(&self, group_id: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue>;
+
     /// Whether a group has a committed offset for a partition.
-    fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool;
+    fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool {
+        self.get(group_id, partition).is_some()
+    }
 
     /// The offsets of open transactions, which the other methods leave out.
     fn pending(&self) -> &PendingOffsets;

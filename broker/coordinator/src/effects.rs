@@ -44,6 +44,7 @@ pub enum Response {
     StreamsGroupHeartbeat(StreamsHeartbeat),
     TopologyDescription(StreamsGroupTopologyDescriptionUpdateResponse),
     OffsetCommit(OffsetCommitResponse),
+    OffsetCopy(ErrorCode),
     OffsetDelete(OffsetDeleteResponse),
     DeleteGroups(DeleteGroupsResponse),
     TxnOffsetCommit(TxnOffsetCommitResponse),
@@ -78,7 +79,7 @@ impl Response {
                 let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.error_code = error);
             }
-            Self::WriteTxnMarker(error_code) => *error_code = error,
+            Self::WriteTxnMarker(error_code) | Self::OffsetCopy(error_code) => *error_code = error,
             Self::OffsetDelete(response) => {
                 response.error_code = error;
                 response.topics.clear();
@@ -116,7 +117,7 @@ pub struct Write {
     /// Appended atomically as one batch, unless [`Write::is_divisible`] is set.
     pub records: Vec<CoordinatorRecord>,
     /// Whether the records may be split, in order, into several batches if they don't fit into one.
-    /// They all belong to a deletion, and a partial one is retried.
+    /// They all belong to a deletion or to a copy of offsets, and a partial one is retried.
     pub is_divisible: bool,
     /// Responses to send once the records are committed.
     pub(crate) responses: Vec<AddressedResponse>,

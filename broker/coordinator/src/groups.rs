@@ -28,6 +28,7 @@ mod describe_groups;
 mod expiry;
 mod list_groups;
 mod offset_commit;
+mod offset_copy;
 mod offset_delete;
 mod share;
 mod streams;
@@ -37,6 +38,7 @@ mod txn_offset_commit;
 mod wakeups;
 
 use expiry::ExpiryRound;
+pub use offset_copy::SourceOffset;
 pub use share::{ShareStateChanges, ShareStateStep};
 use wakeups::Wakeups;
 

@@ -96,8 +96,8 @@ impl CommittedOffsets for Offsets {
         OffsetsPage { next_after: last.filter(|_| offsets.len() == PAGE), offsets }
     }
 
-    fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool {
-        self.committed.contains_key(&(group_id.clone(), partition.clone()))
+    fn get(&self, group_id: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue> {
+        self.committed.get(&(group_id.clone(), partition.clone())).cloned()
     }
 
     fn pending(&self) -> &PendingOffsets {

@@ -76,6 +76,7 @@ impl Groups {
                     commit_timestamp: effects.now.timestamp,
                     expire_timestamp,
                     topic_id: topic.topic_id,
+                    is_copied: false,
                 };
                 effects.append(CoordinatorRecord::OffsetCommit(key, Some(value)));
             }

@@ -2,6 +2,7 @@
 
 mod administering;
 mod committing;
+mod copying;
 mod expiry;
 mod random_heartbeats;
 mod random_requests;

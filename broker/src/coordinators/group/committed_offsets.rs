@@ -67,10 +67,10 @@ impl CommittedOffsets for AppendedOffsets<'_> {
         OffsetsPage { offsets, next_after }
     }
 
-    fn contains(&self, group: &GroupId, partition: &TopicPartition) -> bool {
+    fn get(&self, group: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue> {
         match self.uncommitted.get(group, partition) {
-            Some(latest) => latest.is_some(),
-            None => self.ok_or_record(self.view.offset(group, partition)).flatten().is_some(),
+            Some(latest) => latest.cloned(),
+            None => self.ok_or_record(self.view.offset(group, partition)).flatten(),
         }
     }
 

@@ -33,5 +33,7 @@ crate::versioned! {
         expire_timestamp: Timestamp { 1..=1 },
         /// Zero = unknown.
         topic_id: TopicId { 4.., tag 0 },
+        /// An Ottla extension: a mirror copied the offset from its source.
+        is_copied: bool { 4.., tag 10460 },
     }
 }
