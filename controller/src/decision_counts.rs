@@ -68,6 +68,7 @@ impl DecisionCounter {
             | Event::LostDirectories(..)
             | Event::Reassignment(_)
             | Event::Damage(_)
+            | Event::Mirror(_)
             | Event::Unregistered(_) => {}
         }
     }

@@ -24,6 +24,7 @@ pub(crate) fn log_elections(events: &[Event]) {
             Event::Damage(it) => {
                 warn!(broker = %it.damage.broker, replica = %it, "replica is damaged")
             }
+            Event::Mirror(it) => info!(change = it.kind, mirror = it.description, "mirror changed"),
             _ => {}
         }
         let Event::LeaderChanged(change) = event else { continue };

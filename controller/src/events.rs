@@ -211,6 +211,9 @@ fn describe(event: &Event, entry: ClusterEvent) -> ClusterEvent {
             };
             broker_event(kind, &BrokerId::default(), Some(reassignment.to_string()))
         }
+        Event::Mirror(event) => {
+            broker_event(event.kind, &BrokerId::default(), Some(event.description.clone()))
+        }
         Event::Damage(event) => {
             let kind = match (event.is_over, event.damage.kind) {
                 (false, _) => "replica-damaged",

@@ -31,6 +31,7 @@ mod features;
 mod full_log_dirs;
 mod heartbeat;
 mod hung_log_dirs;
+mod mirrors;
 mod new_partitions;
 mod producer_ids;
 mod reassignments;

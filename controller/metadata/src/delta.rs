@@ -160,7 +160,8 @@ impl ClusterImage {
         let (before, after) = (self.mirrors(), newer.mirrors());
         if !Arc::ptr_eq(before, after) {
             let topics = before.topics().chain(after.topics()).map(|topic| topic.topic_id);
-            delta.mirror_topics = topics.filter(|id| before.topic(*id) != after.topic(*id)).collect();
+            delta.mirror_topics =
+                topics.filter(|id| before.topic(*id) != after.topic(*id)).collect();
         }
     }
 

@@ -41,6 +41,8 @@ pub enum Event {
     Reassignment(ReassignmentEvent),
     /// A replica reported damage, or its end. Only [`ClusterImage::events`] returns it.
     Damage(crate::DamageEvent),
+    /// A mirror was created, changed, stopped or deleted.
+    Mirror(crate::MirrorEvent),
 }
 
 impl ClusterImage {
@@ -62,7 +64,7 @@ impl ClusterImage {
                 let moves = change.from != change.to.map(|(leader, _)| leader);
                 moves.then_some(Event::LeaderChanged(change))
             }
-            _ => None,
+            _ => self.mirror_event(record).map(Event::Mirror),
         }
     }
 

@@ -19,6 +19,7 @@ mod image;
 mod isr_rejoin;
 mod leader_change;
 pub mod log_comparison;
+mod mirror_event;
 pub mod near_miss;
 pub mod placement;
 pub mod quota;
@@ -54,6 +55,7 @@ pub use image::{
 };
 pub use isr_rejoin::IsrRejoin;
 pub use leader_change::{ElectionKind, LeaderChange};
+pub use mirror_event::MirrorEvent;
 pub use reassignment_event::{ReassignmentEvent, ReassignmentStage};
 pub use record::{LeaderRecoveryState, MetadataRecord, RecordBatch};
 pub use summary::PartitionSummary;

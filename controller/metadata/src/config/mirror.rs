@@ -1,15 +1,16 @@
 //! The configuration of a mirror: its keys, their validation and their effective values.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{ConfigDef, NamePattern, Overrides, topic_key};
 use crate::{generation::reports::INTERNAL_TOPICS, record::MirrorConfigEntry};
 
-pub(crate) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+const ACLS_ENABLE: &str = "mirror.acls.enable";
 const TOPIC_CONFIG_PREFIX: &str = "mirror.topic.config.";
 
 /// The maximum number of a mirror's keys.
-pub(crate) const MIRROR_KEYS_MAX: usize = 200;
+const MIRROR_KEYS_MAX: usize = 200;
 const KEY_BYTES_MAX: usize = 200;
 /// The maximum size of all keys and values. A bundle of public authorities takes half of it.
 const CONFIG_BYTES_MAX: usize = 512 << 10;
@@ -106,22 +107,23 @@ impl MirrorConfig {
     /// # Errors
     /// The first unknown key or invalid value. The message has no sensitive value.
     pub fn parse(entries: &[MirrorConfigEntry]) -> Result<Self, String> {
-        let bytes: usize = values(entries).map(|(key, value)| key.len() + value.len()).sum();
-        if entries.len() > MIRROR_KEYS_MAX || bytes > CONFIG_BYTES_MAX {
-            return Err(format!(
-                "A mirror may have at most {MIRROR_KEYS_MAX} config keys, of {CONFIG_BYTES_MAX} \
-                 bytes with their values."
-            ));
-        }
-        for entry in entries {
-            check_mirror_key(&entry.name)?;
-        }
+        check_mirror_entries(entries)?;
         values(entries).try_for_each(|(key, value)| check_value(key, value))?;
         let config = Self::resolve(entries);
         if config.bootstrap_servers.is_empty() {
-            return Err(format!("A mirror needs {BOOTSTRAP_SERVERS}, the source's address."));
+            return Err(format!(
+                "{BOOTSTRAP_SERVERS} is missing. A new mirror needs the source's address, and so \
+                 does a change to a connection key, which replaces all connection keys."
+            ));
         }
         Ok(config)
+    }
+
+    /// Whether a configuration, or a change to one, turns the copying of ACLs on.
+    #[must_use]
+    pub fn enables_acls(entries: &[MirrorConfigEntry]) -> bool {
+        values(entries)
+            .any(|(key, value)| key == ACLS_ENABLE && value.trim().eq_ignore_ascii_case("true"))
     }
 
     /// Parses a stored configuration, which may have keys of a later build.
@@ -142,7 +144,7 @@ impl MirrorConfig {
         Self {
             bootstrap_servers: value(BOOTSTRAP_SERVERS).text().to_owned(),
             security: security.map(owned).collect(),
-            copies_acls: value("mirror.acls.enable").boolean(),
+            copies_acls: value(ACLS_ENABLE).boolean(),
             topic_configs: topic_configs.map(owned).collect(),
             replication_factor: i16::try_from(value("mirror.replication.factor").number())
                 .expect("the key is a short"),
@@ -194,8 +196,23 @@ fn values(entries: &[MirrorConfigEntry]) -> impl Iterator<Item = (&str, &str)> {
     entries.iter().filter_map(|entry| Some((entry.name.as_str(), entry.value.as_deref()?)))
 }
 
-/// Checks that a mirror can have a key.
-pub(crate) fn check_mirror_key(key: &str) -> Result<(), String> {
+/// Checks the size and the keys of a configuration, or of a change to one.
+pub(crate) fn check_mirror_entries(entries: &[MirrorConfigEntry]) -> Result<(), String> {
+    let bytes: usize = values(entries).map(|(key, value)| key.len() + value.len()).sum();
+    if entries.len() > MIRROR_KEYS_MAX || bytes > CONFIG_BYTES_MAX {
+        return Err(format!(
+            "A mirror can have at most {MIRROR_KEYS_MAX} config keys, of {CONFIG_BYTES_MAX} bytes \
+             with their values."
+        ));
+    }
+    let mut keys = BTreeSet::new();
+    entries.iter().try_for_each(|MirrorConfigEntry { name, .. }| {
+        check_key(name)?;
+        keys.insert(name).then_some(()).ok_or_else(|| format!("Duplicate config key: {name}"))
+    })
+}
+
+fn check_key(key: &str) -> Result<(), String> {
     // A malformed key is not shown: it may be a line of a file, with a password.
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if key.is_empty() || key.len() > KEY_BYTES_MAX || !key.bytes().all(is_legal) {
@@ -205,7 +222,9 @@ pub(crate) fn check_mirror_key(key: &str) -> Result<(), String> {
         ));
     }
     match key.strip_prefix(TOPIC_CONFIG_PREFIX) {
-        Some(name) if topic_key(name).is_none() => Err(format!("Unknown topic config name: {name}")),
+        Some(name) if topic_key(name).is_none() => {
+            Err(format!("Unknown topic config name: {name}"))
+        }
         Some(_) => Ok(()),
         None if is_mirror_connection_key(key) || mirror_key(key).is_some() => Ok(()),
         None => Err(format!("Unknown mirror config name: {key}")),
@@ -229,7 +248,9 @@ fn check_value(key: &str, value: &str) -> Result<(), String> {
         BOOTSTRAP_SERVERS if !value.split(',').all(is_address) => {
             invalid("expected a list of HOST:PORT")
         }
-        "mirror.replication.factor" | "mirror.throttle.bytes.per.second" if parsed.number() == 0 => {
+        "mirror.replication.factor" | "mirror.throttle.bytes.per.second"
+            if parsed.number() == 0 =>
+        {
             invalid("expected at least 1, or -1")
         }
         _ if key.ends_with(".include") || key.ends_with(".exclude") => {
@@ -252,5 +273,13 @@ fn names_file(key: &str, value: &str) -> bool {
     let is_file_url = value.trim().get(..5).is_some_and(|it| it.eq_ignore_ascii_case("file:"));
     key.ends_with(".location")
         || key.ends_with(".url") && is_file_url
-        || key == "sasl.jaas.config" && value.contains("store.location")
+        || key == "sasl.jaas.config" && may_name_store(value)
+}
+
+/// Whether a JAAS entry may have an option like `ssl.truststore.location`, however it is escaped.
+fn may_name_store(entry: &str) -> bool {
+    let entry = entry.replace(r"\\", " ");
+    let mut escapes = entry.split('\\').skip(1);
+    let has_octal = escapes.any(|rest| rest.starts_with(|next: char| next.is_ascii_digit()));
+    has_octal || entry.replace('\\', "").to_ascii_lowercase().contains("store.location")
 }

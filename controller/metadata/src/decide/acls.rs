@@ -75,7 +75,7 @@ impl ClusterImage {
         Decision { records, response: CreateAclsResponse { results, ..Default::default() } }
     }
 
-    fn valid_acl(&self, creation: AclCreation) -> Result<Acl, Refusal> {
+    pub(super) fn valid_acl(&self, creation: AclCreation) -> Result<Acl, Refusal> {
         let (level, needed) = (self.metadata_version(), MetadataVersion::SECURITY);
         if level < needed {
             let message = format!(

@@ -24,6 +24,15 @@ impl ClusterImage {
         &self,
         request: &CreatePartitionsRequest,
     ) -> Decision<CreatePartitionsResponse> {
+        self.grow_topics(request, false)
+    }
+
+    /// Only its mirror may add partitions to a read-only topic.
+    pub(super) fn grow_topics(
+        &self,
+        request: &CreatePartitionsRequest,
+        is_by_mirror: bool,
+    ) -> Decision<CreatePartitionsResponse> {
         let mut requested: BTreeMap<&TopicName, usize> = BTreeMap::new();
         for topic in &request.topics {
             *requested.entry(&topic.name).or_default() += 1;
@@ -35,7 +44,7 @@ impl ClusterImage {
             // A duplicated topic name gets a single result.
             let created = match requested.remove(&topic.name) {
                 None => continue,
-                Some(1) => self.add_partitions(topic, &placer, &mut budget),
+                Some(1) => self.add_partitions(topic, &placer, &mut budget, is_by_mirror),
                 Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             };
             let mut result = CreatePartitionsTopicResult {
@@ -65,6 +74,7 @@ impl ClusterImage {
         request: &CreatePartitionsTopic,
         placer: &ReplicaPlacer,
         budget: &mut usize,
+        is_by_mirror: bool,
     ) -> Result<Vec<PartitionRecord>, Refusal> {
         let Some(topic) = self.topics().get(request.name.as_str()) else {
             return Err(Refusal::new(
@@ -72,6 +82,14 @@ impl ClusterImage {
                 "This server does not host this topic-partition.",
             ));
         };
+        let mirrored = self.mirrors().topic(topic.id);
+        if let Some(state) = mirrored.filter(|state| !state.is_stopped && !is_by_mirror) {
+            let message = format!(
+                "Topic '{}' is a read-only topic of mirror '{}'. Add the partitions in the source.",
+                topic.name, state.mirror
+            );
+            return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
+        }
         let current =
             i32::try_from(topic.partition_count()).expect("the partition count fits in an i32");
         let additional = usize::try_from(i64::from(request.count) - i64::from(current));

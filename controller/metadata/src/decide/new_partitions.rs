@@ -110,7 +110,11 @@ impl ClusterImage {
             replicas,
             isr,
             leader,
-            leader_epoch: LeaderEpoch(0),
+            // A batch with a lower epoch would count as mirrored.
+            leader_epoch: self
+                .mirrors()
+                .topic(topic_id)
+                .map_or(LeaderEpoch(0), |topic| topic.first_local_epoch),
             ..PartitionRecord::default()
         })
     }

@@ -253,7 +253,7 @@ impl ClusterImage {
             // A partition whose logs are all lost starts empty, on the brokers of another one.
             let own = survey.logs.get(&(topic_id, PartitionIndex(index)));
             holders = own.unwrap_or(holders);
-            let epoch = self.adopted_epoch(own).ok_or_else(|| {
+            let epoch = self.adopted_epoch(topic_id, own).ok_or_else(|| {
                 refusal(format!("The leader epoch of {name}-{index} would overflow."))
             })?;
             let directory = |log_directory| own.map_or(DirectoryId::ZERO, |_| log_directory);
@@ -272,10 +272,12 @@ impl ClusterImage {
     }
 
     /// An epoch beyond any that the partition had in an earlier generation.
-    fn adopted_epoch(&self, holders: Option<&Holders<'_>>) -> Option<i32> {
+    fn adopted_epoch(&self, topic_id: TopicId, holders: Option<&Holders<'_>>) -> Option<i32> {
         let epochs = holders.into_iter().flatten().filter_map(|(_, log)| log.position);
         let last = epochs.map(|position| position.last_epoch.0).max().unwrap_or(0);
-        Some(advanced_epoch(last, 1)?.max(advanced_epoch(0, self.generation().number)?))
+        // The batches of a mirror topic have the source's epochs, which are below its own.
+        let first = self.mirrors().topic(topic_id).map_or(0, |topic| topic.first_local_epoch.0);
+        Some(advanced_epoch(last, 1)?.max(advanced_epoch(first, self.generation().number)?))
     }
 
     fn releasing(&self, name: &TopicName) -> RecoveryRecord {

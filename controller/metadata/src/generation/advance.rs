@@ -47,8 +47,8 @@ pub enum AdvanceError {
 
 impl ClusterImage {
     /// The first image of a new generation. Every broker is fenced and must register again, and
-    /// every partition [awaits log reports](Self::awaits_log_reports). `metadata.version` rises to
-    /// the level that can record this.
+    /// every partition [awaits log reports](Self::awaits_log_reports). Mirrors are paused.
+    /// `metadata.version` rises to the level that can record this.
     ///
     /// The margins apply once for each generation since the image's own, because each of the
     /// generations in between has applied them too.
@@ -89,6 +89,13 @@ impl ClusterImage {
                 MetadataRecord::ProducerIds(ids) if !bug!(RecoveryKeepsProducerIds) => {
                     let next = ids.next_producer_id.0;
                     ids.next_producer_id.0 = advance(next, PRODUCER_ID_MARGIN, "the producer id")?;
+                }
+                // The lost history may have made its topics writable, so the operator decides
+                // between a resume and a failover.
+                MetadataRecord::Mirror(mirror) => {
+                    mirror.epoch = advanced_epoch(mirror.epoch, steps)
+                        .ok_or(AdvanceError::Overflow("a mirror's epoch"))?;
+                    (mirror.is_paused, mirror.promotion) = (!mirror.is_stopped(), None);
                 }
                 _ => {}
             }

@@ -298,3 +298,18 @@ fn replaced_tiered_topic_is_purged_after_the_recovery() {
     assert_eq!(case.act(&RecoveryAction::Finish), Ok(()));
     assert_eq!(case.cluster.image.remote_log_purges("c")[0].topic_id, case.topic);
 }
+
+#[test]
+fn adopted_partition_of_a_mirror_topic_starts_above_its_first_local_epoch() {
+    let mut recovered = Recovered::new();
+    let (topic_id, first_local_epoch) = (recovered.topic, LeaderEpoch(1_000_900));
+    let state =
+        crate::record::MirrorTopicRecord { topic_id, first_local_epoch, ..Default::default() };
+    recovered.cluster.commit(vec![state.into()]);
+    for id in 1..=4 {
+        recovered.report(id, &[("t", topic_id, 1, 3, 10)]);
+    }
+    assert!(
+        recovered.cluster.partition("t", 1).leader_epoch.0 > first_local_epoch.0 + EPOCH_MARGIN
+    );
+}

@@ -44,7 +44,7 @@ protocol::stored! {
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition
     /// epoch. A record that sets `leader`, even to the same broker, also increments the leader
-    /// epoch.
+    /// epoch, which `leader_epoch_min` may raise further.
     type 12, versions 0..=2;
     PartitionChangeRecord {
         topic_id: TopicId { 0.. },

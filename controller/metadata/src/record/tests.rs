@@ -49,6 +49,7 @@ fn samples() -> Vec<MetadataRecord> {
         damage: Some(vec![damage]),
         lossy_epoch: Some(protocol::LeaderEpoch(4)),
         comparison: LogComparison::Incomplete,
+        leader_epoch_min: Some(protocol::LeaderEpoch(9)),
     };
     let broker = RegisterBrokerRecord {
         broker_id: BrokerId(1),

@@ -1,0 +1,74 @@
+//! The life of a mirror. `manage` has an administrator's actions, `update` the changes that its
+//! coordinator finds in the source, and `acls` the ACLs among them. This file has the stop, which
+//! both a failover and a promotion end in.
+
+mod acls;
+mod manage;
+#[cfg(test)]
+mod tests;
+mod update;
+
+use protocol::{ErrorCode, Uuid};
+
+use super::Refusal;
+use crate::{
+    ClusterImage, MetadataRecord, MetadataVersion, Topic,
+    config::NamePattern,
+    record::{MirrorRecord, MirrorTopicRecord},
+};
+
+impl ClusterImage {
+    /// The read-only or the stopped topics of a mirror, sorted by name.
+    fn mirror_topics(&self, mirror_id: Uuid, are_stopped: bool) -> Vec<&Topic> {
+        let own = self.mirrors().topics_of(mirror_id).filter(|it| it.is_stopped == are_stopped);
+        let mut topics: Vec<_> = own.filter_map(|it| self.topics().by_id(it.topic_id)).collect();
+        topics.sort_unstable_by_key(|topic| &topic.name);
+        topics
+    }
+
+    /// The records that make `topics` writable, and end the copying of all that match `pattern`.
+    fn stop_topics(
+        &self,
+        mut mirror: MirrorRecord,
+        pattern: &str,
+        topics: &[&Topic],
+    ) -> Vec<MetadataRecord> {
+        mirror.stopped_topics.push(pattern.to_owned());
+        mirror.is_paused &= !mirror.is_stopped();
+        let states = topics.iter().filter_map(|topic| self.mirrors().topic(topic.id));
+        let stopped = states.map(|it| MirrorTopicRecord { is_stopped: true, ..(**it).clone() });
+        stopped.map(MetadataRecord::from).chain([next_epoch(mirror).into()]).collect()
+    }
+
+    /// Why mirrors prevent a downgrade of `metadata.version` to `level`, even an unsafe one.
+    pub(super) fn mirror_downgrade_blocker(&self, level: i16) -> Option<String> {
+        if level >= MetadataVersion::MIRRORING.level() {
+            return None;
+        }
+        if let Some(mirror) = self.mirrors().iter().next() {
+            let name = &mirror.name;
+            return Some(format!("A lower level has no mirrors. Delete mirror '{name}' first."));
+        }
+        let topic = self.mirrors().topics().find_map(|it| self.topics().by_id(it.topic_id))?;
+        Some(format!(
+            "A lower level cannot tell the mirrored records of topic '{}' from local ones, and \
+             would confuse their producers. Delete the topics that a mirror has created first.",
+            topic.name
+        ))
+    }
+}
+
+fn next_epoch(mirror: MirrorRecord) -> MirrorRecord {
+    MirrorRecord { epoch: mirror.epoch.saturating_add(1), ..mirror }
+}
+
+fn matching<'a>(mut topics: Vec<&'a Topic>, pattern: &str) -> Result<Vec<&'a Topic>, Refusal> {
+    let pattern = NamePattern::new(pattern)
+        .map_err(|reason| invalid(format!("Invalid pattern of topics: {reason}.")))?;
+    topics.retain(|topic| pattern.matches(topic.name.as_str()));
+    Ok(topics)
+}
+
+fn invalid(message: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::InvalidRequest, message)
+}
