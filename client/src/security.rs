@@ -24,7 +24,7 @@ mod keys;
 mod token;
 mod transport;
 
-use std::{fmt, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fmt, path::Path, sync::Arc};
 
 use crate::{Env, net::SecureNet};
 
@@ -141,6 +141,18 @@ pub fn read_properties(path: &Path) -> Result<Vec<(String, String)>, SecurityErr
     let parsed = properties::parse(&properties::decode(&bytes))
         .map_err(|bad| failed(format!("line {}: malformed \\u escape", bad.line)))?;
     Ok(parsed.into_iter().map(|property| (property.key, property.value)).collect())
+}
+
+/// Rewrites client properties for use on another machine. The result has the security keys that
+/// take effect, with each store, certificate and key as PEM text, so [`Security::from_properties`]
+/// reads no file for it. It holds the secrets in the clear. The call blocks while it reads the files.
+///
+/// # Errors
+/// As [`Security::from_properties`], and if the OAuth token is in a file.
+pub fn inline_properties(
+    properties: BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, SecurityError> {
+    keys::inline(properties)
 }
 
 impl Env {

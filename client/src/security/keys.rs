@@ -2,10 +2,13 @@
 //!
 //! A key about security is honoured, is known to change nothing here, or is an error.
 
+mod inline;
+
 use std::{collections::BTreeMap, path::Path};
 
 use sasl::{Login, Mechanism, jaas};
 
+pub(super) use self::inline::inline;
 use super::{ClientCredentials, Sasl, Security, SecurityError, Tls, TlsBuilder, files};
 
 const PROTOCOL: &str = "security.protocol";
@@ -74,10 +77,7 @@ const FIXED: [(&str, &[&str]); 7] = [
 struct Properties(BTreeMap<String, String>);
 
 pub(super) fn parse(properties: BTreeMap<String, String>) -> Result<Security, SecurityError> {
-    let properties = Properties(properties);
-    for (key, value) in properties.about_security() {
-        properties.check(key, value)?;
-    }
+    let properties = Properties::checked(properties)?;
     let (uses_sasl, uses_tls) = properties.protocol()?;
     Ok(Security {
         sasl: uses_sasl.then(|| properties.sasl()).transpose()?,
@@ -85,7 +85,21 @@ pub(super) fn parse(properties: BTreeMap<String, String>) -> Result<Security, Se
     })
 }
 
+/// Java takes the identity provider's stores from the JAAS entry, not from the client's keys.
+fn provider_tls(entry: Option<&jaas::Entry>) -> TlsBuilder {
+    let options = entry.into_iter().flat_map(|entry| entry.options_with_prefix("ssl."));
+    options.fold(Tls::builder(), |tls, (key, value)| tls.set(&format!("ssl.{key}"), value))
+}
+
 impl Properties {
+    fn checked(properties: BTreeMap<String, String>) -> Result<Self, SecurityError> {
+        let properties = Self(properties);
+        for (key, value) in properties.about_security() {
+            properties.check(key, value)?;
+        }
+        Ok(properties)
+    }
+
     /// A value, unless it is empty.
     fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
@@ -195,6 +209,10 @@ impl Properties {
             // `probe` selects the system's authorities.
             None | Some((_, "probe")) => return Ok(None),
             Some((key, text)) if key == inline => Ok(text.to_owned()),
+            // The error for a missing file would quote the text, which may be a private key.
+            Some((_, text)) if text.contains("-----BEGIN") => {
+                Err(format!("the value is PEM text, which belongs in {inline}"))
+            }
             Some((_, path)) if Path::new(path).is_dir() => files::read_certificates(path.as_ref()),
             Some((_, path)) => files::read_text(path.as_ref()),
         };
@@ -289,10 +307,7 @@ impl Properties {
             ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
             "clientSecret",
         )?;
-        // Java takes the provider's trust store from the JAAS entry, not from the client's keys.
-        let options = entry.into_iter().flat_map(|entry| entry.options_with_prefix("ssl."));
-        let mut tls =
-            options.fold(Tls::builder(), |tls, (key, value)| tls.set(&format!("ssl.{key}"), value));
+        let mut tls = provider_tls(entry);
         if let Some(certificates) = self.pem("https.ca.location", "https.ca.pem")? {
             tls = tls.trust_pem(certificates);
         }

@@ -93,10 +93,22 @@ impl TlsBuilder {
     /// # Errors
     /// If a file is unreadable, a password is wrong, or a certificate or key is unusable.
     pub fn build(self) -> Result<Tls, SecurityError> {
-        let failed = |error: tls::Error| SecurityError(error.to_string());
+        self.load(tls::Connector::new).map(Tls)
+    }
+
+    /// Reads the stores, and returns the properties that hold them as PEM text.
+    pub(super) fn inline_stores(&self) -> Result<Vec<(String, String)>, SecurityError> {
+        let properties = self.load(|it| tls::Stores::load(it)?.to_client_properties())?;
+        Ok(properties.iter().map(|(key, pem)| ((*key).to_owned(), pem.expose().clone())).collect())
+    }
+
+    fn load<T>(
+        &self,
+        load: impl FnOnce(&tls::Settings) -> Result<T, tls::Error>,
+    ) -> Result<T, SecurityError> {
         let lookup = |key: &str| self.settings.get(key).map(|value| value.expose().clone());
-        let settings = tls::Settings::from_lookup(lookup).map_err(failed)?;
-        tls::Connector::new(&settings).map(Tls).map_err(failed)
+        let loaded = tls::Settings::from_lookup(lookup).and_then(|settings| load(&settings));
+        loaded.map_err(|error| SecurityError(error.to_string()))
     }
 
     pub(super) fn set(mut self, key: &str, value: impl Into<String>) -> Self {

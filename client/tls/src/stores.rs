@@ -31,6 +31,8 @@ use crate::{
 pub(crate) struct Identity {
     pub(crate) key: Arc<CertifiedKey>,
     pub(crate) chain: Vec<Certificate>,
+    /// The decrypted key, which `key` cannot export. Its `Debug` hides the bytes.
+    der: Arc<PrivateKeyDer<'static>>,
 }
 
 /// The content of a key store and a trust store.
@@ -133,6 +135,29 @@ impl Stores {
     #[must_use]
     pub fn trusted_certificates(&self) -> &[Certificate] {
         &self.trusted
+    }
+
+    /// A client's stores as the `ssl.*` properties that hold PEM text. The key is not encrypted.
+    ///
+    /// # Errors
+    /// The key store has client keys from several issuers, of which PEM could hold only one.
+    pub fn to_client_properties(&self) -> Result<Vec<(&'static str, Secret<String>)>, Error> {
+        let mut properties = Vec::new();
+        if !self.trusted.is_empty() {
+            properties.push(("ssl.truststore.type", "PEM".to_owned()));
+            properties.push((TRUSTSTORE_CERTIFICATES, pem::write_certificates(&self.trusted)));
+        }
+        if let Some((own, others)) = self.identities_for(Role::Client).split_first() {
+            if others.iter().any(|other| other.chain[0].issuer_der != own.chain[0].issuer_der) {
+                let reason = "the store holds keys from several issuers; copy the one to use into \
+                              a new store with keytool -importkeystore -srcalias";
+                return Err(Error::new(KEYSTORE_LOCATION, reason));
+            }
+            properties.push(("ssl.keystore.type", "PEM".to_owned()));
+            properties.push((KEYSTORE_CHAIN, pem::write_certificates(&own.chain)));
+            properties.push((KEYSTORE_KEY, pem::write_private_key(&own.der)));
+        }
+        Ok(properties.into_iter().map(|(key, value)| (key, Secret::new(value))).collect())
     }
 
     /// The certificate that a listener presents to a client that supports every type of key.
@@ -280,7 +305,8 @@ fn identity(
     key: PrivateKeyDer<'static>,
     certificates: &[Certificate],
 ) -> Result<Identity, StoreError> {
-    let key = provider().key_provider.load_private_key(key).map_err(|_| {
+    let der = Arc::new(key);
+    let key = provider().key_provider.load_private_key(der.clone_key()).map_err(|_| {
         StoreError::content(
             "holds a private key that rustls can't use; create one of type RSA (2048 to 8192 \
              bits), EC (P-256, P-384 or P-521) or Ed25519. Older versions of keytool create DSA \
@@ -300,7 +326,7 @@ fn identity(
         chain.push(issuer.clone());
     }
     let encoded = chain.iter().map(|certificate| certificate.der.clone()).collect();
-    Ok(Identity { key: Arc::new(CertifiedKey::new(encoded, key)), chain })
+    Ok(Identity { key: Arc::new(CertifiedKey::new(encoded, key)), chain, der })
 }
 
 fn trusted(settings: &Settings, files: &mut ReadFiles) -> Result<Vec<Certificate>, Error> {

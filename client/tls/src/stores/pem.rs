@@ -69,3 +69,23 @@ pub(super) fn private_key(
         _ => Err(StoreError::content("holds more than one private key")),
     }
 }
+
+pub(super) fn write_certificates(certificates: &[Certificate]) -> String {
+    certificates.iter().map(|certificate| write_block("CERTIFICATE", &certificate.der)).collect()
+}
+
+pub(super) fn write_private_key(key: &PrivateKeyDer<'_>) -> String {
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    write_block(label, key.secret_der())
+}
+
+fn write_block(label: &str, der: &[u8]) -> String {
+    // These are 64 characters, the line length of RFC 7468.
+    const LINE_BYTES: usize = 48;
+    let lines: String = der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("{BEGIN}{label}-----\n{lines}-----END {label}-----\n")
+}

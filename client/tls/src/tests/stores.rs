@@ -1,7 +1,7 @@
 //! Stores as keytool and openssl write them, and the errors for those that can't be used.
 
 use super::{assert_contains, settings, try_settings};
-use crate::{Stores, generate::Authority};
+use crate::{Settings, Stores, generate::Authority};
 
 const PASSWORDS: [&str; 2] = ["keystore.password=store-secret", "key.password=key-secret"];
 
@@ -31,6 +31,14 @@ fn key_store_of_every_format_gives_a_chain_that_verifies() {
         let mutual = settings(&["client.auth=required"]);
         assert_eq!(stores.check_between_peers(&mutual), Ok(()), "{file}");
         assert!(stores.issuer_certificates().any(|it| it.subject() == "CN=test-ca"), "{file}");
+
+        let inline = stores.to_client_properties().unwrap();
+        let lookup =
+            |key: &str| inline.iter().find(|it| it.0 == key).map(|it| it.1.expose().clone());
+        let copy = Stores::load(&Settings::from_lookup(lookup).unwrap()).unwrap();
+        assert!(copy.own_certificates().eq(stores.own_certificates()), "{file}");
+        assert_eq!(copy.trusted_certificates(), stores.trusted_certificates(), "{file}");
+        assert_eq!(copy.check_between_peers(&mutual), Ok(()), "{file}");
     }
 }
 
