@@ -60,8 +60,8 @@ impl CommittedOffsets for Offsets {
         of_group.map(|((_, at), value)| (at.clone(), value.clone()))
     }
 
-    fn contains(&self, group_id: &GroupId, partition: &TopicPartition) -> bool {
-        self.committed.contains_key(&(group_id.clone(), partition.clone()))
+    fn get(&self, group_id: &GroupId, partition: &TopicPartition) -> Option<OffsetCommitValue> {
+        self.committed.get(&(group_id.clone(), partition.clone())).cloned()
     }
 
     fn pending(&self) -> &PendingOffsets {
