@@ -28,7 +28,12 @@ use protocol::{
 use serde::Serialize;
 
 pub use self::backup::read_backup;
-pub(crate) use self::source::{MetadataSource, describe_metadata};
+pub(crate) use self::{
+    balancing::Rate,
+    events::fetch_events,
+    source::{MetadataSource, describe_metadata},
+    status::counted,
+};
 use crate::{
     Context, Error,
     connect::Connect,

@@ -89,7 +89,7 @@ impl ClientSettings {
 }
 
 /// Kafka's clients skip a `PROTOCOL://` before each address.
-fn without_schemes(servers: &str) -> String {
+pub(crate) fn without_schemes(servers: &str) -> String {
     let addresses = servers.split(',').map(|server| server.rsplit("://").next().unwrap_or(server));
     addresses.collect::<Vec<_>>().join(",")
 }

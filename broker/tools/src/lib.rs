@@ -15,6 +15,7 @@ mod diagnosis;
 mod error;
 mod escape;
 mod group;
+mod mirror;
 mod offset_lookup;
 mod outcomes;
 mod output;

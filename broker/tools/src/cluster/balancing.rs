@@ -17,12 +17,13 @@ use client::{
 };
 use metadata::balance::Goals;
 
+pub(crate) use self::throttle::Rate;
 use self::throttle::ThrottleOverride;
 pub(super) use self::{
     execute::Execution,
     report::Report,
     survey::{Survey, describe_balancer},
-    throttle::{Rate, set_config},
+    throttle::set_config,
 };
 use crate::{
     Context, Error,

@@ -123,7 +123,7 @@ impl Events {
 }
 
 /// Sends ClusterEvents, and retries retriable errors such as those of a controller failover.
-async fn fetch_events(
+pub(crate) async fn fetch_events(
     cluster: &Cluster,
     request: &ClusterEventsRequest,
 ) -> Result<ClusterEventsResponse, Error> {

@@ -33,6 +33,7 @@ use super::{
         Context, Error, access,
         connect::Connect,
         damage::{self, Damage},
+        mirror,
         output::{Output, Table, ignore_broken_pipe, optional_cell},
         reassignments::Reassignments,
         txn::find_hanging::Hanging,
@@ -61,7 +62,7 @@ pub(super) struct Status {
     /// List at most this many degraded partitions, the worst first.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     limit: usize,
-    /// Exit with code 1 if anything is degraded: a node, a log directory, a partition, a replica or a transaction.
+    /// Exit with code 1 if anything is degraded: a node, a log directory, a partition, a replica, a transaction or a mirror.
     ///
     /// Without an active controller, the exit code is 1 in any case.
     #[arg(long)]
@@ -244,6 +245,11 @@ impl Status {
             balancer,
         };
         view.problems = view.find_problems(&probes);
+        // Last, because the response waits for unreachable brokers, and occupies the connection.
+        if !stale {
+            let mirrors = mirror::try_describe(&admin, PROBE_TIME_MAX.min(left() / 2)).await;
+            view.problems.extend(mirrors.iter().filter_map(mirror::problem_line));
+        }
         Ok((view, health.degraded.len()))
     }
 }
@@ -262,7 +268,7 @@ pub(super) async fn min_isr_by_topic(
     Ok(min_isr_by_topic)
 }
 
-pub(super) fn counted(count: usize, noun: &str) -> String {
+pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 

@@ -9,6 +9,7 @@ use client::{
     cluster::Pool,
     metadata_cache::{Partition, Topic as Described},
 };
+use futures_util::future::join;
 use protocol::{PartitionIndex, TopicName, api::describe_configs::SOURCE_TOPIC};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -18,7 +19,9 @@ use crate::{
     Context, Error,
     advice::describe_topic,
     connect::Connect,
+    mirror,
     output::{Output, Table, ids_cell},
+    printable,
     reassignments::{Reassignments, numbers},
 };
 
@@ -60,6 +63,9 @@ struct TopicView {
     partitions: Vec<PartitionView>,
     /// The topic-level overrides. All other keys have the cluster's defaults.
     configs: BTreeMap<String, Option<String>>,
+    /// The mirror that copies the topic, while it is read-only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mirror: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -112,9 +118,16 @@ impl Describe {
                  the topics"
             ));
         }
-        // Last, because without an active controller this request occupies the connection.
-        let moving = Reassignments::of(&admin, &described, self.connect.timeout.limit() / 8).await;
-        let deadline = Instant::now() + self.connect.timeout.limit() / 4;
+        // Last, because without an active controller these requests occupy the connection.
+        let limit = self.connect.timeout.limit();
+        let moving = Reassignments::of(&admin, &described, limit / 8);
+        let (moving, mirrors) = join(moving, mirror::try_describe(&admin, limit / 4)).await;
+        let mut mirror_by_topic = BTreeMap::new();
+        for mirror in &mirrors {
+            let read_only = mirror.topics.iter().filter(|topic| !topic.is_stopped);
+            mirror_by_topic.extend(read_only.map(|topic| (&topic.name, &mirror.name)));
+        }
+        let deadline = Instant::now() + limit / 4;
         for (topic, configs) in described.iter().zip(overrides_by_topic) {
             let mut tiered = match tiering::is_enabled(
                 configs.get(tiering::ENABLE_KEY).and_then(Option::as_ref),
@@ -131,6 +144,7 @@ impl Describe {
                 id: topic.id.map(|id| id.to_string()),
                 partitions: partitions.collect(),
                 configs,
+                mirror: mirror_by_topic.get(&topic.name).copied().cloned(),
             });
         }
         self.output.print_text(&mut *context.output, view.as_slice(), text)
@@ -156,7 +170,13 @@ fn text(topics: &[TopicView]) -> String {
         partitions.filter_map(|it| Some((topic.topic.as_str(), it.partition, it.tiering.as_ref()?)))
     });
     let tiered = tiering::table(tiered).map(|table| format!("\n{table}"));
-    format!("{}{}", table(topics), tiered.unwrap_or_default())
+    let mirrored = topics.iter().filter_map(|it| {
+        let mirror = printable(it.mirror.as_ref()?);
+        Some(format!("{} is read-only: mirror {mirror} copies it\n", it.topic))
+    });
+    let mirrored: String = mirrored.collect();
+    let gap = if mirrored.is_empty() { "" } else { "\n" };
+    format!("{}{}{gap}{mirrored}", table(topics), tiered.unwrap_or_default())
 }
 
 fn table(topics: &[TopicView]) -> Table {

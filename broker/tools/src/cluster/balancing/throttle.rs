@@ -24,7 +24,7 @@ const UNITS: [(&str, i64); 8] = [
 
 /// Bytes per second; -1 for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cluster) struct Rate(pub(in crate::cluster) i64);
+pub(crate) struct Rate(pub(crate) i64);
 
 impl FromStr for Rate {
     type Err = String;
