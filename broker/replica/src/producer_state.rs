@@ -7,15 +7,16 @@
 //! Not implemented: a limit on the number of producers.
 
 mod entry;
+mod mirrored;
 mod transactions;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use protocol::{
-    ErrorCode, Offset, ProducerId, ProducerStateEntry, Sequence, Timestamp,
+    ErrorCode, LeaderEpoch, Offset, ProducerId, ProducerStateEntry, Sequence, Timestamp,
     records::{BatchHeader, EndTransactionMarker},
     sometimes,
 };
@@ -40,6 +41,10 @@ pub enum SequenceCheck {
 pub struct ProducerStates {
     producers: BTreeMap<ProducerId, Producer>,
     transactions: Transactions,
+    /// A mirror has copied the batches of lower leader epochs.
+    first_local_epoch: LeaderEpoch,
+    /// See [`ProducerStates::unstable_until_deleted`].
+    before_gap: Option<Range<Offset>>,
 }
 
 impl ProducerStates {
@@ -139,6 +144,9 @@ impl ProducerStates {
         header: &BatchHeader,
         marker: Option<EndTransactionMarker>,
     ) -> Option<CompletedTransaction> {
+        if self.is_mirrored(header) {
+            return self.replay_mirrored(header, marker);
+        }
         if !header.has_producer_id() {
             return None;
         }
@@ -163,7 +171,11 @@ impl ProducerStates {
         marker: EndTransactionMarker,
     ) -> Option<CompletedTransaction> {
         let producer = self.producers.entry(header.producer_id).or_default();
+        let is_mirrored = producer.is_mirrored();
         let first_offset = producer.replay_marker(header, marker);
+        if is_mirrored {
+            self.producers.remove(&header.producer_id);
+        }
         // A marker completes no transaction in a partition that the transaction didn't write to.
         let completed = CompletedTransaction {
             producer_id: header.producer_id,
@@ -187,14 +199,16 @@ impl ProducerStates {
         own.fold(status, |status, (header, marker)| status.after_queued(header, marker))
     }
 
-    /// All producers, ordered by id.
+    /// This cluster's producers, ordered by id.
     pub fn active_producers(&self) -> impl Iterator<Item = ActiveProducer> {
-        self.producers.iter().map(|(producer_id, producer)| producer.describe(*producer_id))
+        let local = self.producers.iter().filter(|(_, producer)| !producer.is_mirrored());
+        local.map(|(producer_id, producer)| producer.describe(*producer_id))
     }
 
-    /// The producers with an open transaction, the oldest transaction first.
+    /// This cluster's producers with an open transaction, the oldest transaction first.
     pub fn open_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
-        self.transactions.open_producers().map(|id| self.producers[&id].describe(id))
+        let open = self.transactions.open_producers().map(|id| (id, &self.producers[&id]));
+        open.filter(|(_, producer)| !producer.is_mirrored()).map(|(id, it)| it.describe(id))
     }
 
     /// Whether the partition has state for a producer.

@@ -56,11 +56,17 @@ pub struct ReplicaConfig {
     pub min_insync_replicas: usize,
     /// Whether only synced records are acknowledged (`flush.messages=1`).
     pub acknowledge_synced: bool,
+    /// See [`ProducerStates::set_first_local_epoch`].
+    pub first_local_epoch: LeaderEpoch,
 }
 
 impl Default for ReplicaConfig {
     fn default() -> Self {
-        Self { min_insync_replicas: 1, acknowledge_synced: false }
+        Self {
+            min_insync_replicas: 1,
+            acknowledge_synced: false,
+            first_local_epoch: LeaderEpoch(-1),
+        }
     }
 }
 
@@ -127,11 +133,11 @@ impl Replica {
             high_watermark: high_watermark.max(log.log_start_offset).min(log.log_end_offset),
             truncations: 0,
             initial_copy: None,
-            producers,
+            producers: ProducerStates::new(),
             verifications: Verifications::default(),
             active: Arc::default(),
         };
-        replica.producers.on_high_watermark_updated(replica.high_watermark);
+        replica.set_producers(producers);
         replica.assert_invariants();
         replica
     }
@@ -190,7 +196,9 @@ impl Replica {
     /// the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
-        let first_unstable = self.producers.first_unstable_offset().unwrap_or(self.high_watermark);
+        let before_gap = self.producers.unstable_until_deleted().map(|offsets| offsets.start);
+        let first_unstable = before_gap.or_else(|| self.producers.first_unstable_offset());
+        let first_unstable = first_unstable.unwrap_or(self.high_watermark);
         first_unstable.max(self.log.log_start_offset).min(self.high_watermark)
     }
 
@@ -212,9 +220,15 @@ impl Replica {
     /// Replaces the producer state with one that was replayed from the same log, after its repair.
     pub fn producers_replayed(&mut self, producers: ProducerStates) -> Option<Advance> {
         let before = self.visible_offsets();
-        self.producers = producers;
-        self.producers.on_high_watermark_updated(self.high_watermark);
+        self.set_producers(producers);
         self.maybe_increment_high_watermark(before)
+    }
+
+    fn set_producers(&mut self, producers: ProducerStates) {
+        self.producers = producers;
+        self.producers.set_first_local_epoch(self.config.first_local_epoch);
+        self.producers.on_log_start_moved(self.log.log_start_offset);
+        self.producers.on_high_watermark_updated(self.high_watermark);
     }
 
     /// Removes producers idle for longer than `producer.id.expiration.ms`, except those that wrote
@@ -233,14 +247,14 @@ impl Replica {
     ) -> Appended {
         let LogOffsets { log_end_offset, .. } = self.log;
         match self.role {
-            Role::Leader(_) => {
+            Role::Leader(_) if !self.producers.is_mirrored(header) => {
                 assert_eq!(
                     header.base_offset, log_end_offset,
                     "a leader must append at the log end"
                 );
                 assert_eq!(header.partition_leader_epoch, self.leader_epoch);
             }
-            // A follower may see offset gaps, because the leader's log may be compacted.
+            // A follower or a mirror may see offset gaps, because the log that it copies may be compacted.
             _ => assert!(header.base_offset >= log_end_offset, "offsets must increase"),
         }
         let before = self.visible_offsets();
@@ -327,12 +341,13 @@ impl Replica {
     /// together with an assignment. The caller applies that assignment next.
     pub fn stage_config(&mut self, config: ReplicaConfig) {
         self.config = config;
+        self.producers.set_first_local_epoch(config.first_local_epoch);
     }
 
     /// Applies a changed topic configuration.
     pub fn update_config(&mut self, config: ReplicaConfig) -> Option<Advance> {
         let before = self.visible_offsets();
-        self.config = config;
+        self.stage_config(config);
         self.maybe_increment_high_watermark(before)
     }
 
@@ -341,6 +356,7 @@ impl Replica {
     pub fn log_start_moved(&mut self, log_start_offset: Offset) -> Option<Advance> {
         let before = self.visible_offsets();
         self.log.log_start_offset = self.log.log_start_offset.max(log_start_offset);
+        self.producers.on_log_start_moved(self.log.log_start_offset);
         self.maybe_increment_high_watermark(before)
     }
 

@@ -1,5 +1,7 @@
 //! The topic configs that apply to a log. The `metadata` crate defines and validates them.
 
+use protocol::LeaderEpoch;
+
 /// The configs of one log, named as in Kafka with `_` for `.`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
@@ -25,6 +27,8 @@ pub struct LogConfig {
     /// Whether the topic is tiered. The log then has no retention of its own: the leader moves the log start
     /// offset past the records that the bucket has.
     pub is_tiered: bool,
+    /// A mirror has copied the batches of lower leader epochs; -1 if the topic never was a mirror.
+    pub first_local_epoch: LeaderEpoch,
     /// `min.cleanable.dirty.ratio`: the dirty ratio, from 0 to 1, above which the log is cleaned.
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`: the minimum age of a record before it is compacted.
@@ -61,6 +65,7 @@ impl Default for LogConfig {
             compact: false,
             delete: true,
             is_tiered: false,
+            first_local_epoch: LeaderEpoch(-1),
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,

@@ -16,6 +16,7 @@ mod compression;
 mod control;
 mod crc;
 mod error;
+mod gap;
 mod header;
 mod recompressed;
 mod record;
@@ -31,6 +32,7 @@ pub use compression::{Compression, compress, decompress};
 pub use control::{ControlRecord, EndTransactionMarker, LeaderChange, Voter};
 pub use crc::{Crc32c, crc32c};
 pub use error::BatchError;
+pub use gap::gap_batches;
 pub use header::{
     Attributes, BatchHeader, HEADER_SIZE, LOG_OVERHEAD, TimestampType, set_base_offset,
     set_log_append_time, set_max_timestamp, set_partition_leader_epoch,

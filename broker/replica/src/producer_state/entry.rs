@@ -69,6 +69,9 @@ pub struct ActiveProducer {
 
 const NO_OFFSET: Offset = Offset(-1);
 
+/// The coordinator epoch that marks a transaction of another cluster, also in a snapshot.
+const MIRRORED: i32 = -2;
+
 /// One producer's epoch, recent batches and open transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Producer {
@@ -93,6 +96,21 @@ impl Default for Producer {
 }
 
 impl Producer {
+    /// The open transaction of a batch that a mirror has copied.
+    pub(super) fn mirrored(header: &BatchHeader, first_offset: Offset) -> Self {
+        Self {
+            epoch: header.producer_epoch,
+            coordinator_epoch: MIRRORED,
+            last_timestamp: header.max_timestamp,
+            transaction_first_offset: Some(first_offset),
+            batches: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn is_mirrored(&self) -> bool {
+        self.coordinator_epoch == MIRRORED
+    }
+
     /// Applies a snapshot entry: the next batch of the same epoch, or the first of a new epoch.
     pub(super) fn restore(&mut self, entry: &ProducerStateEntry) {
         self.maybe_update_epoch(entry.producer_epoch);

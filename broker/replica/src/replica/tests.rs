@@ -60,7 +60,7 @@ fn replica(config: ReplicaConfig) -> Replica {
 }
 
 fn leader(min_insync_replicas: usize, isr: &[i32]) -> Replica {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas, acknowledge_synced: false });
+    let mut replica = replica(ReplicaConfig { min_insync_replicas, ..Default::default() });
     let assigned = replica.assign(&assignment(1, LOCAL, isr), NOW);
     let (leader_epoch, start_offset) = (LeaderEpoch(1), Offset(0));
     assert_eq!(assigned.transition, Transition::LeaderEpochStarted { leader_epoch, start_offset });
@@ -139,7 +139,7 @@ fn acks_one_does_not_wait_for_followers() {
 #[test]
 fn flush_messages_one_acknowledges_only_synced_records() {
     let mut replica = leader(1, &[1]);
-    let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
+    let config = ReplicaConfig { acknowledge_synced: true, ..Default::default() };
     assert_eq!(replica.update_config(config), None);
     let one = produce(&mut replica, plain(2), Acks::Leader).unwrap();
     let all = produce(&mut replica, plain(2), Acks::All).unwrap();
@@ -164,7 +164,7 @@ fn high_watermark_is_frozen_below_min_isr() {
 
 #[test]
 fn min_isr_is_capped_at_the_replication_factor() {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, acknowledge_synced: false });
+    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, ..Default::default() });
     let alone = Assignment { replicas: vec![LOCAL], ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&alone, NOW);
     assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
@@ -173,7 +173,7 @@ fn min_isr_is_capped_at_the_replication_factor() {
 
 #[test]
 fn adding_replicas_count_for_min_isr_only_after_the_reassignment() {
-    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, acknowledge_synced: false });
+    let mut replica = replica(ReplicaConfig { min_insync_replicas: 2, ..Default::default() });
     let moving = Assignment { adding_replicas: FOLLOWERS.to_vec(), ..assignment(1, LOCAL, &[1]) };
     let _ = replica.assign(&moving, NOW);
     assert!(produce(&mut replica, plain(1), Acks::All).is_ok());
@@ -584,7 +584,7 @@ fn stale_fetch_response_is_discarded() {
 
 #[test]
 fn follower_does_not_fetch_past_unsynced_records() {
-    let config = ReplicaConfig { min_insync_replicas: 1, acknowledge_synced: true };
+    let config = ReplicaConfig { acknowledge_synced: true, ..Default::default() };
     let mut replica = replica(config);
     let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
     let _ = replica.appended(&plain(2), None);
@@ -693,7 +693,7 @@ proptest! {
                     replica.assign(&assignment(epoch, LOCAL, &isr_with(&followers)), NOW).advance
                 }
                 Step::Configure(min_insync_replicas, acknowledge_synced) => {
-                    replica.update_config(ReplicaConfig { min_insync_replicas, acknowledge_synced })
+                    replica.update_config(ReplicaConfig { min_insync_replicas, acknowledge_synced, ..Default::default() })
                 }
             };
             let after = (replica.high_watermark(), replica.last_stable_offset());

@@ -145,7 +145,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        let config = ReplicaConfig { min_insync_replicas: MIN_ISR, acknowledge_synced: false };
+        let config = ReplicaConfig { min_insync_replicas: MIN_ISR, ..Default::default() };
         let node = |id: &BrokerId| Node {
             replica: Replica::open(
                 *id,
@@ -472,7 +472,7 @@ impl Cluster {
         node.broker_epoch = BrokerEpoch(self.next_broker_epoch);
         self.next_broker_epoch += 1;
         node.synced = node.log.len();
-        let config = ReplicaConfig { min_insync_replicas: MIN_ISR, acknowledge_synced: false };
+        let config = ReplicaConfig { min_insync_replicas: MIN_ISR, ..Default::default() };
         let high_watermark = node.replica.high_watermark();
         let (offsets, producers) = (node.offsets(), ProducerStates::new());
         node.replica = Replica::open(NODES[at], config, offsets, high_watermark, producers);

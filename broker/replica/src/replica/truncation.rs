@@ -97,9 +97,8 @@ impl Replica {
         assert!(!matches!(self.role, Role::Leader(_)), "a leader must not truncate");
         self.truncations += 1;
         self.log = log;
-        self.producers = producers;
         self.high_watermark = self.high_watermark.min(log.log_end_offset).max(log.log_start_offset);
-        self.producers.on_high_watermark_updated(self.high_watermark);
+        self.set_producers(producers);
         self.assert_invariants();
     }
 }

@@ -196,8 +196,10 @@ impl Log {
                 self.remove_snapshots(|_, at| at == offset)?;
                 continue;
             };
-            // A log without transactions is spared the search above the high watermark.
-            let has_markers = entries.iter().any(|entry| entry.coordinator_epoch >= 0);
+            // A log without transactions is spared the search above the high watermark. A mirror's
+            // snapshot has no trace of the markers that it has copied.
+            let has_markers = entries.iter().any(|entry| entry.coordinator_epoch >= 0)
+                || self.config.first_local_epoch.0 >= 0;
             let needed_from = reindex_from.into_iter().chain(has_markers.then_some(high_watermark));
             match self.first_marker_in(needed_from.min().unwrap_or(offset)..offset)? {
                 Some(marker) => offset_max = marker,

@@ -1,0 +1,163 @@
+//! The producer state of batches that a mirror has copied from another cluster.
+//!
+//! That cluster's producer ids collide with this one's. A local producer must not be fenced by a copied epoch,
+//! or have its batch taken for a duplicate. So a copied batch leaves no state except its open transaction, and any
+//! marker removes that. Once the mirror has stopped and aborted them, no trace is left, on any replica and in any
+//! replay. A batch is a copy exactly if its leader epoch is below the topic's first local one.
+
+use std::ops::Range;
+
+use protocol::{
+    LeaderEpoch, Offset, bug,
+    records::{BatchHeader, EndTransactionMarker},
+    sometimes,
+};
+
+use super::{ActiveProducer, CompletedTransaction, Producer, ProducerStates};
+
+impl ProducerStates {
+    /// Sets the lowest leader epoch that is this cluster's own; -1 unless the topic is or was a mirror.
+    pub fn set_first_local_epoch(&mut self, epoch: LeaderEpoch) {
+        self.first_local_epoch = epoch;
+    }
+
+    /// Whether a mirror has copied the batch.
+    #[must_use]
+    pub fn is_mirrored(&self, header: &BatchHeader) -> bool {
+        (LeaderEpoch(0)..self.first_local_epoch).contains(&header.partition_leader_epoch)
+    }
+
+    /// The copied transactions that have no marker, the oldest first.
+    pub fn mirrored_transactions(&self) -> impl Iterator<Item = ActiveProducer> {
+        let open = self.transactions.open_producers().map(|id| (id, &self.producers[&id]));
+        open.filter(|(_, producer)| producer.is_mirrored()).map(|(id, it)| it.describe(id))
+    }
+
+    /// The offsets up to the end of a gap batch that are unstable until they are deleted. The source has deleted
+    /// them, perhaps with the abort marker of a transaction that was open before the gap.
+    #[must_use]
+    pub fn unstable_until_deleted(&self) -> Option<&Range<Offset>> {
+        self.before_gap.as_ref()
+    }
+
+    /// Forgets a gap that lies below the log start offset.
+    pub(crate) fn on_log_start_moved(&mut self, log_start_offset: Offset) {
+        self.before_gap.take_if(|offsets| offsets.end <= log_start_offset);
+    }
+
+    pub(super) fn replay_mirrored(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<EndTransactionMarker>,
+    ) -> Option<CompletedTransaction> {
+        let id = header.producer_id;
+        if header.is_gap() {
+            self.replay_gap(header);
+        } else if header.attributes.is_control() {
+            let marker = marker.filter(|_| self.producers.contains_key(&id))?;
+            return self.replay_marker(header, marker);
+        } else if header.attributes.is_transactional() && header.has_producer_id() {
+            let open = self.producers.get(&id).and_then(|it| it.transaction_first_offset);
+            if open.is_none() {
+                self.transactions.begin(id, header.base_offset);
+            }
+            let first_offset = open.unwrap_or(header.base_offset);
+            self.producers.insert(id, Producer::mirrored(header, first_offset));
+        } else if header.has_producer_id() && bug!(MirrorKeepsProducerState) {
+            self.producers.entry(id).or_default().replay_batch(header);
+        }
+        None
+    }
+
+    fn replay_gap(&mut self, header: &BatchHeader) {
+        let earlier = self.before_gap.as_ref().map(|offsets| offsets.start);
+        let unstable = earlier.into_iter().chain(self.first_unstable_offset()).min();
+        self.before_gap = Some(unstable.unwrap_or(header.base_offset)..header.next_offset());
+        sometimes!("a mirror skips offsets during a transaction", !self.producers.is_empty());
+        if !bug!(SkippedRangeKeepsTransactions) {
+            self.producers.clear();
+            self.transactions = Default::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::{
+        ProducerEpoch, ProducerId, Sequence, Timestamp,
+        records::{BatchBuilder, BatchOptions, gap_batches},
+    };
+
+    use super::*;
+    use crate::SequenceCheck;
+
+    const LOCAL: i32 = 100;
+    const ABORT: Option<EndTransactionMarker> =
+        Some(EndTransactionMarker { committed: false, coordinator_epoch: 7 });
+
+    fn batch(offset: i64, leader_epoch: i32, options: BatchOptions) -> BatchHeader {
+        let mut builder = BatchBuilder::new();
+        builder.append(Timestamp(1), None, None, &[]);
+        let bytes = builder.finish(&BatchOptions {
+            base_offset: Offset(offset),
+            partition_leader_epoch: LeaderEpoch(leader_epoch),
+            producer_id: ProducerId(1),
+            producer_epoch: ProducerEpoch(5),
+            base_sequence: Sequence(0),
+            ..options
+        });
+        BatchHeader::parse(&bytes).unwrap()
+    }
+
+    fn in_transaction(offset: i64, leader_epoch: i32, control: bool) -> BatchHeader {
+        let options = BatchOptions { transactional: true, control, ..BatchOptions::default() };
+        batch(offset, leader_epoch, options)
+    }
+
+    fn mirror() -> ProducerStates {
+        let mut states = ProducerStates::new();
+        states.set_first_local_epoch(LeaderEpoch(LOCAL));
+        states
+    }
+
+    #[test]
+    fn only_a_local_batch_makes_a_retry_a_duplicate() {
+        let (mut states, copied) = (mirror(), batch(0, LOCAL - 1, BatchOptions::default()));
+        states.replay(&copied, None);
+        assert_eq!(states.check(&copied), Ok(SequenceCheck::Next));
+        states.replay(&batch(1, LOCAL, BatchOptions::default()), None);
+        assert!(matches!(states.check(&copied), Ok(SequenceCheck::Duplicate(_))));
+    }
+
+    #[test]
+    fn copied_or_local_marker_ends_a_copied_transaction_without_a_trace() {
+        for marker_epoch in [3, LOCAL] {
+            let mut states = mirror();
+            states.replay(&in_transaction(4, 3, false), None);
+            states.replay(&in_transaction(5, 3, false), None);
+            let mut states = ProducerStates::from_snapshot(states.entries());
+            states.set_first_local_epoch(LeaderEpoch(LOCAL));
+            assert_eq!(states.first_unstable_offset(), Some(Offset(4)));
+            assert_eq!(states.mirrored_transactions().count(), 1);
+            assert_eq!(states.active_producers().chain(states.open_transactions()).count(), 0);
+
+            let completed = states.replay(&in_transaction(6, marker_epoch, true), ABORT).unwrap();
+            assert_eq!((completed.first_offset, completed.committed), (Offset(4), false));
+            assert_eq!(states.replay(&in_transaction(7, 3, true), ABORT), None);
+            assert!(states.is_empty());
+        }
+    }
+
+    #[test]
+    fn gap_drops_open_transactions_and_hides_them_until_they_are_deleted() {
+        let mut states = mirror();
+        states.replay(&in_transaction(4, 3, false), None);
+        let gap = gap_batches(Offset(5)..Offset(9), LeaderEpoch(3));
+        states.replay(&BatchHeader::parse(&gap).unwrap(), None);
+        assert!(states.is_empty() && states.first_unstable_offset().is_none());
+        states.on_log_start_moved(Offset(8));
+        assert_eq!(states.unstable_until_deleted(), Some(&(Offset(4)..Offset(9))));
+        states.on_log_start_moved(Offset(9));
+        assert_eq!(states.unstable_until_deleted(), None);
+    }
+}
