@@ -18,6 +18,7 @@ mod replica_manager;
 
 mod coordinators;
 
+mod mirroring;
 mod share_partitions;
 
 mod admin;

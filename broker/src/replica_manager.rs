@@ -44,12 +44,13 @@ use log_dirs::LogManager;
 use partition::BatchValidator;
 pub(crate) use partitions::Partitions;
 use remote_log::RemoteLogManager;
+pub(crate) use replica_fetcher::session::FetchSessionHandler;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
 pub(crate) use signals::ReplicaSignals;
 use throttle::Throttles;
 
 /// A partition, identified by its topic's id.
-type Key = (TopicId, PartitionIndex);
+pub(crate) type Key = (TopicId, PartitionIndex);
 
 /// The replicas on this broker, and the components that maintain them.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ const CRATES: &[Layering] = &[
             &["cluster", "remote_storage"],
             &["replica_manager"],
             &["coordinators"],
-            &["share_partitions"],
+            &["mirroring", "share_partitions"],
             &["api", "admin"],
             &["node"],
             &["cli"],

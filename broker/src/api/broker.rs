@@ -15,6 +15,7 @@ use crate::{
         transaction::TransactionCoordinator, verification::TransactionVerifier,
     },
     metrics::Metrics,
+    mirroring::Mirrors,
     network::SocketServer,
     replica_manager::ReplicaManager,
     runtime::{Env, ShutdownPhases},
@@ -54,6 +55,7 @@ pub(crate) struct Broker {
     pub(crate) verifier: TransactionVerifier,
     pub(crate) marker_writer: Arc<MarkerWriter>,
     pub(crate) shares: Arc<SharePartitionManager>,
+    pub(crate) mirrors: Arc<Mirrors>,
     /// The controller in this process, if the node has that role.
     pub(crate) controller: Option<Arc<Controller>>,
 }

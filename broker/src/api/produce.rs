@@ -62,6 +62,9 @@ pub(super) async fn handle(
     let acks = Acks::try_from(request.acks);
     let request_bytes = frame.len();
     let batches = reclaim(frame, &mut request);
+    if !broker.image().mirrors().is_empty() {
+        Box::pin(confirm_read_only(&broker, &context, &request)).await;
+    }
     let mut verified = match (&request.transactional_id, acks) {
         // Boxed, to keep the future of a produce request small.
         (Some(id), Ok(_)) => {
@@ -270,7 +273,7 @@ fn writable_partition(
     broker: &Broker,
     context: &RequestContext,
     destination: &Destination<'_>,
-) -> Result<Arc<Partition>, ErrorCode> {
+) -> Result<Arc<Partition>, RefusedBatch> {
     destination.authorized?;
     let (partitions, image) = (&broker.replicas.partitions, broker.image());
     let partition = match context.api_version >= TOPIC_ID_FROM {
@@ -279,15 +282,31 @@ fn writable_partition(
     };
     if is_internal(partition.topic()) {
         if context.client_id.as_deref() != Some(ADMIN_CLIENT) {
-            return Err(ErrorCode::InvalidTopicException);
+            return Err(ErrorCode::InvalidTopicException.into());
         }
         // Any client can claim that id, and these records set the offsets of every group and the
         // state of every transaction. Write on all topics must not grant that.
         if !context.allows(broker, Operation::Alter, Resource::Cluster) {
-            return Err(ErrorCode::TopicAuthorizationFailed);
+            return Err(ErrorCode::TopicAuthorizationFailed.into());
         }
     }
-    Ok(partition)
+    match image.mirrors().topic(partition.key().0).filter(|mirror| !mirror.is_stopped) {
+        Some(mirror) => Err(RefusedBatch::read_only(mirror)),
+        None => Ok(partition),
+    }
+}
+
+/// Catches up with the controller if the request is for a read-only mirror topic. Clients do not retry that refusal,
+/// and may have learned of a promotion before this broker.
+async fn confirm_read_only(broker: &Broker, context: &RequestContext, request: &ProduceRequest) {
+    let image = broker.cluster.metadata.owned_image();
+    let mut ids = request.topic_data.iter().filter_map(|topic| {
+        let by_name = || Some(image.topics().get(topic.name.as_str())?.id);
+        if context.api_version >= TOPIC_ID_FROM { Some(topic.topic_id) } else { by_name() }
+    });
+    if ids.any(|id| image.mirrors().is_read_only(id)) {
+        let _unconfirmed = broker.read_barrier.wait_unless_quorum_is_down(Instant::now()).await;
+    }
 }
 
 type AckReceiver = oneshot::Receiver<ErrorCode>;

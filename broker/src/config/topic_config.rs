@@ -33,8 +33,12 @@ pub(crate) fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) 
     resolved.remote_log = topic_id.and_then(|id| image.remote_logs().active(id)).cloned();
     // The controller refuses the combination, but cannot see this broker's static default.
     resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
-    if image.recovery().is_open {
+    resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
+    // A mirror deletes records when its source does.
+    if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
+    }
+    if image.recovery().is_open {
         (resolved.remote.local_retention_ms, resolved.remote.local_retention_bytes) = (None, None);
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
     }

@@ -20,6 +20,7 @@ use crate::{
     },
     error::Error,
     metrics::Metrics,
+    mirroring::Mirrors,
     network::SocketServer,
     remote_storage::RemoteStorage,
     replica_manager::{ReplicaManager, log_dirs::LogManager},
@@ -96,6 +97,14 @@ pub(super) fn assemble(
         Arc::clone(&share_coordinator),
         shutdown.draining.clone(),
     ));
+    let mirrors = Arc::new(Mirrors::new(
+        Arc::clone(&config),
+        env.clone(),
+        Arc::clone(&peers.brokers),
+        Arc::clone(&cluster),
+        Arc::clone(&replicas.partitions),
+        Arc::clone(&groups),
+    ));
     let (authorizer, controller_authorizer) =
         authorizers::create(&config, &audit, controller.as_ref());
     let quotas = Arc::new(QuotaManager::new(config.quotas, Arc::clone(&metrics)));
@@ -133,6 +142,7 @@ pub(super) fn assemble(
         share_coordinator,
         marker_writer,
         shares,
+        mirrors,
         config,
         dynamic_config,
         env,

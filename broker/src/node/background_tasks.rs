@@ -77,6 +77,8 @@ pub(super) fn start(
             move || super::remote_log_purger::run(Arc::clone(&purging), Arc::clone(&remote));
         tasks.push(supervisor.spawn("remote log purger", purger));
     }
+    let mirrors = Arc::clone(&broker.mirrors);
+    tasks.push(supervisor.spawn("mirror manager", move || Arc::clone(&mirrors).run()));
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

@@ -332,7 +332,10 @@ impl ReplicaManager {
     }
 
     fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
-        if delta.configs.is_empty() && delta.remote_logs.is_empty() {
+        if delta.configs.is_empty()
+            && delta.remote_logs.is_empty()
+            && delta.mirror_topics.is_empty()
+        {
             return;
         }
         let configs = ChangedConfigs::new(&self.config, image, delta);
@@ -371,6 +374,7 @@ impl<'a> ChangedConfigs<'a> {
         let topic = partition.topic().as_str();
         let has_changed = self.all_topics
             || self.delta.remote_logs.contains(&partition.key().0)
+            || self.delta.mirror_topics.contains(&partition.key().0)
             || self.delta.configs.contains_key(&ConfigResource::topic(topic));
         has_changed.then(|| topic_config::resolve(self.config, self.image, topic))
     }

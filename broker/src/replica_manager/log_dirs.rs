@@ -427,14 +427,24 @@ impl LogManager {
 }
 
 /// Rebuilds the producer state from a log's snapshot and batches.
-#[derive(Default)]
 pub(crate) struct ProducerStateReplay {
     pub(crate) states: ProducerStates,
+    first_local_epoch: protocol::LeaderEpoch,
+}
+
+impl ProducerStateReplay {
+    pub(crate) fn new(config: &storage::LogConfig) -> Self {
+        let first_local_epoch = config.first_local_epoch;
+        let mut replay = Self { states: ProducerStates::new(), first_local_epoch };
+        replay.snapshot(Vec::new());
+        replay
+    }
 }
 
 impl Replay for ProducerStateReplay {
     fn snapshot(&mut self, entries: Vec<ProducerStateEntry>) {
         self.states = ProducerStates::from_snapshot(entries);
+        self.states.set_first_local_epoch(self.first_local_epoch);
     }
 
     fn batch(&mut self, header: &BatchHeader) {

@@ -12,6 +12,7 @@ mod fetch;
 mod follower;
 mod leader;
 mod maintenance;
+mod mirror;
 mod observer;
 mod produce;
 mod state;
@@ -49,6 +50,7 @@ pub(crate) use leader::{FetchOrigin, Follower};
 pub(crate) use maintenance::compaction::CleaningStep;
 pub(crate) use maintenance::log_dir_move::Switch;
 pub(crate) use maintenance::repair::Compaction;
+pub(crate) use mirror::{MirrorAppendError, MirrorLog};
 pub(crate) use observer::ReplicaObserver;
 pub(crate) use produce::ack_queue::PendingAck;
 pub(crate) use produce::append::{AppendInfo, AppendResult, ProduceContext};
@@ -192,6 +194,7 @@ impl Partition {
             state.replica.stage_config(replica_config(config));
             // An election of a topic that has just become tiered must find its remote log.
             self.update_tier(&mut state, config);
+            state.update_mirror(config.mirror.as_ref());
         }
         if state.log.is_truncating() && !state.is_offline() {
             sometimes!("an assignment arrives during a truncation");
@@ -212,6 +215,7 @@ impl Partition {
     pub(crate) fn configure(self: &Arc<Self>, config: Arc<TopicConfig>) {
         let mut state = self.state();
         self.update_tier(&mut state, &config);
+        state.update_mirror(config.mirror.as_ref());
         state.configure(config);
         if state.has_unsynced() && state.config.flush_messages.is_some() {
             // Records appended before `flush.messages` was set have not requested a sync.

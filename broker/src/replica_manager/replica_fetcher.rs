@@ -5,7 +5,7 @@ mod fetcher;
 mod fetcher_partitions;
 mod lane;
 mod pending_writes;
-mod session;
+pub(crate) mod session;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -173,7 +173,7 @@ pub(crate) struct Throttle {
 }
 
 impl Throttle {
-    fn new(side: Side, kind: ThrottleKind, rate: Option<u64>) -> Self {
+    pub(crate) fn new(side: Side, kind: ThrottleKind, rate: Option<u64>) -> Self {
         let bucket = Mutex::new(rate.map(|rate| TokenBucket::new(rate, Duration::ZERO)));
         Self { side, kind, bucket, created_at: Instant::now(), charged_bytes: AtomicU64::new(0) }
     }

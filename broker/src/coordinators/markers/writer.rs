@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use super::acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition};
 use crate::{
-    cluster::ClusterView,
+    cluster::{ClusterView, ReadBarrier},
     coordinators::{
         group::{GroupCoordinator, OFFSETS_TOPIC},
         internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
@@ -167,6 +167,11 @@ impl MarkerWriter {
         if partition.topic().as_str() == OFFSETS_TOPIC {
             return self.groups.write_marker(partition.name().partition, marker).await;
         }
+        if self.is_read_only(partition).await? {
+            // The transaction has no record here. An operator's abort would not end the source's.
+            let is_operator = request.coordinator_epoch < 0;
+            return if is_operator { Err(ErrorCode::InvalidTopicException) } else { Ok(()) };
+        }
         let Some(ack) = partition.append_marker(marker, self.clock.now()).await?.wait else {
             return Ok(());
         };
@@ -175,6 +180,18 @@ impl MarkerWriter {
             ErrorCode::None => Ok(()),
             error => Err(error),
         }
+    }
+
+    /// Whether the topic is a read-only mirror. A deposed leader may have missed a failover, after which its successor
+    /// has accepted the transaction's records.
+    async fn is_read_only(&self, partition: &Partition) -> Result<bool, ErrorCode> {
+        let is_read_only =
+            || self.cluster.metadata.image().mirrors().is_read_only(partition.key().0);
+        if !is_read_only() || bug!(MirrorAcceptsLocalMarkers) {
+            return Ok(false);
+        }
+        ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await?;
+        Ok(is_read_only())
     }
 
     fn acknowledged(&self) -> MutexGuard<'_, AcknowledgedMarkers> {

@@ -99,7 +99,7 @@ impl LogManager {
         dir.begin_writing()?;
         // The topic's configuration is unknown. Only a compacted log may have gaps.
         let config = LogConfig { compact: true, ..LogConfig::default() };
-        let mut replay = ProducerStateReplay::default();
+        let mut replay = ProducerStateReplay::new(&config);
         let mut log =
             dir.open_log(partition, topic_id, config, self.env.clock.now(), &mut replay)?;
         log.close(&replay.states.entries().collect::<Vec<_>>())?;

@@ -212,7 +212,7 @@ impl LogManager {
         }
         let jitter_seed = self.env.entropy.number();
         let config = partition::log_config(&request.config, jitter_seed);
-        let mut producers = ProducerStateReplay::default();
+        let mut producers = ProducerStateReplay::new(&config);
         let log = if exists {
             let (name, replay) = (&request.name, &mut producers);
             // The flush settings limit the unsynced records, and the age of these is unknown.

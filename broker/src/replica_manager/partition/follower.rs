@@ -125,7 +125,7 @@ impl Partition {
         let mut position =
             FetchPosition { offset: first.unwrap_or(requested.offset), ..*requested };
         // Verify the CRCs outside the lock, because that is slow.
-        let fetched = match FetchedBatches::check(records, &position) {
+        let fetched = match FetchedBatches::check(records, position.offset, position.leader_epoch) {
             Ok(fetched) => fetched,
             Err(invalid) => {
                 sometimes!("a follower refuses a corrupt batch");
@@ -141,7 +141,10 @@ impl Partition {
         if let Some(first) = first {
             let leader_start = data.log_start_offset;
             let decide = move |state: &PartitionState| {
+                // Two leaders of a mirror may have skipped different offsets, in the same source epoch.
+                let is_replaced = state.mirror.is_some() && first >= state.replica.high_watermark();
                 Truncation::for_overlapping_batch(log_offsets(&state.log), first, leader_start)
+                    .or_else(|| is_replaced.then_some(Truncation::To(first)))
             };
             if self.truncate(*requested, Cause::OutOfRange, now, decide).await
                 == FetchOutcome::Failed
@@ -242,7 +245,7 @@ impl Partition {
             return ControlFlow::Continue(false);
         }
         let _watched = self.log_dir.begin_append(bytes.len());
-        if let Err(error) = state.append_as_follower(bytes, headers, now) {
+        if let Err(error) = state.append_fetched(bytes, headers, now) {
             self.handle_storage_error(&mut state, &error);
             return ControlFlow::Break(FetchOutcome::Failed);
         }

@@ -124,6 +124,7 @@ impl Partition {
             self.take_role(state, assignment);
         }
         state.update_tier_role();
+        state.follow_source_start();
     }
 
     fn take_role(&self, state: &mut super::PartitionState, assignment: &Assignment) {

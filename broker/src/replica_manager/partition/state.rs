@@ -23,6 +23,7 @@ use super::{
         uncommitted_sizes::UncommittedBatches, waiter::FetchWaiters,
     },
     follower::changed_partitions::Fetchers,
+    mirror::MirrorState,
     produce::{ack_queue::AckQueue, queued_appends::QueuedAppends},
     tier::Tier,
 };
@@ -42,6 +43,8 @@ pub(crate) struct PartitionState {
     pub(super) damage: super::maintenance::damage::DamageState,
     /// Set if the topic is tiered.
     pub(super) tier: Option<Box<Tier>>,
+    /// Set if the topic is or was a mirror.
+    pub(super) mirror: Option<Box<MirrorState>>,
     pub(super) queued: QueuedAppends,
     pub(super) observer: ReplicaObserver,
     pub(super) acks: AckQueue,
@@ -99,6 +102,7 @@ impl PartitionState {
             leader_high_watermark: None,
             last_leader_high_watermark: None,
             tier: config.remote_log.as_ref().map(Tier::new),
+            mirror: config.mirror.as_ref().map(MirrorState::new),
             replica,
             log,
             config,
@@ -176,8 +180,9 @@ impl PartitionState {
             && self.replica.can_apply_fetch_response(position)
     }
 
-    /// Appends fetched batches and updates the replica. [`Log::can_append`] must have allowed them.
-    pub(super) fn append_as_follower(
+    /// Appends batches from the leader or from a mirror's source, and updates the replica.
+    /// [`Log::can_append`] must have allowed them.
+    pub(super) fn append_fetched(
         &mut self,
         bytes: &[u8],
         headers: &[BatchHeader],
@@ -185,7 +190,7 @@ impl PartitionState {
     ) -> Result<(), storage::Error> {
         let producers = self.replica.producers();
         self.log.append_fetched(bytes, headers, now, || producers.entries().collect())?;
-        let mut rest = bytes;
+        let (mut rest, as_leader) = (bytes, self.replica.leader().is_ok());
         for header in headers {
             let batch =
                 rest.split_off(..header.size_in_bytes()).expect("the log checked the sizes");
@@ -194,7 +199,7 @@ impl PartitionState {
             self.index_if_aborted(
                 appended.completed.filter(|_| !bug!(FollowerSkipsTransactionIndex)),
             );
-            self.on_appended(header, false);
+            self.on_appended(header, as_leader);
             self.complete_delayed_requests(appended.advance);
         }
         self.unsynced_since.get_or_insert_with(Instant::now);
@@ -379,7 +384,9 @@ impl PartitionState {
         self.assignment = Some(assignment.clone());
         self.observer.emit(&Event::Assigned(assignment));
         self.mark_changed();
-        if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
+        if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition
+            && !self.is_read_only()
+        {
             self.log.assign_epoch(leader_epoch, start_offset);
         }
         if self.replica.leader_epoch() != leader_epoch || self.replica.leader().is_err() {
@@ -420,7 +427,8 @@ impl PartitionState {
         if epoch == self.replica.leader_epoch() {
             return (epoch, self.log.log_end_offset());
         }
-        self.log.epoch_end_offset(epoch).unwrap_or((LeaderEpoch(-1), Offset(-1)))
+        let end = self.log.epoch_end_offset(epoch).or_else(|| self.end_of_later_epoch(epoch));
+        end.unwrap_or((LeaderEpoch(-1), Offset(-1)))
     }
 
     /// See [`Log::begin_deletion`].
@@ -533,6 +541,7 @@ impl PartitionState {
             self.stable_consumers.mark_changed();
         }
         self.followers.notify_high_watermark();
+        self.follow_source_start();
     }
 
     fn emit_high_watermark(&mut self) {
@@ -588,6 +597,7 @@ pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
         compact: config.cleanup_policy.compact,
         delete: config.cleanup_policy.delete && !is_tiered,
         is_tiered,
+        first_local_epoch: first_local_epoch(config),
         min_cleanable_dirty_ratio: config.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: config.min_compaction_lag_ms,
         max_compaction_lag_ms: config.max_compaction_lag_ms,
@@ -600,5 +610,10 @@ pub(crate) fn replica_config(config: &TopicConfig) -> ReplicaConfig {
     ReplicaConfig {
         min_insync_replicas: config.min_insync_replicas,
         acknowledge_synced: config.flush_messages == Some(1),
+        first_local_epoch: first_local_epoch(config),
     }
+}
+
+fn first_local_epoch(config: &TopicConfig) -> LeaderEpoch {
+    config.mirror.as_ref().map(|mirror| mirror.first_local_epoch).unwrap_or_default()
 }

@@ -156,8 +156,10 @@ impl PartitionState {
     /// Has the leader's task move the log start offset of a tiered partition. Returns false for any other.
     pub(super) fn request_log_start(&mut self, offset: Offset) -> bool {
         let Some(tier) = &mut self.tier else { return false };
-        tier.leadership.requested_start = tier.leadership.requested_start.max(offset);
-        tier.signals.wake.notify_one();
+        if offset > tier.leadership.requested_start {
+            tier.leadership.requested_start = offset;
+            tier.signals.wake.notify_one();
+        }
         !bug!(DeleteRecordsSkipsManifest)
     }
 

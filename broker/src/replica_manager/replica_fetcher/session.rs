@@ -20,7 +20,7 @@ const EPOCH_INITIAL: i32 = 0;
 
 /// The session state that the follower and the leader share.
 #[derive(Debug, Default)]
-pub(super) struct FetchSessionHandler {
+pub(crate) struct FetchSessionHandler {
     /// The session id, or 0 for no session.
     id: i32,
     /// The epoch of the next request. 0 creates a session.
@@ -34,7 +34,7 @@ pub(super) struct FetchSessionHandler {
 
 impl FetchSessionHandler {
     /// Adds a partition to the following requests, or updates it.
-    pub(super) fn set(&mut self, key: Key, fetch: FollowerFetch) {
+    pub(crate) fn set(&mut self, key: Key, fetch: FollowerFetch) {
         // A changed high watermark alone is not sent: the leader caches the one that it returned.
         if self.partitions.insert(key, fetch).is_none_or(|cached| !is_unchanged(&cached, &fetch)) {
             self.changed.insert(key);
@@ -42,14 +42,19 @@ impl FetchSessionHandler {
     }
 
     /// Leaves a partition out of the following requests.
-    pub(super) fn remove(&mut self, key: Key) {
+    pub(crate) fn remove(&mut self, key: Key) {
         if self.partitions.remove(&key).is_some() {
             self.changed.insert(key);
         }
     }
 
+    /// Whether the leader may have a partition in its cache.
+    pub(crate) fn may_be_cached(&self, key: Key) -> bool {
+        self.partitions.contains_key(&key) || self.changed.contains(&key)
+    }
+
     /// Fills in the session fields of a request, and the changes since the last one.
-    pub(super) fn build_request(&mut self, partition_bytes_max: i32, request: &mut FetchRequest) {
+    pub(crate) fn build_request(&mut self, partition_bytes_max: i32, request: &mut FetchRequest) {
         request.session_id = self.id;
         request.session_epoch = self.epoch;
         let mut changed = std::mem::take(&mut self.changed);
@@ -70,7 +75,7 @@ impl FetchSessionHandler {
     /// # Errors
     /// The response's top-level error, or INVALID_FETCH_SESSION_EPOCH for a response of another
     /// session. The next request is then a full fetch.
-    pub(super) fn handle_response(
+    pub(crate) fn handle_response(
         &mut self,
         response: FetchResponse,
     ) -> Result<Vec<(Key, FollowerFetch, PartitionData)>, ErrorCode> {
@@ -105,7 +110,7 @@ impl FetchSessionHandler {
 
     /// Resets the session after a lost request or response, which leaves the leader's cache
     /// unknown. The next request is a full fetch that replaces the session.
-    pub(super) fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.epoch = EPOCH_INITIAL;
         self.changed.clear();
     }

@@ -84,7 +84,7 @@ fn truncate_log(
         Err(error) if is_discarded && error.is_resource_exhausted() => {}
         started => started.map_err(|error| TruncationFailure { error, is_retriable: false })?,
     }
-    let mut producers = ProducerStateReplay::default();
+    let mut producers = ProducerStateReplay::new(log.config());
     log.replay_producers(&mut producers)
         .map_err(|error| TruncationFailure { error, is_retriable: false })?;
     Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
@@ -118,7 +118,7 @@ impl Partition {
     /// Runs the truncation that `decide` returns, or ends with its outcome.
     pub(in crate::replica_manager) async fn run_truncation(
         self: &Arc<Self>,
-        plan: TruncationPlan,
+        mut plan: TruncationPlan,
         decide: impl FnOnce(&mut PartitionState) -> Result<Truncation, FetchOutcome> + Send + 'static,
     ) -> FetchOutcome {
         let cause = plan.cause;
@@ -130,6 +130,7 @@ impl Partition {
                     Ok(requested) => requested,
                     Err(outcome) => return Some(outcome),
                 };
+                plan.last_epoch = state.epoch_of_emptied_log(plan.last_epoch);
                 let truncation = match state.config.cleanup_policy.compact {
                     true => requested.of_compacted_log(
                         state.log.log_start_offset(),

@@ -1,11 +1,10 @@
-//! Validates the batches that a follower fetched, before they are appended.
+//! Validates the batches that a follower or a mirror fetched, before they are appended.
 
 use bytes::Bytes;
 use protocol::{
-    Offset, bug,
+    LeaderEpoch, Offset, bug,
     records::{BatchHeader, Batches, validate},
 };
-use replica::FetchPosition;
 use storage::read_marker;
 
 /// Complete, valid batches with ascending offsets, starting at or after the fetch offset.
@@ -30,14 +29,15 @@ pub(in crate::replica_manager) fn first_base_offset(batches: &[u8]) -> Option<Of
 
 impl FetchedBatches {
     /// Checks that each batch passes `validate`, including its CRC, and any marker is well-formed;
-    /// that offsets ascend from the fetch offset; and that no batch has a leader epoch above that of
-    /// the fetch. A partial last batch is dropped.
+    /// that offsets ascend from the fetch offset; and that no batch has a leader epoch above
+    /// `epoch_max`. A partial last batch is dropped.
     pub(crate) fn check(
         bytes: Bytes,
-        position: &FetchPosition,
+        fetch_offset: Offset,
+        epoch_max: LeaderEpoch,
     ) -> Result<Self, InvalidFetchedBatch> {
         let mut headers = Vec::new();
-        let (mut end, mut len) = (position.offset, 0);
+        let (mut end, mut len) = (fetch_offset, 0);
         for batch in Batches::new(&bytes) {
             let invalid = |reason: String| InvalidFetchedBatch { at: end, reason };
             let (header, batch) = batch.map_err(|error| invalid(error.to_string()))?;
@@ -51,7 +51,7 @@ impl FetchedBatches {
                     header.base_offset
                 )));
             }
-            if header.partition_leader_epoch > position.leader_epoch {
+            if header.partition_leader_epoch > epoch_max {
                 let epoch = header.partition_leader_epoch;
                 return Err(invalid(format!(
                     "its leader epoch {epoch} is above the current leader epoch"
@@ -68,8 +68,8 @@ impl FetchedBatches {
         self.headers.is_empty()
     }
 
-    /// Splits the batches into runs for one append each. A run has at most `bytes_max` bytes, but
-    /// at least one batch.
+    /// Splits the batches into runs for one append each. A run has at most `bytes_max` bytes, and
+    /// no more offsets than a segment can index, but at least one batch.
     pub(in crate::replica_manager) fn runs(
         &self,
         bytes_max: usize,
@@ -79,7 +79,8 @@ impl FetchedBatches {
             let (mut len, mut count) = (0, 0);
             for header in headers {
                 let size = header.size_in_bytes();
-                if count > 0 && len + size > bytes_max {
+                let offsets = header.last_offset().0 - headers[0].base_offset.0;
+                if count > 0 && (len + size > bytes_max || offsets > i64::from(i32::MAX)) {
                     break;
                 }
                 (len, count) = (len + size, count + 1);
@@ -95,19 +96,11 @@ impl FetchedBatches {
 #[cfg(test)]
 mod tests {
     use protocol::{
-        BrokerId, LeaderEpoch, Timestamp,
+        Timestamp,
         records::{BatchBuilder, BatchOptions, set_base_offset, set_partition_leader_epoch},
     };
 
     use super::*;
-
-    const POSITION: FetchPosition = FetchPosition {
-        leader: BrokerId(1),
-        leader_epoch: LeaderEpoch(3),
-        offset: Offset(10),
-        high_watermark: Offset(0),
-        truncations: 0,
-    };
 
     fn batch(base_offset: i64, epoch: i32) -> Vec<u8> {
         let mut builder = BatchBuilder::new();
@@ -123,7 +116,7 @@ mod tests {
     fn partial_last_batch_is_dropped() {
         let mut bytes = [batch(10, 2), batch(12, 3), batch(14, 3)].concat();
         bytes.truncate(bytes.len() - 1);
-        let fetched = FetchedBatches::check(bytes.into(), &POSITION).unwrap();
+        let fetched = FetchedBatches::check(bytes.into(), Offset(10), LeaderEpoch(3)).unwrap();
         assert_eq!(fetched.headers.len(), 2);
         assert_eq!(fetched.runs(usize::MAX).count(), 1);
         let runs: Vec<_> =
@@ -136,7 +129,7 @@ mod tests {
         let mut corrupt = batch(10, 3);
         *corrupt.last_mut().unwrap() ^= 1;
         for bytes in [corrupt, batch(9, 3), [batch(10, 3), batch(11, 3)].concat(), batch(10, 4)] {
-            assert!(FetchedBatches::check(bytes.into(), &POSITION).is_err());
+            assert!(FetchedBatches::check(bytes.into(), Offset(10), LeaderEpoch(3)).is_err());
         }
     }
 }

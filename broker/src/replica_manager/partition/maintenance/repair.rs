@@ -189,7 +189,7 @@ impl Partition {
                 (is_due && state.is_writable()).then(|| state.log.begin_truncation())?
             };
             let replay = move || {
-                let mut producers = ProducerStateReplay::default();
+                let mut producers = ProducerStateReplay::new(log.config());
                 (log.replay_producers(&mut producers).map(|()| producers.states), log)
             };
             let (result, log) = partition.on_pool(replay).await?;

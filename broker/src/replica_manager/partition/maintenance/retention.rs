@@ -49,7 +49,7 @@ impl Partition {
     /// its bucket first.
     ///
     /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE beyond the high watermark,
-    /// POLICY_VIOLATION if `cleanup.policy` is only `compact`.
+    /// POLICY_VIOLATION if `cleanup.policy` is only `compact`, or the topic is a read-only mirror.
     pub(crate) fn delete_records(&self, before: Offset) -> Result<Offset, ErrorCode> {
         let mut state = self.state();
         if !state.is_in_use() {
@@ -57,7 +57,7 @@ impl Partition {
         }
         state.replica.leader()?;
         let policy = state.config.cleanup_policy;
-        if policy.compact && !policy.delete {
+        if (policy.compact && !policy.delete) || state.is_read_only() {
             return Err(ErrorCode::PolicyViolation);
         }
         let committed = state.replica.high_watermark();

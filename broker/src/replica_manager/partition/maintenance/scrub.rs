@@ -74,7 +74,8 @@ impl Partition {
         bytes_per_second: Option<u64>,
         clock: &dyn Clock,
     ) -> Result<Option<CheckOutcome>, ErrorCode> {
-        let mut job: Job = Box::new((check, ProducerStateReplay::default()));
+        let replay = ProducerStateReplay::new(self.state().log.config());
+        let mut job: Job = Box::new((check, replay));
         loop {
             if !self.state().is_in_use() {
                 return Err(ErrorCode::NotLeaderOrFollower);

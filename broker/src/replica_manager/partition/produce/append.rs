@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use protocol::{
-    ErrorCode, Offset, Timestamp, TransactionProtocol,
+    ErrorCode, Offset, Timestamp, TransactionProtocol, bug,
     records::{set_base_offset, set_partition_leader_epoch},
 };
 use replica::{Acks, Append as AppendDecision, AppendOrigin, VerificationGuard};
@@ -143,6 +143,14 @@ impl Partition {
     ) -> Result<Option<AppendResult>, RefusedBatch> {
         let (bytes, mut header) = (&mut batch.bytes, batch.header);
         let log_append_time = batch.log_append_time;
+        let is_checked = match origin {
+            AppendOrigin::Admitted => false,
+            AppendOrigin::Marker(_) => !bug!(MirrorAcceptsLocalMarkers),
+            AppendOrigin::Client { .. } | AppendOrigin::Coordinator { .. } => true,
+        };
+        if is_checked {
+            state.check_accepts_local_batches()?;
+        }
         let decision = state.replica.append(&header, acks, origin)?;
         if follows_refused && !state.replica.producers().contains(header.producer_id) {
             return Err(ErrorCode::OutOfOrderSequenceNumber.into());

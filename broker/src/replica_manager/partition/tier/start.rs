@@ -211,12 +211,18 @@ impl Partition {
         }
     }
 
-    /// The producers whose open transaction starts below `offset`.
+    /// The producers whose open transaction starts below `offset`. A mirror has none: it copies their markers.
     pub(crate) fn transactions_open_below(&self, offset: Offset) -> Vec<ProducerStateEntry> {
         let is_open = |it: &ProducerStateEntry| {
             it.current_txn_first_offset.is_some_and(|first| first < offset)
         };
-        self.state().replica.producers().entries().filter(is_open).collect()
+        let state = self.state();
+        state
+            .replica
+            .producers()
+            .entries()
+            .filter(|it| is_open(it) && !state.is_read_only())
+            .collect()
     }
 
     /// Keeps producers out while there are lost markers to append. A producer's next batch would join its open

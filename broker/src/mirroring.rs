@@ -1,0 +1,320 @@
+//! Mirroring: copies topics from another Kafka-protocol cluster, with the same offsets.
+//!
+//! Each broker does three kinds of work for a mirror. It fetches the partitions that it leads from the source, and
+//! copies the offsets of the groups that it coordinates. One broker is also the mirror's coordinator: it copies
+//! topics, configs and ACLs, and completes a promotion. All of it follows from the metadata and the logs, so any
+//! broker can take over.
+
+mod acls;
+mod coordinator;
+mod fetcher;
+mod offsets;
+mod partition_copy;
+mod promotion;
+mod response;
+mod router;
+mod source;
+mod status;
+mod topic_configs;
+mod topics;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use client::net::Net;
+use metadata::{
+    ClusterImage,
+    config::MirrorConfig,
+    record::{MirrorRecord, MirrorTopicRecord},
+};
+use protocol::{
+    ErrorCode, TopicId, Uuid,
+    api::{
+        copy_mirror_offsets::{CopyMirrorOffsetsRequest, CopyMirrorOffsetsResponse},
+        describe_mirrors::MirrorProblem,
+    },
+};
+use tokio::{
+    sync::Notify,
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
+use tracing::error;
+
+use crate::{
+    cluster::{BrokerChannel, ClusterView, ReadBarrier},
+    config::BrokerConfig,
+    coordinators::group::GroupCoordinator,
+    replica_manager::{
+        Key, Partitions,
+        throttle::{Side, Throttle, ThrottleKind},
+    },
+    runtime::Env,
+};
+use partition_copy::PartitionCopy;
+use source::Source;
+
+/// How soon the manager looks again at a partition that is not open yet, or could not abort a transaction, and for
+/// tasks that have panicked.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A failure, for the operator.
+type Problem = MirrorProblem;
+
+/// The longest cause. It may quote the source.
+const CAUSE_CHARS_MAX: usize = 1000;
+
+fn problem(cause: impl Into<String>, remedy: impl Into<String>) -> Problem {
+    let cause = cause.into().chars().take(CAUSE_CHARS_MAX).collect();
+    Problem { topic: None, cause, remedy: remedy.into() }
+}
+
+/// The components that mirrors use.
+#[derive(Debug)]
+struct Context {
+    config: Arc<BrokerConfig>,
+    env: Env,
+    cluster: Arc<ClusterView>,
+    read_barrier: ReadBarrier,
+    partitions: Arc<Partitions>,
+    groups: Arc<GroupCoordinator>,
+    channel: BrokerChannel,
+    /// The mirrors that are neither paused nor stopped, by name.
+    running: Mutex<BTreeMap<String, Arc<Mirror>>>,
+    /// The partitions of mirror topics that this broker leads.
+    copies: Mutex<BTreeMap<Key, Arc<PartitionCopy>>>,
+}
+
+/// This broker's work for one epoch of a mirror.
+#[derive(Debug)]
+struct Mirror {
+    context: Arc<Context>,
+    record: Arc<MirrorRecord>,
+    config: MirrorConfig,
+    source: Source,
+    throttle: Throttle,
+    /// Wakes the router: a partition has arrived, or a fetcher has returned one.
+    routing_needed: Notify,
+    offsets: offsets::OffsetCopier,
+    findings: Mutex<coordinator::Findings>,
+    totals: Arc<Mutex<Totals>>,
+}
+
+/// The counters of one mirror on this broker.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Totals {
+    pub(crate) copied_bytes: u64,
+    pub(crate) copied_records: u64,
+    pub(crate) skipped_offsets: u64,
+}
+
+/// The mirrors of this cluster, as far as this broker serves them.
+#[derive(Debug)]
+pub(crate) struct Mirrors {
+    context: Arc<Context>,
+    /// By mirror id. They outlast a mirror's epochs.
+    totals: Mutex<BTreeMap<Uuid, Arc<Mutex<Totals>>>>,
+}
+
+/// A task that ends when this is dropped.
+#[derive(Debug)]
+struct Task(JoinHandle<()>);
+
+impl Task {
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self(tokio::spawn(task))
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// The tasks of a running mirror. Dropping them also removes it from [`Context::running`].
+struct Running {
+    mirror: Arc<Mirror>,
+    tasks: [Task; 3],
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        lock(&self.mirror.context.running).remove(&self.mirror.record.name);
+    }
+}
+
+impl Mirrors {
+    /// `brokers` is the network to this cluster's other brokers.
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        env: Env,
+        brokers: Arc<dyn Net>,
+        cluster: Arc<ClusterView>,
+        partitions: Arc<Partitions>,
+        groups: Arc<GroupCoordinator>,
+    ) -> Self {
+        let context = Context {
+            channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
+            read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
+            running: Mutex::default(),
+            copies: Mutex::default(),
+            config,
+            env,
+            cluster,
+            partitions,
+            groups,
+        };
+        Self { context: Arc::new(context), totals: Mutex::default() }
+    }
+
+    /// Starts and stops this broker's work as the metadata changes. Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let (metadata, mut running) = (&self.context.cluster.metadata, BTreeMap::new());
+        let mut aborts = BTreeMap::new();
+        loop {
+            let index = metadata.index();
+            let image = metadata.owned_image();
+            let has_pending = self.update_copies(&image, &mut aborts);
+            self.update_running(&image, &mut running);
+            if has_pending || !running.is_empty() {
+                let _changed = timeout(RETRY_INTERVAL, metadata.wait_beyond(index)).await;
+            } else {
+                metadata.wait_beyond(index).await;
+            }
+        }
+    }
+
+    fn update_running(&self, image: &ClusterImage, running: &mut BTreeMap<String, Running>) {
+        running.retain(|name, Running { mirror, tasks }| {
+            let has_panicked = tasks.iter().any(|task| task.0.is_finished());
+            if has_panicked {
+                error!(mirror = name, "mirror task panicked; restarting it");
+            }
+            let version = |record: &MirrorRecord| (record.id, record.epoch);
+            let current = image.mirrors().get(name).map(|record| version(record));
+            !has_panicked && current == Some(version(&mirror.record))
+        });
+        lock(&self.totals).retain(|id, _| image.mirrors().iter().any(|record| record.id == *id));
+        for record in image.mirrors().iter().filter(|it| !it.is_paused && !it.is_stopped()) {
+            running.entry(record.name.clone()).or_insert_with(|| self.start(record));
+        }
+    }
+
+    fn start(&self, record: &Arc<MirrorRecord>) -> Running {
+        let (context, config) = (&self.context, record.config());
+        let cluster_id = Some(record.source_cluster_id.clone());
+        let mirror = Arc::new(Mirror {
+            context: Arc::clone(context),
+            record: Arc::clone(record),
+            source: Source::new(context, &config, cluster_id),
+            throttle: Throttle::new(
+                Side::Follower,
+                ThrottleKind::Replication,
+                config.bytes_per_second_max,
+            ),
+            routing_needed: Notify::new(),
+            offsets: offsets::OffsetCopier::default(),
+            findings: Mutex::default(),
+            totals: Arc::clone(lock(&self.totals).entry(record.id).or_default()),
+            config,
+        });
+        lock(&context.running).insert(record.name.clone(), Arc::clone(&mirror));
+        let tasks = [
+            Task::spawn(router::run(Arc::clone(&mirror))),
+            Task::spawn(offsets::run(Arc::clone(&mirror))),
+            Task::spawn(coordinator::run(Arc::clone(&mirror))),
+        ];
+        Running { mirror, tasks }
+    }
+
+    /// Follows the leaderships, and has the stopped partitions abort their transactions. Returns whether one of them
+    /// needs another look.
+    fn update_copies(&self, image: &ClusterImage, aborts: &mut BTreeMap<Key, Task>) -> bool {
+        let Context { cluster, partitions, copies, env, .. } = &*self.context;
+        let (mut current, mut has_pending, mut has_new) = (BTreeMap::new(), false, false);
+        let mut copies = lock(copies);
+        aborts.retain(|_, task| !task.0.is_finished());
+        for record in image.mirrors().topics() {
+            let registrations = image.topics().by_id(record.topic_id).into_iter();
+            for (index, registration) in registrations.flat_map(|topic| topic.partitions()) {
+                if registration.leader != Some(cluster.node_id) {
+                    continue;
+                }
+                let (key, epoch) = ((record.topic_id, index), registration.leader_epoch);
+                let kept = copies.remove(&key).filter(|copy| copy.leader_epoch == epoch);
+                let created = || {
+                    has_new = true;
+                    let partition = partitions.by_id(image, key.0, index).ok()?;
+                    Some(Arc::new(PartitionCopy::new(partition, epoch, record)))
+                };
+                let Some(copy) = kept.or_else(created) else {
+                    has_pending = true;
+                    continue;
+                };
+                if record.is_stopped && copy.log().is_none_or(|log| log.open_transactions > 0) {
+                    has_pending = true;
+                    let abort = || Arc::clone(&copy).abort_transactions(env.clock.now());
+                    aborts.entry(key).or_insert_with(|| Task::spawn(abort()));
+                }
+                current.insert(key, copy);
+            }
+        }
+        if has_new || !copies.is_empty() {
+            lock(&self.context.running).values().for_each(|it| it.routing_needed.notify_one());
+        }
+        *copies = current;
+        has_pending
+    }
+
+    /// Connects to the source of a mirror that is about to be created or changed. Returns its cluster id.
+    pub(crate) async fn probe(&self, config: &MirrorConfig) -> Result<String, String> {
+        let source = Source::new(&self.context, config, None);
+        let described = |Problem { cause, remedy, .. }| format!("{cause}; {remedy}");
+        let id = source.metadata(Some(&[])).await.map_err(described)?.cluster_id;
+        id.ok_or_else(|| {
+            "the source reports no cluster id; it needs Kafka 0.11 or later".to_owned()
+        })
+    }
+
+    /// Handles CopyMirrorOffsets.
+    pub(crate) async fn copy_offsets(
+        &self,
+        request: &CopyMirrorOffsetsRequest,
+    ) -> CopyMirrorOffsetsResponse {
+        let _stale = self.context.read_barrier.wait(Instant::now()).await;
+        let mirror = lock(&self.context.running).get(&request.name).cloned();
+        match mirror.filter(|mirror| mirror.record.id == request.mirror_id) {
+            Some(mirror) => offsets::copy_for_promotion(&mirror, &request.topics).await,
+            None => CopyMirrorOffsetsResponse {
+                error_code: ErrorCode::ResourceNotFound,
+                ..CopyMirrorOffsetsResponse::default()
+            },
+        }
+    }
+
+    /// The counters of each mirror that has run on this broker, by name.
+    pub(crate) fn totals(&self) -> Vec<(String, Totals)> {
+        let (image, totals) = (self.context.cluster.metadata.image(), lock(&self.totals));
+        let of = |it: &Arc<MirrorRecord>| Some((it.name.clone(), *lock(totals.get(&it.id)?)));
+        image.mirrors().iter().filter_map(of).collect()
+    }
+}
+
+impl Mirror {
+    /// The record of a topic that this mirror is copying.
+    fn read_only_topic<'a>(
+        &self,
+        image: &'a ClusterImage,
+        id: TopicId,
+    ) -> Option<&'a Arc<MirrorTopicRecord>> {
+        image.mirrors().topic(id).filter(|it| it.mirror_id == self.record.id && !it.is_stopped)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,221 @@
+//! The progress of one partition's copy during one leader epoch, from which its status follows.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use client::warnings::Warnings;
+use metadata::record::MirrorTopicRecord;
+use protocol::{
+    BrokerId, LeaderEpoch, Offset, Timestamp, TopicId, api::describe_mirrors::MirrorPartition,
+};
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+use super::{Problem, lock, problem};
+use crate::replica_manager::partition::{MirrorLog, Partition};
+
+/// A partition that has all records counts as current for this long after the last response. An idle fetch takes
+/// `replica.fetch.wait.max.ms`.
+const CONTACT_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// When a fetcher sent its last request that succeeded. A response omits the partitions that have not changed.
+pub(super) type Link = Arc<Mutex<Instant>>;
+
+#[derive(Debug)]
+pub(super) struct PartitionCopy {
+    pub(super) partition: Arc<Partition>,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) source_topic_id: TopicId,
+    created_at: Timestamp,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The source's high watermark, and since when it has had this value.
+    source_end: Option<(Offset, Instant)>,
+    source_leader_epoch: LeaderEpoch,
+    /// The last time at which `source_end` was current, unless `link` has a later one.
+    contact: Option<Instant>,
+    link: Option<Link>,
+    /// Whether the log reaches `source_end`.
+    is_complete: bool,
+    /// The last time at which it did, before `contact`.
+    complete_at: Option<Instant>,
+    /// The timestamp of the last copied batch.
+    last_timestamp: Timestamp,
+    skipped_offsets: i64,
+    aborted_transactions: i32,
+    problem: Option<Problem>,
+    warnings: Warnings,
+    /// The cause that was logged last.
+    logged: Option<String>,
+}
+
+impl Progress {
+    fn contact(&self) -> Option<Instant> {
+        self.contact.max(self.link.as_ref().map(|link| *lock(link)))
+    }
+
+    fn complete_at(&self) -> Option<Instant> {
+        if self.is_complete { self.contact() } else { self.complete_at }
+    }
+
+    fn detach(&mut self) {
+        (self.complete_at, self.contact) = (self.complete_at(), self.contact());
+        self.link = None;
+    }
+
+    /// The time since the log last had all records. A new leader knows only that of its last record.
+    fn behind(&self, now: Timestamp) -> Option<Duration> {
+        let by_record =
+            (self.last_timestamp >= Timestamp(0)).then(|| since(self.last_timestamp, now));
+        self.complete_at().map(|at| at.elapsed()).into_iter().chain(by_record).min()
+    }
+}
+
+impl PartitionCopy {
+    pub(super) fn new(
+        partition: Arc<Partition>,
+        leader_epoch: LeaderEpoch,
+        record: &MirrorTopicRecord,
+    ) -> Self {
+        let MirrorTopicRecord { source_topic_id, created_at, .. } = *record;
+        let progress = Mutex::default();
+        Self { partition, leader_epoch, source_topic_id, created_at, progress }
+    }
+
+    /// The log, while this broker leads it in this epoch.
+    pub(super) fn log(&self) -> Option<MirrorLog> {
+        self.partition.mirror_log().filter(|log| log.leader_epoch == self.leader_epoch)
+    }
+
+    /// An upper bound on the time for which the source may have had a tombstone of a copied key that the copy lacks.
+    pub(super) fn behind(&self, now: Timestamp) -> Duration {
+        let age = since(self.created_at, now);
+        lock(&self.progress).behind(now).map_or(age, |behind| behind.min(age))
+    }
+
+    pub(super) fn set_last_timestamp(&self, timestamp: Timestamp) {
+        lock(&self.progress).last_timestamp = timestamp;
+    }
+
+    /// Records a response that was applied. The fetcher's later responses count too, until [`Self::detach`].
+    pub(super) fn responded(
+        &self,
+        (source_end, source_leader_epoch): (Offset, LeaderEpoch),
+        log_end: Offset,
+        sent_at: Instant,
+        link: &Link,
+    ) {
+        let mut progress = lock(&self.progress);
+        progress.detach();
+        if progress.source_end.is_none_or(|(known, _)| known != source_end) {
+            progress.source_end = Some((source_end, Instant::now()));
+        }
+        (progress.contact, progress.link) = (Some(sent_at), Some(Arc::clone(link)));
+        (progress.source_leader_epoch, progress.is_complete) =
+            (source_leader_epoch, log_end >= source_end);
+    }
+
+    /// Clears the problem.
+    pub(super) fn succeeded(&self) {
+        let mut progress = lock(&self.progress);
+        progress.problem = None;
+        progress.warnings.end();
+        if progress.logged.take().is_some() {
+            info!(partition = %self.partition.name(), "mirror partition has resumed");
+        }
+    }
+
+    /// Records that a fetcher's responses no longer cover this partition.
+    pub(super) fn detach(&self, link: &Link) {
+        let mut progress = lock(&self.progress);
+        if progress.link.as_ref().is_some_and(|own| Arc::ptr_eq(own, link)) {
+            progress.detach();
+        }
+    }
+
+    pub(super) fn skipped(&self, offsets: i64) {
+        let mut progress = lock(&self.progress);
+        progress.skipped_offsets = progress.skipped_offsets.saturating_add(offsets);
+    }
+
+    /// Records a failure. One that lasts is logged, unless `is_shared`: then its fetcher or router logs it once.
+    pub(super) fn failed(&self, problem: Problem, is_shared: bool) {
+        let mut progress = lock(&self.progress);
+        let (partition, Problem { cause, remedy, .. }) = (self.partition.name(), &problem);
+        if !is_shared && progress.logged.as_ref() != Some(cause) && progress.warnings.are_due() {
+            warn!(%partition, cause, remedy, "mirror partition has failed; retrying");
+            progress.logged = Some(cause.clone());
+        }
+        progress.problem = Some(problem);
+    }
+
+    /// Aborts the copied transactions of a stopped partition. After a failure, the manager calls it again.
+    pub(super) async fn abort_transactions(self: Arc<Self>, now: Timestamp) {
+        loop {
+            match self.partition.abort_mirrored_transaction(now).await {
+                Ok(true) => lock(&self.progress).aborted_transactions += 1,
+                Ok(false) => return,
+                Err(error) => {
+                    return debug!(partition = %self.partition.name(), %error, "cannot abort yet");
+                }
+            }
+        }
+    }
+
+    /// The status; `None` unless this broker leads the partition.
+    pub(super) fn describe(
+        &self,
+        leader_id: BrokerId,
+        is_stopped: bool,
+        now: Timestamp,
+    ) -> Option<MirrorPartition> {
+        let log = self.log()?;
+        let progress = lock(&self.progress);
+        let (contact, source_end) = (progress.contact(), progress.source_end.map(|(end, _)| end));
+        let copied = if is_stopped { log.copied_end } else { log.high_watermark };
+        let lag = source_end.zip(copied).map(|(end, copied)| (end.0 - copied.0).max(0));
+        let is_current = lag == Some(0) && contact.is_some_and(|it| it.elapsed() < CONTACT_AGE_MAX);
+        let behind = if is_current { Some(Duration::ZERO) } else { progress.behind(now) };
+        let quiet = contact.zip(progress.source_end);
+        let uncommitted = || {
+            let is_stuck = !log.has_min_isr && log.high_watermark < Some(log.end_offset);
+            is_stuck.then(|| {
+                problem(
+                    "the copied records cannot be committed: the ISR is smaller than min.insync.replicas",
+                    "start the other brokers of this cluster; `ottla topic explain` shows the cause",
+                )
+            })
+        };
+        Some(MirrorPartition {
+            partition_index: self.partition.key().1,
+            leader_id,
+            leader_epoch: log.leader_epoch,
+            high_watermark: log.high_watermark.unwrap_or(Offset(-1)),
+            copied_end_offset: log.copied_end.unwrap_or(Offset(-1)),
+            source_end_offset: source_end.unwrap_or(Offset(-1)),
+            source_leader_epoch: progress.source_leader_epoch,
+            contact_age_ms: contact.map_or(-1, |at| millis(at.elapsed())),
+            lag_records: lag.unwrap_or(-1),
+            lag_ms: behind.filter(|_| !is_stopped).map_or(-1, millis),
+            quiet_ms: quiet
+                .map_or(0, |(at, (_, since))| millis(at.saturating_duration_since(since))),
+            open_transactions: i32::try_from(log.open_transactions).unwrap_or(i32::MAX),
+            aborted_transactions: progress.aborted_transactions,
+            skipped_offsets: progress.skipped_offsets,
+            problem: progress.problem.clone().or_else(uncommitted).filter(|_| !is_stopped),
+        })
+    }
+}
+
+fn since(earlier: Timestamp, now: Timestamp) -> Duration {
+    Duration::from_millis(u64::try_from(now.0.saturating_sub(earlier.0)).unwrap_or(0))
+}
+
+pub(super) fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}

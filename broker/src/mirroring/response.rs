@@ -1,0 +1,279 @@
+//! The rules for one partition's Fetch response from the source: whether it continues the local log, and which
+//! batches to append. No I/O.
+//!
+//! A mirror never truncates committed records. If the source has lost records that the mirror has, the partition
+//! stops. The evidence is found again on each retry and by each leader, so no failure has to be stored.
+
+use std::{ops::Range, time::Duration};
+
+use bytes::Bytes;
+use protocol::{
+    LeaderEpoch, Offset,
+    api::fetch::{EpochEndOffset, PartitionData},
+    bug,
+    records::{BatchError, BatchHeader, Batches, set_partition_leader_epoch},
+    sometimes,
+};
+
+use super::{Problem, problem};
+use crate::replica_manager::partition::MirrorLog;
+
+/// The most offsets that a mirror skips at once. They take one segment for every 2^31.
+const GAP_OFFSETS_MAX: i64 = 1 << 42;
+
+/// An empty log skips a longer gap of compaction too. Its first segment would otherwise start above the log start
+/// offset, as if earlier ones were lost.
+const LEADING_GAP_OFFSETS_MAX: i64 = 1 << 30;
+
+/// The highest offset, which leaves local producers room after a promotion.
+const OFFSET_MAX: Offset = Offset(1 << 62);
+
+/// The position of the magic byte, in every message format.
+const MAGIC_POSITION: usize = 16;
+
+pub(super) const COPY_AGAIN: &str = "delete the topic in this cluster, and the mirror copies it again; or keep \
+    this copy with `ottla mirror failover NAME --topics TOPIC`";
+
+/// The state of a partition's fetches from one leader of the source.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Cursor {
+    /// The last local batch, until the source has returned the same one.
+    unverified: Option<BatchHeader>,
+    /// The source's log start offset, as far as it is known.
+    source_start: Offset,
+}
+
+/// The appends that a response calls for, in this order.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Appends {
+    /// The offsets to cover with gap batches.
+    pub(super) gap: Range<Offset>,
+    pub(super) batches: Bytes,
+    pub(super) headers: Vec<BatchHeader>,
+}
+
+impl Cursor {
+    pub(super) fn new(last_batch: Option<BatchHeader>) -> Self {
+        let unverified = last_batch.filter(|it| !it.is_gap() && !bug!(MirrorIgnoresDivergence));
+        Self { unverified, source_start: Offset(0) }
+    }
+
+    /// Whether the local log is known to be a prefix of the source's.
+    pub(super) fn is_verified(&self) -> bool {
+        self.unverified.is_none()
+    }
+
+    /// The offset and the last fetched epoch of the next fetch. Compaction may have removed the last local batch
+    /// from the source, which then compares the epoch instead (KIP-595).
+    pub(super) fn position(&self, log: &MirrorLog) -> (Offset, LeaderEpoch) {
+        match self.unverified {
+            Some(last) if log.tombstone_retention_ms.is_some() => {
+                (last.last_offset(), last.partition_leader_epoch)
+            }
+            Some(last) => (last.last_offset(), LeaderEpoch(-1)),
+            None => (log.end_offset.max(self.source_start), LeaderEpoch(-1)),
+        }
+    }
+
+    /// Handles OFFSET_OUT_OF_RANGE, given the source's log start offset after it.
+    pub(super) fn on_out_of_range(
+        &mut self,
+        log: &MirrorLog,
+        start: Offset,
+    ) -> Result<(), Problem> {
+        if start <= self.position(log).0 && self.source_start <= log.end_offset {
+            return Err(diverged(format!("it ends before offset {}", log.end_offset)));
+        }
+        // Neither log keeps a record that could be compared.
+        *self = Self { unverified: None, source_start: start };
+        Ok(())
+    }
+
+    /// Handles a response without an error. `behind` is the time since the log was last complete.
+    pub(super) fn on_response(
+        &mut self,
+        log: &MirrorLog,
+        data: &PartitionData,
+        behind: Duration,
+    ) -> Result<Appends, Problem> {
+        let (requested, end) = (self.position(log).0, log.end_offset);
+        if data.diverging_epoch != EpochEndOffset::default() {
+            let offset = data.diverging_epoch.end_offset;
+            return Err(diverged(format!("it has other records from offset {offset} on")));
+        }
+        if data.high_watermark < end && !bug!(MirrorIgnoresDivergence) {
+            let committed = data.high_watermark;
+            return Err(problem(
+                format!(
+                    "the source has committed only the offsets below {committed}, but the copy ends at {end}"
+                ),
+                format!(
+                    "wait if the source is recovering from a failure. If it has lost records, {COPY_AGAIN}"
+                ),
+            ));
+        }
+        let mut batches = data.records.clone().unwrap_or_default();
+        let mut headers = parse(&batches, requested)?;
+        self.source_start = data.log_start_offset;
+        if let Some(last) = self.unverified {
+            match headers.first() {
+                Some(first) if first.base_offset < end => {
+                    compare(&last, first)?;
+                    batches = batches.slice(headers.remove(0).size_in_bytes()..);
+                }
+                Some(_) => {}
+                None if log.tombstone_retention_ms.is_some() && data.high_watermark == end => {}
+                None => return Ok(Appends::default()),
+            }
+            self.unverified = None;
+        }
+        if requested > end && requested != self.source_start {
+            // Another replica leads the source, and has more records than were about to be skipped.
+            return Ok(Appends::default());
+        }
+        let first = headers.first().map(|first| first.base_offset);
+        let gap = end..gap_end(log, first, requested, data.high_watermark)?;
+        if gap.is_empty() {
+            check_tombstones(log, &headers, behind)?;
+        }
+        let batches = with_valid_epochs(log, batches, &mut headers)?;
+        Ok(Appends { gap, batches, headers })
+    }
+}
+
+fn diverged(detail: String) -> Problem {
+    sometimes!("a mirror's source has diverged");
+    let cause = format!(
+        "the source's log does not continue the copy: {detail}; the source has lost records, as in an unclean \
+         election, or its topic was created again"
+    );
+    problem(cause, COPY_AGAIN)
+}
+
+/// The headers of the complete batches. Those before one in an old format are returned first.
+fn parse(batches: &[u8], offset: Offset) -> Result<Vec<BatchHeader>, Problem> {
+    let headers = Batches::new(batches).map_while(Result::ok).map(|(header, _)| header);
+    let headers: Vec<_> = headers.collect();
+    if headers.iter().any(|header| header.next_offset() > OFFSET_MAX) {
+        return Err(invalid(format!("an offset exceeds {OFFSET_MAX}")));
+    }
+    match (batches.get(MAGIC_POSITION), Batches::new(batches).next()) {
+        (Some(magic @ (0 | 1)), _) => Err(problem(
+            format!("the source has records in message format v{magic} at offset {offset}"),
+            "Ottla stores only format v2: delete those records in the source with DeleteRecords, or copy the \
+             topic with MirrorMaker 2",
+        )),
+        (_, Some(Err::<_, BatchError>(error))) => Err(invalid(format!("offset {offset}: {error}"))),
+        _ => Ok(headers),
+    }
+}
+
+pub(super) fn invalid(detail: String) -> Problem {
+    problem(
+        format!("the source has returned an invalid batch: {detail}"),
+        "check the source's log of this partition, and move its leadership to an intact replica",
+    )
+}
+
+/// Checks that two batches are the same, except for the records that compaction has removed from either.
+fn compare(own: &BatchHeader, theirs: &BatchHeader) -> Result<(), Problem> {
+    let identity = |it: &BatchHeader| (it.base_offset, it.last_offset_delta, it.producer_id);
+    let is_whole =
+        |it: &BatchHeader| it.record_count > it.last_offset_delta && it.delete_horizon().is_none();
+    let epoch = theirs.partition_leader_epoch;
+    let is_same = identity(own) == identity(theirs)
+        && (epoch < LeaderEpoch(0) || epoch == own.partition_leader_epoch)
+        && (own.crc == theirs.crc || !is_whole(own) || !is_whole(theirs));
+    match is_same {
+        true => Ok(()),
+        false => Err(diverged(format!("it has another batch at offset {}", own.last_offset()))),
+    }
+}
+
+/// The end of the offsets to skip. The source's log start offset may lie inside its `first` batch.
+fn gap_end(
+    log: &MirrorLog,
+    first: Option<Offset>,
+    requested: Offset,
+    source_end: Offset,
+) -> Result<Offset, Problem> {
+    let end = log.end_offset;
+    let gap_end = match first {
+        Some(first) if end == log.start_offset && first.0 - end.0 > LEADING_GAP_OFFSETS_MAX => {
+            first
+        }
+        Some(first) => first.min(requested),
+        None if source_end == requested => requested,
+        None => end,
+    };
+    if gap_end.0 - end.0 > GAP_OFFSETS_MAX || gap_end > OFFSET_MAX {
+        return Err(problem(
+            format!(
+                "the source starts at offset {gap_end}, more than {GAP_OFFSETS_MAX} after the copy's end"
+            ),
+            "copy the topic with MirrorMaker 2",
+        ));
+    }
+    Ok(gap_end.max(end))
+}
+
+/// The source removes a tombstone or a marker `delete.retention.ms` after its write at the earliest. A mirror that is
+/// further behind, and finds records compacted away, may keep a deleted key or an aborted record for ever.
+fn check_tombstones(
+    log: &MirrorLog,
+    headers: &[BatchHeader],
+    behind: Duration,
+) -> Result<(), Problem> {
+    let Some(retention_ms) = log.tombstone_retention_ms else { return Ok(()) };
+    let Some(last) = headers.last() else { return Ok(()) };
+    let records: i64 = headers.iter().map(|header| i64::from(header.record_count)).sum();
+    let is_compacted = records < last.next_offset().0 - log.end_offset.0;
+    let is_late = behind.as_millis() > u128::try_from(retention_ms).unwrap_or(0);
+    if !is_compacted || !is_late || log.end_offset == log.start_offset {
+        return Ok(());
+    }
+    sometimes!("a mirror may have missed a tombstone");
+    Err(problem(
+        format!(
+            "the copy may have missed tombstones after offset {}: the source has compacted them while the mirror \
+             was more than delete.retention.ms={retention_ms} behind",
+            log.end_offset
+        ),
+        "raise delete.retention.ms in the source, and delete the topic in this cluster so that the mirror copies it \
+         again; or accept the risk with a higher `ottla mirror alter NAME --topic-config delete.retention.ms=MS`",
+    ))
+}
+
+/// Checks that the leader epochs rise and stay below the local ones. A batch without an epoch gets the previous one,
+/// because the replicas of this cluster need it. The CRC does not cover it.
+fn with_valid_epochs(
+    log: &MirrorLog,
+    batches: Bytes,
+    headers: &mut [BatchHeader],
+) -> Result<Bytes, Problem> {
+    let (mut previous, mut position, mut patched) = (log.last_epoch, 0, None);
+    for header in headers {
+        let (epoch, offset) = (header.partition_leader_epoch, header.base_offset);
+        if epoch < LeaderEpoch(0) {
+            let bytes: &mut Vec<u8> = patched.get_or_insert_with(|| batches.to_vec());
+            set_partition_leader_epoch(&mut bytes[position..], previous);
+            header.partition_leader_epoch = previous;
+        } else if epoch < previous {
+            let detail =
+                format!("its leader epoch falls from {previous} to {epoch} at offset {offset}");
+            return Err(diverged(detail));
+        } else if epoch >= log.first_local_epoch {
+            sometimes!("a mirror waits for higher leader epochs");
+            return Err(problem(
+                format!("the source's leader epoch {epoch} has overtaken those of this cluster"),
+                "wait: the mirror raises them at its next refresh of the source's metadata",
+            ));
+        }
+        previous = header.partition_leader_epoch;
+        position += header.size_in_bytes();
+    }
+    Ok(patched.map_or(batches, Bytes::from).slice(..position))
+}
+
+#[cfg(test)]
+mod tests;

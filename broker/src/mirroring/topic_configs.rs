@@ -1,0 +1,197 @@
+//! The configs of a mirror topic, from those of its source. No I/O.
+
+use metadata::{
+    ClusterImage, ConfigResource,
+    config::{Effect, Layers, MirrorConfig, Overrides, TopicConfig, describe_topic, topic_key},
+};
+use protocol::{
+    TopicName,
+    api::{
+        describe_configs::{DescribeConfigsResourceResult, SOURCE_TOPIC},
+        manage_mirror::MirrorConfigEntry,
+    },
+};
+
+use super::{Mirror, Problem, problem};
+use crate::config::topic_config::with_layers;
+
+/// The keys that describe a cluster's replicas, and not a topic's records.
+const CLUSTER_KEYS: [&str; 4] = [
+    "follower.replication.throttled.replicas",
+    "leader.replication.throttled.replicas",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+];
+
+/// The starts of the keys of tiered storage.
+const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];
+
+/// The keys that decide which records a topic accepts and keeps. A value that the source's topic inherits from its
+/// brokers becomes an override, if this cluster would supply another.
+const INHERITED_KEYS: [&str; 11] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The changes that give a topic its source's configs, and the problems of the values that this cluster refuses.
+pub(super) fn changes(
+    mirror: &Mirror,
+    image: &ClusterImage,
+    topic: &TopicName,
+    described: &[DescribeConfigsResourceResult],
+) -> (Vec<MirrorConfigEntry>, Vec<Problem>) {
+    let current = image.configs().of(&ConfigResource::topic(topic.as_str()));
+    with_layers(&mirror.context.config, image, topic.as_str(), |layers| {
+        changes_from(&mirror.config, &Layers { topic: current, ..*layers }, described)
+    })
+}
+
+fn changes_from(
+    config: &MirrorConfig,
+    layers: &Layers<'_>,
+    described: &[DescribeConfigsResourceResult],
+) -> (Vec<MirrorConfigEntry>, Vec<Problem>) {
+    let defaults = describe_topic(&Layers { topic: &Overrides::new(), ..*layers });
+    let (mut wanted, mut problems) = (Overrides::new(), Vec::new());
+    for entry in described.iter().filter(|entry| is_copied(config, &entry.name)) {
+        let (Some(def), Some(text)) = (topic_key(&entry.name), &entry.value) else { continue };
+        let is_override = entry.config_source == SOURCE_TOPIC;
+        if (!is_override && !INHERITED_KEYS.contains(&def.name))
+            || config.topic_configs.contains_key(def.name)
+        {
+            continue;
+        }
+        match def.parse(text).map(|value| value.to_string()) {
+            Ok(value) => {
+                let is_default = defaults.iter().any(|it| it.name == def.name && it.value.as_ref() == Some(&value));
+                if is_override || !is_default {
+                    wanted.insert(entry.name.clone(), value);
+                }
+            }
+            Err(error) => problems.push(problem(
+                format!("a config of the source is not copied: {error}"),
+                format!(
+                    "change it in the source, or give it a value here with `ottla mirror alter NAME --topic-config \
+                     {}=VALUE`",
+                    def.name
+                ),
+            )),
+        }
+    }
+    wanted.extend(config.topic_configs.clone());
+    if TopicConfig::resolve(&Layers { topic: &wanted, ..*layers }).cleanup_policy.compact {
+        wanted.retain(|key, _| !is_tiered_key(key));
+    }
+    let normalized =
+        |key: &str, text: &String| topic_key(key)?.parse(text).ok().map(|it| it.to_string());
+    let differs = |key: &str, value: &String| {
+        layers
+            .topic
+            .get(key)
+            .is_none_or(|current| normalized(key, current) != normalized(key, value))
+    };
+    let set = wanted.iter().filter(|(key, value)| differs(key, value));
+    let removed =
+        layers.topic.keys().filter(|key| is_copied(config, key) && !wanted.contains_key(*key));
+    let changes =
+        set.map(|(key, value)| (key, Some(value.clone()))).chain(removed.map(|key| (key, None)));
+    (changes.map(|(key, value)| MirrorConfigEntry { name: key.clone(), value }).collect(), problems)
+}
+
+/// Whether the source decides on a key. Any other may be set on the mirror topic.
+fn is_copied(config: &MirrorConfig, key: &str) -> bool {
+    topic_key(key).is_some_and(|def| !matches!(def.effect, Effect::Ignored(_)))
+        && !CLUSTER_KEYS.contains(&key)
+        && !is_tiered_key(key)
+        && config.copies_config(key)
+}
+
+fn is_tiered_key(key: &str) -> bool {
+    TIERED_KEY_STARTS.iter().any(|start| key.starts_with(start))
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::api::describe_configs::SOURCE_STATIC_BROKER;
+
+    use super::*;
+
+    /// The changes as `key=value` or `key`. A source's key that ends in `*` is inherited.
+    fn changes(
+        mirror: &[(&str, &str)],
+        local: &[(&str, &str)],
+        source: &[(&str, &str)],
+    ) -> (Vec<String>, usize) {
+        let entry = |(name, value): &(&str, &str)| MirrorConfigEntry {
+            name: (*name).to_owned(),
+            value: Some((*value).to_owned()),
+        };
+        let keys: Vec<_> = [("bootstrap.servers", "a:1")].iter().chain(mirror).map(entry).collect();
+        let local: Overrides =
+            local.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        let describe = |(name, value): &(&str, &str)| DescribeConfigsResourceResult {
+            name: name.trim_end_matches('*').to_owned(),
+            value: Some((*value).to_owned()),
+            config_source: if name.ends_with('*') { SOURCE_STATIC_BROKER } else { SOURCE_TOPIC },
+            ..Default::default()
+        };
+        let described: Vec<_> = source.iter().map(describe).collect();
+        let layers = Layers { topic: &local, ..Layers::default() };
+        let (changes, problems) =
+            changes_from(&MirrorConfig::parse(&keys).unwrap(), &layers, &described);
+        let text = |it: MirrorConfigEntry| {
+            it.value.map_or_else(|| it.name.clone(), |value| format!("{}={value}", it.name))
+        };
+        (changes.into_iter().map(text).collect(), problems.len())
+    }
+
+    #[test]
+    fn overrides_and_inherited_retention_are_copied_but_not_the_clusters_keys() {
+        let source = [
+            ("segment.ms", "60000"),
+            ("retention.ms*", "-1"),
+            ("retention.bytes*", "-1"),
+            ("segment.bytes*", "2000000"),
+            ("min.insync.replicas", "3"),
+            ("remote.storage.enable", "true"),
+            ("confluent.tier.enable", "true"),
+            ("max.message.bytes", "many"),
+        ];
+        let (changes, problems) = changes(&[], &[], &source);
+        assert_eq!(
+            (changes, problems),
+            (vec!["retention.ms=-1".into(), "segment.ms=60000".into()], 1)
+        );
+    }
+
+    #[test]
+    fn removed_override_follows_and_a_local_key_stays() {
+        let local = [("segment.ms", "60000"), ("retention.ms", "5"), ("min.insync.replicas", "2")];
+        assert_eq!(changes(&[], &local, &[("retention.ms", "5")]).0, ["segment.ms"]);
+    }
+
+    #[test]
+    fn mirrors_own_configs_win_and_a_compacted_topic_is_not_tiered() {
+        let mirror = [
+            ("mirror.topic.config.remote.storage.enable", "true"),
+            ("mirror.topic.config.segment.ms", "7"),
+        ];
+        assert_eq!(
+            changes(&mirror, &[], &[("segment.ms", "9")]).0,
+            ["remote.storage.enable=true", "segment.ms=7"]
+        );
+        assert_eq!(
+            changes(&mirror, &[], &[("cleanup.policy", "compact")]).0,
+            ["cleanup.policy=compact", "segment.ms=7"]
+        );
+    }
+}

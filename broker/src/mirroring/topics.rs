@@ -1,0 +1,151 @@
+//! Copies the source's topics: creates new ones, adds partitions, follows configs, and keeps the local leader epochs
+//! above the source's.
+
+use std::collections::BTreeMap;
+
+use metadata::{ClusterImage, Topic, config::NamePattern};
+use protocol::{
+    LeaderEpoch, TopicName,
+    api::{
+        describe_configs::{
+            DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult, RESOURCE_TOPIC,
+        },
+        metadata::MetadataResponseTopic,
+        update_mirror::{SourceTopic, UpdateMirrorRequest},
+    },
+};
+
+use super::{Mirror, Problem, problem, router::Leaders, source, topic_configs};
+
+/// The topics in one DescribeConfigs request, and so in one change.
+const TOPICS_PER_REQUEST_MAX: usize = 100;
+
+/// The controller raises the local leader epochs once the source's are this near.
+const EPOCH_DISTANCE_MIN: i32 = 1000;
+
+/// Returns the problems of single topics.
+pub(super) async fn copy(mirror: &Mirror) -> Result<Vec<Problem>, Problem> {
+    let response = mirror.source.metadata(None).await?;
+    let image = mirror.context.cluster.metadata.owned_image();
+    let leaders = Leaders::new(&response);
+    let stopped = mirror.record.stopped_topics.iter().filter_map(|it| NamePattern::new(it).ok());
+    let stopped: Vec<_> = stopped.collect();
+    let (mut selected, mut problems) = (Vec::new(), Vec::new());
+    for topic in response.topics.iter().filter(|topic| !topic.is_internal) {
+        let Some(name) = &topic.name else { continue };
+        let local = image.topics().get(name.as_str());
+        if let Some(record) = local.and_then(|local| mirror.read_only_topic(&image, local.id)) {
+            // Otherwise its partitions report the problem.
+            if leaders.topic(name, record.source_topic_id).is_ok() {
+                selected.push((name, topic));
+            }
+        } else if !mirror.config.selects_topic(name.as_str())
+            || stopped.iter().any(|pattern| pattern.matches(name.as_str()))
+        {
+            continue;
+        } else if local.is_some() {
+            let conflict = problem(
+                "this cluster has another topic of that name, so the source's is not copied",
+                "delete the topic in this cluster, or leave it out with `ottla mirror alter NAME --exclude REGEX`",
+            );
+            problems.push(of_topic(name, conflict));
+        } else if topic.error_code.is_none() && !topic.partitions.is_empty() {
+            selected.push((name, topic));
+        } else {
+            problems.push(of_topic(name, source::refused("Metadata", topic.error_code)));
+        }
+    }
+    for topics in selected.chunks(TOPICS_PER_REQUEST_MAX) {
+        copy_topics(mirror, &image, topics, &mut problems).await?;
+    }
+    Ok(problems)
+}
+
+fn of_topic(name: &TopicName, problem: Problem) -> Problem {
+    Problem { topic: Some(name.clone()), ..problem }
+}
+
+async fn copy_topics(
+    mirror: &Mirror,
+    image: &ClusterImage,
+    topics: &[(&TopicName, &MetadataResponseTopic)],
+    problems: &mut Vec<Problem>,
+) -> Result<(), Problem> {
+    let described = describe_configs(mirror, topics.iter().map(|(name, _)| *name)).await?;
+    let mut changes = Vec::new();
+    for &(name, topic) in topics {
+        let local = image.topics().get(name.as_str());
+        let result = described.get(name.as_str());
+        let configs = match result.filter(|result| result.error_code.is_none()) {
+            Some(result) => {
+                let (configs, refused) =
+                    topic_configs::changes(mirror, image, name, &result.configs);
+                problems.extend(refused.into_iter().map(|problem| of_topic(name, problem)));
+                configs
+            }
+            None => {
+                let code =
+                    result.map_or(protocol::ErrorCode::UnknownServerError, |it| it.error_code);
+                problems.push(of_topic(name, source::refused("DescribeConfigs", code)));
+                // Without its cleanup policy, a new topic could keep or lose the wrong records.
+                if local.is_none() {
+                    continue;
+                }
+                Vec::new()
+            }
+        };
+        let epochs = topic.partitions.iter().map(|partition| partition.leader_epoch);
+        let change = SourceTopic {
+            name: name.clone(),
+            source_topic_id: topic.topic_id,
+            partition_count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            source_leader_epoch: epochs.fold(LeaderEpoch(0), LeaderEpoch::max),
+            configs,
+        };
+        changes.extend(match local {
+            Some(local) => as_change_of(image, local, change),
+            None => Some(change),
+        });
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let request = UpdateMirrorRequest { topics: changes, ..UpdateMirrorRequest::default() };
+    for refused in mirror.update(request).await?.refused {
+        let cause =
+            format!("this cluster has refused the topic or its change: {}", refused.error_message);
+        let remedy =
+            "remove the cause, or change the mirror's settings with `ottla mirror alter NAME`";
+        problems.push(of_topic(&refused.name, problem(cause, remedy)));
+    }
+    Ok(())
+}
+
+/// `None` if the local topic needs no change. A lagging broker of the source may list too few partitions.
+fn as_change_of(image: &ClusterImage, local: &Topic, source: SourceTopic) -> Option<SourceTopic> {
+    let record = image.mirrors().topic(local.id)?;
+    let count = i32::try_from(local.partition_count()).unwrap_or(i32::MAX);
+    let distance = record.first_local_epoch.0.saturating_sub(source.source_leader_epoch.0);
+    let has_changed = source.partition_count > count
+        || distance <= EPOCH_DISTANCE_MIN
+        || !source.configs.is_empty();
+    let (source_topic_id, partition_count) =
+        (record.source_topic_id, source.partition_count.max(count));
+    has_changed.then_some(SourceTopic { source_topic_id, partition_count, ..source })
+}
+
+async fn describe_configs(
+    mirror: &Mirror,
+    topics: impl Iterator<Item = &TopicName>,
+) -> Result<BTreeMap<String, DescribeConfigsResult>, Problem> {
+    let resource = |name: &TopicName| DescribeConfigsResource {
+        resource_type: RESOURCE_TOPIC,
+        resource_name: name.to_string(),
+        configuration_keys: None,
+    };
+    let request =
+        DescribeConfigsRequest { resources: topics.map(resource).collect(), ..Default::default() };
+    let response = mirror.source.any().await?.call(&request).await;
+    let results = response.map_err(|error| source::failed(&error))?.results;
+    Ok(results.into_iter().map(|result| (result.resource_name.clone(), result)).collect())
+}
