@@ -166,6 +166,10 @@ static APIS: &[Api] = &[
     api!(repair::read, Brokers).waiting_locally(),
     api!(repair::scrub, Brokers).releasing_memory().long_polling(),
     api!(repair::discard, Brokers),
+    api!(manage_mirror::handle, Both).forwardable(),
+    api!(describe_mirrors::handle, Brokers).listing(),
+    api!(update_mirror::handle, Controllers),
+    api!(copy_mirror_offsets::handle, Brokers),
 ];
 
 impl Api {

@@ -15,6 +15,7 @@ use protocol::{
         api_versions::ApiVersionsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        copy_mirror_offsets::CopyMirrorOffsetsRequest,
         create_acls::CreateAclsRequest,
         create_delegation_token::CreateDelegationTokenRequest,
         create_partitions::CreatePartitionsRequest,
@@ -34,6 +35,7 @@ use protocol::{
         describe_groups::DescribeGroupsRequest,
         describe_log_dirs::DescribeLogDirsRequest,
         describe_metadata::DescribeMetadataRequest,
+        describe_mirrors::DescribeMirrorsRequest,
         describe_quorum::DescribeQuorumRequest,
         describe_replicas::DescribeReplicasRequest,
         describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
@@ -54,6 +56,7 @@ use protocol::{
         list_groups::ListGroupsRequest,
         list_offsets::ListOffsetsRequest,
         list_partition_reassignments::ListPartitionReassignmentsRequest,
+        manage_mirror::ManageMirrorRequest,
         metadata::MetadataRequest,
         offset_commit::OffsetCommitRequest,
         offset_delete::OffsetDeleteRequest,
@@ -203,7 +206,10 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_030, 0, 0),
                     (10_040, 0, 0),
                     (10_041, 0, 0),
-                    (10_042, 0, 0)
+                    (10_042, 0, 0),
+                    (10_060, 0, 0),
+                    (10_061, 0, 0),
+                    (10_063, 0, 0)
                 ]
             ]
             .concat()
@@ -322,6 +328,9 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ExpireDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeDelegationTokenRequest::default()).await;
     call_at_every_version(&mut c, DescribeBalancerRequest::default()).await;
+    call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
+    call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
+    call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
 }
 
 #[tokio::test]

@@ -24,7 +24,8 @@ use protocol::{
         allocate_producer_ids::AllocateProducerIdsRequest, alter_partition::AlterPartitionRequest,
         assign_replicas_to_dirs::AssignReplicasToDirsRequest,
         broker_heartbeat::BrokerHeartbeatRequest, broker_registration::BrokerRegistrationRequest,
-        envelope::EnvelopeRequest, report_disk_usage::ReportDiskUsageRequest,
+        copy_mirror_offsets::CopyMirrorOffsetsRequest, envelope::EnvelopeRequest,
+        report_disk_usage::ReportDiskUsageRequest, update_mirror::UpdateMirrorRequest,
     },
 };
 
@@ -159,5 +160,9 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::ManageRecovery => cluster::manage_recovery(),
         ApiKey::DescribeBalancer => cluster::describe_balancer(),
         ApiKey::ExplainAuthorization => cluster::explain_authorization(),
+        ApiKey::ManageMirror => cluster::manage_mirror(),
+        ApiKey::DescribeMirrors => cluster::describe_mirrors(),
+        ApiKey::UpdateMirror => between_nodes::<UpdateMirrorRequest>(),
+        ApiKey::CopyMirrorOffsets => between_nodes::<CopyMirrorOffsetsRequest>(),
     }
 }

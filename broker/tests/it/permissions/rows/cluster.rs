@@ -291,3 +291,21 @@ pub(super) fn describe_balancer() -> Vec<Row> {
     let request = api::describe_balancer::DescribeBalancerRequest::default();
     vec![row("", request).needs(Describe, Cluster)]
 }
+
+pub(super) fn manage_mirror() -> Vec<Row> {
+    use api::manage_mirror::{CREATE, ManageMirrorRequest, PAUSE};
+    // A broker checks a creation before it forwards it. This one has no address to connect to.
+    let case = |case, action| {
+        let request = new!(ManageMirrorRequest { name: "missing".to_owned(), action });
+        row(case, request).needs(Alter, Cluster).may_fail()
+    };
+    vec![case("to create a mirror", CREATE), case("any other action", PAUSE)]
+}
+
+pub(super) fn describe_mirrors() -> Vec<Row> {
+    let request = |is_local| new!(api::describe_mirrors::DescribeMirrorsRequest { is_local });
+    vec![
+        row("from a client", request(false)).needs(Describe, Cluster),
+        row("between brokers", request(true)).needs(ClusterAction, Cluster),
+    ]
+}
