@@ -6,11 +6,17 @@
 
 mod application;
 mod flink;
+mod flink_job;
 mod java;
 mod output;
 mod pipeline;
 mod probe;
+mod shop;
 pub(crate) mod streams_groups;
+
+pub(crate) use self::flink_job::FlinkJob;
+pub(crate) use self::output::check_copy;
+pub(crate) use self::shop::Shop;
 
 use self::application::Application;
 use self::java::Java;
@@ -20,11 +26,11 @@ use crate::cluster::NODES;
 use crate::step::{Outcome, StepContext};
 use anyhow::{Context, Result, bail};
 
-const INPUT_TOPIC: &str = "input";
+pub(crate) const INPUT_TOPIC: &str = "input";
 const OUTPUT_TOPIC: &str = "output";
 
 /// The partition count of both topics: each node leads one partition.
-const PARTITIONS: u32 = 3;
+pub(crate) const PARTITIONS: u32 = 3;
 
 /// The number of distinct keys in the input.
 const KEYS: u64 = 12;

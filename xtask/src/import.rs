@@ -3,7 +3,9 @@
 
 use crate::cluster::NODES;
 use crate::kafka::Kafka;
+use crate::project::Project;
 use crate::step::{Outcome, StepContext};
+use crate::step_log::StepLog;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +13,7 @@ use std::process::Command;
 use std::time::SystemTime;
 use testkit::{Cli, Cluster, Layout};
 
-const KAFKA_SETTINGS: [&str; 4] = [
+pub(crate) const KAFKA_SETTINGS: [&str; 4] = [
     // The default of the new cluster would delete the records from 2020.
     "log.retention.ms=-1",
     "log.cleaner.backoff.ms=500",
@@ -51,14 +53,12 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     source.format()?;
     source.start()?;
     let target = Layout::new(ottla, &directory.join("ottla"), NODES).with(OTTLA_SETTINGS);
-    let mut test = Test { kafka, directory, sources, target: Cluster::new(target)? };
+    let data_set = DataSet::new(context.project, kafka.clone());
+    let mut test = Test { kafka, data_set, directory, sources, target: Cluster::new(target)? };
     let bootstrap = source.bootstrap();
 
-    test.java(context, "create", &bootstrap)?;
-    // Its partitions get new leaders, and its replicas stay shorter than the others.
-    source.node_mut(3).stop()?;
-    test.java(context, "extend", &bootstrap)?;
-    let expected = test.java(context, "dump", &bootstrap)?;
+    test.data_set.fill(&mut source, &mut context.log)?;
+    let expected = test.data_set.run(&mut context.log, "dump", &bootstrap)?;
     test.describe(context, &bootstrap)?;
     test.expect_refusal(context, "all.txt", &["is locked by a running broker"])?;
     source.stop()?;
@@ -71,7 +71,7 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
 
     // Without node 2, node 3 becomes the unclean leader of `split`.
     source.start_nodes(&[1, 3])?;
-    test.java(context, "spoil", &bootstrap)?;
+    test.data_set.run(&mut context.log, "spoil", &bootstrap)?;
     source.stop()?;
     test.target.nodes_mut().try_for_each(testkit::Node::wipe)?;
     let problems =
@@ -80,8 +80,34 @@ pub(crate) fn check(context: &mut StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed(format!("{records} records")))
 }
 
+/// `Migration.java`, whose records have leader changes, all codecs, compaction, DeleteRecords and
+/// transactions.
+pub(crate) struct DataSet {
+    kafka: Kafka,
+    program: PathBuf,
+}
+
+impl DataSet {
+    pub(crate) fn new(project: &Project, kafka: Kafka) -> Self {
+        Self { kafka, program: project.clients().join("kafka/Migration.java") }
+    }
+
+    /// Writes it to three running brokers, and leaves node 3 stopped.
+    pub(crate) fn fill(&self, source: &mut Cluster, log: &mut StepLog) -> Result<()> {
+        self.run(log, "create", &source.bootstrap())?;
+        // Its partitions get new leaders, and its replicas stay shorter than the others.
+        source.node_mut(3).stop()?;
+        self.run(log, "extend", &source.bootstrap()).map(drop)
+    }
+
+    pub(crate) fn run(&self, log: &mut StepLog, command: &str, bootstrap: &str) -> Result<String> {
+        self.kafka.tool(log, &self.program.to_string_lossy(), &[command, bootstrap])
+    }
+}
+
 struct Test {
     kafka: Kafka,
+    data_set: DataSet,
     directory: PathBuf,
     sources: Vec<PathBuf>,
     /// The new nodes.
@@ -89,16 +115,6 @@ struct Test {
 }
 
 impl Test {
-    fn java(
-        &self,
-        context: &mut StepContext<'_>,
-        command: &str,
-        bootstrap: &str,
-    ) -> Result<String> {
-        let program = context.project.clients().join("kafka/Migration.java");
-        self.kafka.tool(&mut context.log, &program.to_string_lossy(), &[command, bootstrap])
-    }
-
     /// Saves the output of Kafka's tools, as docs/start/migrate.md tells an operator to.
     fn describe(&self, context: &mut StepContext<'_>, bootstrap: &str) -> Result<()> {
         for (file, tool, arguments) in [
@@ -148,7 +164,7 @@ impl Test {
     fn compare(&mut self, context: &mut StepContext<'_>, expected: &str) -> Result<usize> {
         self.target.start()?;
         let bootstrap = self.target.bootstrap();
-        let found = self.java(context, "dump", &bootstrap)?;
+        let found = self.data_set.run(&mut context.log, "dump", &bootstrap)?;
         let difference = expected.lines().zip(found.lines()).find(|(kafka, ottla)| kafka != ottla);
         ensure!(found == expected, "Kafka and Ottla differ, first in {difference:?}");
         let count = |start, part| {
@@ -157,7 +173,7 @@ impl Test {
         let aborted = [count("read_uncommitted", "aborted"), count("read_committed", "aborted")];
         ensure!(aborted == [12, 0], "the aborted records by isolation level are {aborted:?}");
         ensure!(count("group", "OffsetAndMetadata") == 4, "not all four groups have offsets");
-        let resumed = self.java(context, "resume", &bootstrap)?;
+        let resumed = self.data_set.run(&mut context.log, "resume", &bootstrap)?;
         ensure!(resumed == RESUMED, "the clients resumed with\n{resumed}");
         self.target.stop()?;
         Ok(count("read_uncommitted", ""))

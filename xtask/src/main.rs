@@ -27,6 +27,7 @@ mod libclang;
 mod lint;
 mod manual;
 mod maven;
+mod mirroring;
 mod namespace;
 mod npm;
 mod permissions;

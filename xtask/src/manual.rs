@@ -3,6 +3,8 @@
 //! A reference is a Markdown link, or a path of the manual in any other text: an alert's runbook, an
 //! error message or a comment.
 
+pub(crate) mod page;
+
 use crate::step::{Outcome, StepContext};
 use crate::tidy::tracked_files;
 use anyhow::{Context, Result, ensure};

@@ -13,7 +13,7 @@ use crate::{
     dist::check as install,
     fixtures,
     jepsen::steps as jepsen,
-    layers, lint,
+    layers, lint, mirroring,
     project::{Project, cores},
     purity, released_api, sim,
     step::{
@@ -102,6 +102,8 @@ const STEPS: &[Step] = &[
     Step { name: "security: real clients", level: Full, run: clients::security::real_clients },
     Step { name: "security: runbooks", level: Full, run: clients::security::runbooks },
     Step { name: "import from Apache Kafka", level: Full, run: crate::import::check },
+    Step { name: "mirroring: move from Kafka", level: Full, run: mirroring::move_from_kafka },
+    Step { name: "mirroring: standby", level: Full, run: mirroring::standby },
     Step { name: "application: message copier", level: Full, run: applications::message_copier },
     Step { name: "application: Kafka Streams", level: Full, run: applications::streams },
     Step { name: "application: Streams group", level: Full, run: applications::streams_group },

@@ -1,4 +1,4 @@
-// The Java side of the import test: fills a Kafka cluster, and reads a cluster back.
+// The Java side of the tests of import and mirroring: fills a Kafka cluster, and reads a cluster back.
 //
 // Usage: Migration COMMAND BOOTSTRAP, where COMMAND is a case of `main`.
 
@@ -162,10 +162,12 @@ public final class Migration {
         }
     }
 
-    /** Prints everything that an import must preserve. */
+    /** Prints everything that a migration must preserve. */
     private static void dump() throws Exception {
         List<TopicPartition> partitions = new ArrayList<>();
         var names = new TreeSet<>(admin.listTopics().names().get());
+        // Kafka does not mark the topic of its tiered segments as internal.
+        names.remove("__remote_log_metadata");
         new TreeMap<>(admin.describeTopics(names).allTopicNames().get()).forEach((name, topic) -> {
             System.out.println("topic " + name + " " + topic.topicId());
             topic.partitions().forEach(partition -> partitions.add(new TopicPartition(name, partition.partition())));

@@ -26,6 +26,11 @@ pub(super) fn check(application: Application, input_count: u64, output: &[Record
     }
 }
 
+/// Like [`check`], for an application that copies its input.
+pub(crate) fn check_copy(input_count: u64, output: &[Record]) -> Result<()> {
+    check(Application::MessageCopier, input_count, output)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Application, KEYS, Record, check};

@@ -255,7 +255,8 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn spawn(mut command: Command, directory: &Path) -> Result<Process> {
+/// Starts an application, with its log in `directory`.
+pub(super) fn spawn(mut command: Command, directory: &Path) -> Result<Process> {
     let log = open_log(&directory.join("application.log"))?;
     command.stdin(Stdio::null()).stdout(log.try_clone().context("sharing the log")?).stderr(log);
     Process::spawn(&mut command)

@@ -41,7 +41,7 @@ pub(crate) fn real_clients(context: &mut StepContext<'_>) -> Result<Outcome> {
     let settings = settings.replace("@STORES@", &stores.display().to_string());
     let layout = Layout { has_admin_ports: true, ..Layout::new(&ottla, &directory, NODES) };
     let mut cluster = Cluster::create(layout.with(settings.lines()))?;
-    context.log.run(script(context, "stores.py")?.arg(&stores), TIMEOUT)?;
+    create_stores(context, &stores)?;
 
     let (mut ports, mut addresses) = (Vec::new(), BTreeMap::new());
     let cluster_id = cluster.layout().cluster_id.clone();
@@ -80,6 +80,11 @@ pub(crate) fn real_clients(context: &mut StepContext<'_>) -> Result<Outcome> {
     cluster.nodes_mut().try_for_each(Node::stop)?;
     check_logs(&cluster).with_context(|| format!("see {}", directory.display()))?;
     count_passed(context)
+}
+
+/// Creates `directory`, with an authority, its trust stores, and the key stores of [`STORES`].
+pub(crate) fn create_stores(context: &mut StepContext<'_>, directory: &Path) -> Result<()> {
+    context.log.run(script(context, "stores.py")?.arg(directory), TIMEOUT)
 }
 
 fn set_stores(node: &mut Node, directory: &Path, [kind, keys, trust]: [&str; 3]) {

@@ -1,8 +1,10 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
+import java.util.Properties;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.RichFlatMapFunction;
 import org.apache.flink.api.common.state.CheckpointListener;
@@ -16,6 +18,7 @@ import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.source.KafkaSource;
 import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsInitializer;
 import org.apache.flink.connector.kafka.source.reader.deserializer.KafkaRecordDeserializationSchema;
+import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.runtime.state.FunctionInitializationContext;
 import org.apache.flink.runtime.state.FunctionSnapshotContext;
 import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
@@ -28,14 +31,32 @@ import org.apache.kafka.clients.producer.ProducerRecord;
  * A Flink job, in a mini cluster in this JVM, that copies a topic with the exactly-once Kafka sink.
  *
  * <p>Usage: FlinkCopier BOOTSTRAP INPUT OUTPUT DIRECTORY [CHECKPOINT_TO_RESTORE]
+ *
+ * <p>Once the file DIRECTORY/stop exists, the job stops with a savepoint, and writes its path to
+ * DIRECTORY/savepoint. These system properties are optional:
+ *
+ * <ul>
+ *   <li>name: the group, and the prefix of the transactional ids;
+ *   <li>client.properties: a file with the Kafka clients' security settings;
+ *   <li>sink.uid: a new uid for the sink, which drops its restored state.
+ * </ul>
  */
 public final class FlinkCopier {
     private static final String LOOPBACK = "127.0.0.1";
+    private static final long STOP_POLL_INTERVAL_MS = 100;
 
     public static void main(String[] args) throws Exception {
         String bootstrap = args[0];
         String outputTopic = args[2];
         String directory = args[3];
+        String name = System.getProperty("name", "flink");
+        String newSinkUid = System.getProperty("sink.uid");
+        var client = new Properties();
+        if (System.getProperty("client.properties") != null) {
+            try (var file = Files.newBufferedReader(Path.of(System.getProperty("client.properties")))) {
+                client.load(file);
+            }
+        }
 
         var config = Configuration.fromMap(Map.ofEntries(
                 Map.entry("rest.address", LOOPBACK),
@@ -53,12 +74,16 @@ public final class FlinkCopier {
                 Map.entry("restart-strategy.type", "none")));
         if (args.length > 4) {
             config.setString("execution.state-recovery.path", Path.of(args[4]).toUri().toString());
+            // The flag --allowNonRestoredState of `flink run`.
+            config.setString("execution.state-recovery.ignore-unclaimed-state", "" + (newSinkUid != null));
         }
 
         var source = KafkaSource.<Tuple2<String, String>>builder()
+                .setProperties(client)
                 .setBootstrapServers(bootstrap)
                 .setTopics(args[1])
-                .setGroupId("flink")
+                .setGroupId(name)
+                .setProperty("isolation.level", "read_committed")
                 // Only the checkpoint holds the position: a job that is not restored writes duplicates.
                 .setStartingOffsets(OffsetsInitializer.earliest())
                 .setDeserializer(new KeyAndValue())
@@ -66,10 +91,11 @@ public final class FlinkCopier {
         KafkaRecordSerializationSchema<Tuple2<String, String>> serializer = (record, context, timestamp) ->
                 new ProducerRecord<>(outputTopic, record.f0.getBytes(UTF_8), record.f1.getBytes(UTF_8));
         var sink = KafkaSink.<Tuple2<String, String>>builder()
+                .setKafkaProducerConfig(client)
                 .setBootstrapServers(bootstrap)
                 .setRecordSerializer(serializer)
                 .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
-                .setTransactionalIdPrefix("flink")
+                .setTransactionalIdPrefix(name)
                 // The sink's default of one hour exceeds the broker's transaction.max.timeout.ms. The
                 // timeout must outlast a restart, or the checkpoint's transaction is lost.
                 .setProperty("transaction.timeout.ms", "600000")
@@ -77,10 +103,24 @@ public final class FlinkCopier {
 
         var environment = StreamExecutionEnvironment.createLocalEnvironment(1, config);
         environment.fromSource(source, WatermarkStrategy.noWatermarks(), "input")
+                .uid("source")
                 .flatMap(new HoldBeforeCommit(directory))
-                .sinkTo(sink);
+                .uid("hold")
+                .sinkTo(sink)
+                .uid(newSinkUid == null ? "sink" : newSinkUid);
         try {
-            environment.execute("copier");
+            var job = environment.executeAsync("copier");
+            var result = job.getJobExecutionResult();
+            while (!result.isDone()) {
+                if (Files.deleteIfExists(Path.of(directory, "stop"))) {
+                    String savepoints = Path.of(directory, "savepoints").toUri().toString();
+                    String savepoint = job.stopWithSavepoint(false, savepoints, SavepointFormatType.CANONICAL).get();
+                    Files.writeString(Path.of(directory, "savepoint"), URI.create(savepoint).getPath());
+                    Runtime.getRuntime().halt(0);
+                }
+                Thread.sleep(STOP_POLL_INTERVAL_MS);
+            }
+            result.get();
         } catch (Exception error) {
             error.printStackTrace();
         }

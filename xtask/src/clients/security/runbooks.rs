@@ -1,12 +1,12 @@
 //! Follows the procedures of `docs/secure/setup.md` on real processes, with that page's own code blocks.
 
 use crate::clients;
+use crate::manual::page::{self, Page};
 use crate::project::require;
 use crate::step::{Outcome, StepContext};
 use crate::verify::Verify;
 use anyhow::{Context, Result, ensure};
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 use testkit::{Cli, Cluster, Layout, Listener, Port, Process, Properties, Quorum, wait};
 
@@ -44,10 +44,10 @@ pub(crate) fn runbooks(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 fn new_cluster_serves_its_user(site: &mut Site, _: &StepContext<'_>) -> Result<()> {
-    let [node, _, application] = site.blocks(NEW_CLUSTER, "properties")?;
+    let [node, _, application] = site.page.blocks(NEW_CLUSTER, "properties")?;
     VOTERS.into_iter().for_each(|id| site.configure(id, &node));
     site.start()?;
-    let [_, commands] = site.blocks(NEW_CLUSTER, "sh")?;
+    let [_, commands] = site.page.blocks(NEW_CLUSTER, "sh")?;
     site.shell(&commands)?;
     let alice = site.client(9092, "alice", &application)?;
     for bootstrap in alice.bootstrap.split(',').map(str::to_owned) {
@@ -62,7 +62,7 @@ fn new_cluster_serves_its_user(site: &mut Site, _: &StepContext<'_>) -> Result<(
 
 fn running_cluster_is_secured(site: &mut Site, context: &StepContext<'_>) -> Result<()> {
     let [open_tls, move_nodes, close_plaintext, turn_acls_on, close_rest] =
-        site.blocks(RUNNING_CLUSTER, "properties")?;
+        site.page.blocks(RUNNING_CLUSTER, "properties")?;
     let issue = "/usr/share/ottla/issue-certificate.sh";
     site.shell(&format!("{issue} tls/kafka-4.pem node kafka-4 127.0.0.1"))?;
     site.shell(&format!("for name in shop stranger; do {issue} tls/$name.pem $name; done"))?;
@@ -88,7 +88,7 @@ fn running_cluster_is_secured(site: &mut Site, context: &StepContext<'_>) -> Res
     site.rolling_restart(&turn_acls_on, &mut load)?;
     ensure!(plaintext.run("topic list --timeout=0").is_err(), "a plaintext listener is open");
     stranger.run("topic create without-acl")?;
-    let [commands] = site.blocks(RUNNING_CLUSTER, "sh")?;
+    let [commands] = site.page.blocks(RUNNING_CLUSTER, "sh")?;
     site.shell(&commands)?;
     for topic in load.topics() {
         admin.run(&format!("acl add --allow User:CN=shop --operation all --topic {topic}"))?;
@@ -121,7 +121,7 @@ struct Site {
     cluster: Cluster,
     /// Each node's port 9095, in the order of the ids.
     secure_controller_ports: Vec<Port>,
-    page: String,
+    page: Page,
     /// The directory of the scripts that the package installs.
     deploy: PathBuf,
 }
@@ -131,26 +131,17 @@ impl Site {
     fn create(context: &StepContext<'_>, layout: Layout) -> Result<Self> {
         let (root, cluster) = (&context.project.root, Cluster::create(layout)?);
         let ports = cluster.nodes().map(|_| Port::reserve()).collect::<Result<_>>()?;
-        let page = std::fs::read_to_string(root.join("docs/secure/setup.md"))?;
+        let page = Page::read(context.project, "docs/secure/setup.md")?;
         let site = Self {
             cluster,
             secure_controller_ports: ports,
             page,
             deploy: root.join("xtask/deploy"),
         };
-        let [issue_certificates, _] = site.blocks(NEW_CLUSTER, "sh")?;
+        let [issue_certificates, _] = site.page.blocks(NEW_CLUSTER, "sh")?;
         site.shell(&issue_certificates)?;
         site.certified("admin")?;
         Ok(site)
-    }
-
-    /// The code blocks of a section, of which there must be `N`.
-    fn blocks<const N: usize>(&self, heading: &str, language: &str) -> Result<[String; N]> {
-        let section = self.page.split("\n## ").find(|section| section.starts_with(heading));
-        let fenced = section.unwrap_or_default().split("```").skip(1).step_by(2);
-        let blocks = fenced.filter_map(|block| block.strip_prefix(language)).map(str::to_owned);
-        let blocks = Vec::from_iter(blocks).try_into().ok();
-        blocks.with_context(|| format!("{heading:?} must have {N} blocks of {language}"))
     }
 
     /// Replaces the page's addresses and paths.
@@ -169,10 +160,8 @@ impl Site {
     }
 
     fn shell(&self, script: &str) -> Result<()> {
-        let script = format!("ottla() {{ \"$OTTLA\" \"$@\"; }}\n{}", self.local(script));
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &script]).current_dir(&self.cluster.layout().dir);
-        shell.env("OTTLA", self.cluster.cli().ottla).env("PASSWORD", "PASSWORD");
+        let mut shell = page::shell(&self.cluster.cli().ottla, "", &self.local(script));
+        shell.current_dir(&self.cluster.layout().dir).env("PASSWORD", "PASSWORD");
         Process::run(&mut shell, b"", WAIT_MAX).map(drop)
     }
 
@@ -186,7 +175,7 @@ impl Site {
 
     /// A client with the administrator's settings, but with the certificate of `name`.
     fn certified(&self, name: &str) -> Result<Cli> {
-        let [_, admin, _] = self.blocks(NEW_CLUSTER, "properties")?;
+        let [_, admin, _] = self.page.blocks(NEW_CLUSTER, "properties")?;
         self.client(9094, name, &admin.replace("admin.pem", &format!("{name}.pem")))
     }
 

@@ -1,0 +1,24 @@
+//! Follows the procedures of `docs/operate/mirroring.md` on real processes, with that page's own
+//! code blocks: the move from Apache Kafka, and a standby's failover with the way back.
+
+mod batches;
+mod from_kafka;
+mod operator;
+mod secured;
+mod standby;
+mod views;
+
+pub(crate) use from_kafka::move_from_kafka;
+pub(crate) use standby::standby;
+
+use std::time::Duration;
+
+/// The limit of each wait. Several JVMs may start at once on two cores.
+const WAIT_MAX: Duration = Duration::from_secs(240);
+
+/// Small internal topics start and fail over quickly. Retention gets its chance to delete too much.
+const OTTLA_SETTINGS: [&str; 3] = [
+    "offsets.topic.num.partitions=3",
+    "transaction.state.log.num.partitions=3",
+    "log.retention.check.interval.ms=500",
+];
