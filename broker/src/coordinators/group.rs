@@ -5,6 +5,7 @@ mod committed_offsets;
 mod event_log;
 mod group_configs;
 mod known_topics;
+mod offsets_copy;
 mod offsets_export;
 mod offsets_view;
 mod pending_view;

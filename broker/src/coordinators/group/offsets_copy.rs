@@ -1,0 +1,70 @@
+//! A mirror's access to a shard: it writes the offsets that it has read from its source.
+
+use std::collections::BTreeSet;
+
+use coordinator::{Response, SourceOffset};
+use protocol::{ErrorCode, GroupId, Timestamp, TopicId, api::list_groups::ListGroupsRequest};
+
+use super::{GroupShard, ShardTerm};
+use crate::coordinators::runtime::{Effects, Shard};
+
+impl Shard<GroupShard> {
+    /// Runs [`coordinator::Groups::copy_offsets`], and waits for the commit. `may_write` is called
+    /// under the shard's lock, so no wait lies between its verdict and the append.
+    ///
+    /// # Errors
+    /// Those of the operation and of a commit. NOT_COORDINATOR if `term` has ended, and
+    /// OPERATION_NOT_ATTEMPTED if `may_write` refuses.
+    pub(crate) async fn copy_offsets(
+        &self,
+        term: ShardTerm,
+        group: &GroupId,
+        read: (Vec<SourceOffset>, Timestamp),
+        may_write: impl FnOnce(&[SourceOffset]) -> bool,
+    ) -> Result<(), ErrorCode> {
+        let response = self.submit(|shard, request_id, now| {
+            let refusal = if self.term() != Some(term) {
+                ErrorCode::NotCoordinator
+            } else if may_write(&read.0) {
+                return shard.decide(|groups, offsets| {
+                    groups.copy_offsets(request_id, group, read, offsets, now)
+                });
+            } else {
+                ErrorCode::OperationNotAttempted
+            };
+            Ok(Effects {
+                responses: vec![(request_id, Response::OffsetCopy(refusal))],
+                write: None,
+            })
+        });
+        match response.await? {
+            Response::OffsetCopy(ErrorCode::None) => Ok(()),
+            Response::OffsetCopy(error) => Err(error),
+            other => unreachable!("a copy of offsets got the response {other:?}"),
+        }
+    }
+
+    /// The groups that have a copied offset for one of `topics`.
+    ///
+    /// # Errors
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    pub(crate) async fn groups_with_copies(
+        &self,
+        term: ShardTerm,
+        topics: BTreeSet<TopicId>,
+    ) -> Result<BTreeSet<GroupId>, ErrorCode> {
+        self.confirm_leadership().await?;
+        let all = ListGroupsRequest::default();
+        if self.serve(|shard, _| shard.groups().list_groups(&all).next().is_none())? {
+            return Ok(BTreeSet::new());
+        }
+        let reading = self.read_all_offsets(term, move |offsets| {
+            let copies = offsets.filter(|(_, it)| it.is_copied && topics.contains(&it.topic_id));
+            copies.fold(BTreeSet::new(), |mut groups, (key, _)| {
+                groups.insert(key.group);
+                groups
+            })
+        });
+        reading.await.ok_or(ErrorCode::NotCoordinator)
+    }
+}

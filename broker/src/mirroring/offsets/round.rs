@@ -1,0 +1,365 @@
+//! One round of copying group offsets, from the source's coordinators to this broker's shards.
+//!
+//! A round may be delayed at any wait. Its offsets are written only if, at the append, the shard is in
+//! the term and the mirror in the epoch in which the round began, and the topic is still read-only. A
+//! read barrier follows the last read, so those checks see every promotion that preceded a read.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+};
+
+use coordinator::SourceOffset;
+use futures_util::{StreamExt as _, stream};
+use metadata::ClusterImage;
+use protocol::{
+    ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
+    api::{describe_mirrors::MirrorPartition, find_coordinator::FindCoordinatorRequest},
+    bug,
+};
+use tokio::time::Instant;
+
+use super::source_groups::{self, GROUPS_MAX, Listing, SourceGroup, Topic, Topics};
+use crate::{
+    coordinators::{
+        group::{GroupShard, OFFSETS_TOPIC, ShardTerm, partition_for},
+        runtime::Shard,
+    },
+    mirroring::{Mirror, Problem, lock, problem},
+};
+
+/// The most reasons to wait that one broker reports.
+const WAITS_MAX: usize = 20;
+
+/// The offsets in one write, which bounds how long the write holds the shard's lock.
+const WRITE_OFFSETS_MAX: usize = 500;
+
+/// The writes that wait for their commits at once.
+const WRITES_MAX: usize = 64;
+
+/// The remedy for a failure in this cluster.
+const LOCAL_REMEDY: &str =
+    "the mirror retries by itself; if this lasts, `ottla cluster status` shows the cause";
+
+/// The result of a round.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    /// The shards whose groups were all examined.
+    pub(super) shards: BTreeSet<PartitionIndex>,
+    /// The reasons why the offsets may not be final, including all failures.
+    pub(super) waits: Vec<String>,
+    /// The first failure. Without one, the round is complete.
+    pub(super) failure: Option<Problem>,
+}
+
+pub(super) struct Round<'a> {
+    mirror: &'a Mirror,
+    /// Whether a promotion depends on the round.
+    is_final: bool,
+    /// The image at the start.
+    image: Arc<ClusterImage>,
+    topics: Topics,
+    shards: BTreeMap<PartitionIndex, (Arc<Shard<GroupShard>>, ShardTerm)>,
+    outcome: Outcome,
+}
+
+impl<'a> Round<'a> {
+    /// Copies the offsets for the topics that are being `promoted`, or else for all read-only topics.
+    pub(super) async fn run(mirror: &'a Mirror, promoted: Option<&[TopicId]>) -> Outcome {
+        let mut seen = mirror.offsets.seen.lock().await;
+        let mut round = Self {
+            mirror,
+            is_final: promoted.is_some(),
+            image: mirror.context.cluster.metadata.owned_image(),
+            topics: Topics::new(),
+            shards: BTreeMap::new(),
+            outcome: Outcome::default(),
+        };
+        if let Err(problem) = round.copy(promoted, &mut seen).await {
+            round.fail(None, problem);
+        }
+        round.outcome
+    }
+
+    async fn copy(
+        &mut self,
+        promoted: Option<&[TopicId]>,
+        seen: &mut BTreeSet<GroupId>,
+    ) -> Result<(), Problem> {
+        let (mirror, context) = (self.mirror, &self.mirror.context);
+        if self.is_final {
+            // A promoted topic or partition may be newer than this broker's image.
+            self.catch_up().await?;
+            self.image = context.cluster.metadata.owned_image();
+        }
+        if !is_current(mirror, &self.image) {
+            return Err(local("the mirror has changed or is paused"));
+        }
+        self.topics = read_only_topics(mirror, &self.image, promoted);
+        if !self.topics.is_empty() && self.image.topics().get(OFFSETS_TOPIC).is_none() {
+            create_offsets_topic(mirror).await?;
+            self.image = context.cluster.metadata.owned_image();
+        }
+        for shard in context.groups.shards() {
+            self.shards.extend(shard.term().map(|term| (term.partition, (shard, term))));
+        }
+        self.outcome.shards = self.shards.keys().copied().collect();
+        if self.topics.is_empty() || self.shards.is_empty() {
+            return Ok(());
+        }
+        let read_at = context.env.clock.now();
+        let listing = self.list_groups(seen).await?;
+        let mut groups = Vec::new();
+        let read = source_groups::read(&mirror.source, &listing, &self.topics, self.is_final);
+        for (group, result) in read.await? {
+            match result {
+                Ok(read) => groups.extend(self.examine(group, read)),
+                Err(problem) => self.fail(Some(&group), problem),
+            }
+        }
+        let copies = if groups.is_empty() { Vec::new() } else { self.cap(groups).await? };
+        if self.is_final || !copies.is_empty() {
+            self.catch_up().await?;
+        }
+        self.write(copies, read_at).await;
+        match self.shards.values().find(|(shard, term)| shard.term() != Some(*term)) {
+            Some((_, term)) => Err(local(format!("{OFFSETS_TOPIC}-{} has moved", term.partition))),
+            None => Ok(()),
+        }
+    }
+
+    /// The selected groups that hash to this round's shards.
+    async fn list_groups(&mut self, seen: &mut BTreeSet<GroupId>) -> Result<Listing, Problem> {
+        let wanted = |group: &GroupId| self.is_wanted(group);
+        let (mut listing, failure) = source_groups::list(&self.mirror.source, wanted).await?;
+        if let Some(problem) = failure {
+            self.fail(None, problem);
+        }
+        seen.extend(listing.keys().take(GROUPS_MAX.saturating_sub(seen.len())).cloned());
+        if self.is_final {
+            // ListGroups silently omits a group whose coordinator is moving.
+            let mut known = seen.clone();
+            for (shard, term) in self.shards.values() {
+                let topics = self.topics.values().map(|topic| topic.id).collect();
+                let unread = |error| local(format!("{OFFSETS_TOPIC}-{}: {error}", term.partition));
+                known.extend(shard.groups_with_copies(*term, topics).await.map_err(unread)?);
+            }
+            for group in known.into_iter().filter(|group| self.is_wanted(group)) {
+                listing.entry(group).or_insert(None);
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Notes why a group's offsets may still change in the source. `None` if it has none to copy.
+    fn examine(&mut self, group: GroupId, read: SourceGroup) -> Option<(GroupId, SourceGroup)> {
+        let with_offset = read.offsets.keys().next().map(|at| &at.topic);
+        if let Some(consumed) = &read.consumed
+            && let Some(topic) = consumed.first().or(with_offset)
+        {
+            self.wait(format!("group {group} reads {topic}, and has members in the source"));
+        }
+        if let Some(at) = &read.pending {
+            self.wait(format!("group {group} has an offset for {at} in an open transaction"));
+        }
+        (!read.offsets.is_empty()).then_some((group, read))
+    }
+
+    /// Pairs each offset with its partition's high watermark, and drops those that may refer to other
+    /// records than the ones here.
+    async fn cap(
+        &mut self,
+        groups: Vec<(GroupId, SourceGroup)>,
+    ) -> Result<Vec<(GroupId, Vec<SourceOffset>)>, Problem> {
+        let names = groups.iter().flat_map(|(_, read)| read.offsets.keys().map(|at| &at.topic));
+        let names: Vec<_> = names.collect::<BTreeSet<_>>().into_iter().cloned().collect();
+        let partition_counts = self.verify_topics(&names).await?;
+        // The reports must come from the current leaders.
+        self.catch_up().await?;
+        let reports = self.mirror.partitions().await;
+        let mut capped = Vec::new();
+        for (group, read) in groups {
+            let mut copies = Vec::new();
+            for (partition, (offset, metadata)) in read.offsets {
+                let Some(count) = partition_counts.get(&partition.topic) else { continue };
+                // An offset can outlive an earlier topic of this name that had more partitions.
+                if !usize::try_from(partition.partition.0).is_ok_and(|index| index < *count) {
+                    continue;
+                }
+                let topic_id = self.topics[&partition.topic].id;
+                let report = reports.get(&(topic_id, partition.partition));
+                if let Some(end) = self.high_watermark(&group, &partition, report) {
+                    let high_watermark = if bug!(MirrorOffsetsNotClamped) { offset } else { end };
+                    copies.push(SourceOffset {
+                        partition,
+                        topic_id,
+                        offset,
+                        metadata,
+                        high_watermark,
+                    });
+                }
+            }
+            capped.push((group, copies));
+        }
+        Ok(capped)
+    }
+
+    /// The partition counts of those topics that the source has not deleted or re-created. A topic id
+    /// never returns, so a check after the read of the offsets covers that read.
+    async fn verify_topics(
+        &mut self,
+        names: &[TopicName],
+    ) -> Result<BTreeMap<TopicName, usize>, Problem> {
+        let described = self.mirror.source.metadata(Some(names)).await?.topics;
+        let described: BTreeMap<_, _> =
+            described.iter().filter_map(|it| Some((it.name.as_ref()?, it))).collect();
+        let mut partition_counts = BTreeMap::new();
+        for name in names {
+            let Topic { source_id, partitions, .. } = self.topics[name];
+            let is_same = |id| [id, source_id].contains(&TopicId::ZERO) || id == source_id;
+            match described.get(name) {
+                Some(topic) if topic.error_code.is_none() && is_same(topic.topic_id) => {
+                    partition_counts.insert(name.clone(), partitions.max(topic.partitions.len()));
+                }
+                // The topic's partitions report the problem.
+                _ => self.wait(format!("the source does not describe {name} as the copied topic")),
+            }
+        }
+        Ok(partition_counts)
+    }
+
+    fn high_watermark(
+        &mut self,
+        group: &GroupId,
+        at: &TopicPartition,
+        report: Option<&MirrorPartition>,
+    ) -> Option<Offset> {
+        match report {
+            Some(MirrorPartition { problem: Some(problem), .. }) => {
+                self.wait(format!("the offsets for {at} are not copied: {}", problem.cause));
+            }
+            Some(report) if report.high_watermark >= Offset(0) => {
+                return Some(report.high_watermark);
+            }
+            _ => self.fail(Some(group), local(format!("the high watermark of {at} is unknown"))),
+        }
+        None
+    }
+
+    async fn write(&mut self, copies: Vec<(GroupId, Vec<SourceOffset>)>, read_at: Timestamp) {
+        let (mirror, mut writes) = (self.mirror, Vec::new());
+        for (group, mut offsets) in copies {
+            while !offsets.is_empty() {
+                let part = offsets.split_off(offsets.len().saturating_sub(WRITE_OFFSETS_MAX));
+                let (shard, term) =
+                    self.shard_of(&group).expect("a listed group has a shard").clone();
+                let group = group.clone();
+                writes.push(async move {
+                    let check = |offsets: &[SourceOffset]| may_write(mirror, offsets);
+                    let result = shard.copy_offsets(term, &group, (part, read_at), check).await;
+                    (group, result)
+                });
+            }
+        }
+        let mut results = pin!(stream::iter(writes).buffered(WRITES_MAX));
+        while let Some((group, result)) = results.next().await {
+            match result {
+                Ok(()) => {}
+                Err(ErrorCode::NonEmptyGroup) => self.wait(format!(
+                    "group {group} is in use in this cluster, and is behind its offsets in the source"
+                )),
+                Err(ErrorCode::InconsistentGroupProtocol) => self.wait(format!(
+                    "group {group} is a share group in this cluster, and cannot take offsets"
+                )),
+                Err(error) => {
+                    let cause = format!("the offsets of group {group} were not stored: {error}");
+                    self.fail(Some(&group), local(cause));
+                }
+            }
+        }
+    }
+
+    async fn catch_up(&self) -> Result<(), Problem> {
+        let caught_up = self.mirror.context.read_barrier.wait(Instant::now()).await;
+        caught_up.map_err(|_| local("this broker cannot reach the active controller"))
+    }
+
+    fn shard_of(&self, group: &GroupId) -> Option<&(Arc<Shard<GroupShard>>, ShardTerm)> {
+        self.shards.get(&partition_for(&self.image, group)?.partition)
+    }
+
+    fn is_wanted(&self, group: &GroupId) -> bool {
+        self.shard_of(group).is_some() && self.mirror.config.selects_group(group.as_str())
+    }
+
+    fn wait(&mut self, reason: String) {
+        if self.outcome.waits.len() < WAITS_MAX && !self.outcome.waits.contains(&reason) {
+            self.outcome.waits.push(reason);
+        }
+    }
+
+    /// Notes a failure that affects one group's shard, or else all shards.
+    fn fail(&mut self, group: Option<&GroupId>, problem: Problem) {
+        match group.and_then(|group| partition_for(&self.image, group)) {
+            Some(shard) => drop(self.outcome.shards.remove(&shard.partition)),
+            None => self.outcome.shards.clear(),
+        }
+        let cause = format!("group offsets are not copied: {}", problem.cause);
+        self.wait(cause.clone());
+        self.outcome.failure.get_or_insert(Problem { cause, ..problem });
+    }
+}
+
+fn local(cause: impl Into<String>) -> Problem {
+    problem(cause, LOCAL_REMEDY)
+}
+
+fn read_only_topics(mirror: &Mirror, image: &ClusterImage, only: Option<&[TopicId]>) -> Topics {
+    let only: Option<BTreeSet<_>> = only.map(|ids| ids.iter().collect());
+    let records = image.mirrors().topics_of(mirror.record.id).filter(|record| {
+        !record.is_stopped && only.as_ref().is_none_or(|only| only.contains(&record.topic_id))
+    });
+    let topics = records.filter_map(|record| {
+        let topic = image.topics().by_id(record.topic_id)?;
+        let (source_id, partitions) = (record.source_topic_id, topic.partition_count());
+        Some((topic.name.clone(), Topic { id: topic.id, source_id, partitions }))
+    });
+    topics.collect()
+}
+
+/// The `Mirror` that replaces this one has its own lock, so a round of this one must not write any more.
+/// The image shows a new epoch before the replacement starts.
+fn is_current(mirror: &Mirror, image: &ClusterImage) -> bool {
+    let ours = &mirror.record;
+    let running = lock(&mirror.context.running);
+    running.get(&ours.name).is_some_and(|it| std::ptr::eq(&raw const **it, mirror))
+        && image
+            .mirrors()
+            .get(&ours.name)
+            .is_some_and(|it| (it.id, it.epoch) == (ours.id, ours.epoch))
+}
+
+fn may_write(mirror: &Mirror, offsets: &[SourceOffset]) -> bool {
+    let image = mirror.context.cluster.metadata.image();
+    let is_read_only = |it: &SourceOffset| mirror.read_only_topic(&image, it.topic_id).is_some();
+    is_current(mirror, &image) && offsets.iter().all(is_read_only)
+}
+
+/// The first FindCoordinator creates `__consumer_offsets`, and a standby cluster may have no clients.
+async fn create_offsets_topic(mirror: &Mirror) -> Result<(), Problem> {
+    let (context, coordinator_keys) = (&mirror.context, vec![mirror.record.name.clone()]);
+    let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
+    let response = context.channel.call(context.cluster.node_id, &request).await;
+    if context.cluster.metadata.image().topics().get(OFFSETS_TOPIC).is_some() {
+        return Ok(());
+    }
+    let cause = match response {
+        Ok(mut response) => response.coordinators.pop().and_then(|it| it.error_message),
+        Err(error) => Some(error.to_string()),
+    };
+    Err(problem(
+        format!("{OFFSETS_TOPIC} was not created: {}", cause.unwrap_or_default()),
+        "start enough brokers, and make one of them a super user; any client of a group also creates the topic",
+    ))
+}
