@@ -11,6 +11,7 @@ pub(crate) mod hanging_transactions;
 mod health;
 mod http;
 mod login;
+mod mirror_progress;
 mod own_cluster;
 mod routes;
 mod server;

@@ -264,6 +264,34 @@ metrics! {
         REMOTE_CACHE_SIZE: Gauge = "ottla_remote_cache_bytes";
     }
 
+    "Brokers: mirrors" {
+        /// 1 while the mirror is paused.
+        MIRROR_PAUSED: Gauge = "ottla_mirror_paused" { mirror };
+        /// Offsets between the source's high watermark at the last contact and the mirror's, summed over
+        /// the partitions that this broker leads. Absent if that of one is unknown. The series without
+        /// `topic` covers the mirror.
+        MIRROR_LAG_RECORDS: Gauge = "ottla_mirror_lag_records" { mirror, topic };
+        /// The longest time since one of those partitions was last known to be complete. Absent if that
+        /// of one is unknown. The series without `topic` covers the mirror.
+        MIRROR_LAG_SECONDS: Gauge = "ottla_mirror_lag_seconds" { mirror, topic };
+        /// Partitions led by this broker whose lag is unknown, as before its first contact with the source.
+        MIRROR_UNKNOWN_LAG: Gauge = "ottla_mirror_unknown_lag_partitions" { mirror };
+        /// Partitions led by this broker that it cannot copy. `ottla mirror status` gives the cause. The
+        /// series without `topic` covers the mirror.
+        MIRROR_FAILED_PARTITIONS: Gauge = "ottla_mirror_failed_partitions" { mirror, topic };
+        /// This broker's other problems with the mirror, such as a topic or group offsets that it cannot
+        /// copy. `ottla mirror status` lists them.
+        MIRROR_PROBLEMS: Gauge = "ottla_mirror_problems" { mirror };
+        /// The time since this broker's last complete copy of group offsets. Absent before the first.
+        MIRROR_OFFSETS_AGE: Gauge = "ottla_mirror_group_offsets_age_seconds" { mirror };
+        /// Bytes of batches that this broker has copied from the source.
+        MIRROR_COPIED_BYTES: Counter = "ottla_mirror_copied_bytes" { mirror };
+        /// Records in those batches.
+        MIRROR_COPIED_RECORDS: Counter = "ottla_mirror_copied_records" { mirror };
+        /// Offsets that the source deleted before this broker could copy them.
+        MIRROR_SKIPPED_OFFSETS: Counter = "ottla_mirror_skipped_offsets" { mirror };
+    }
+
     "Brokers: metadata" {
         /// The index of the last metadata log entry that this broker has applied.
         BROKER_APPLIED_OFFSET: Gauge =
@@ -335,7 +363,8 @@ metrics! {
         /// The age of the oldest ongoing or prepared transaction that this broker coordinates, or 0.
         OLDEST_TRANSACTION_AGE: Gauge = "ottla_transaction_oldest_age_seconds";
         /// The most records that open transactions hide from `read_committed` consumers in one
-        /// partition led by this broker: its high watermark minus its last stable offset.
+        /// partition led by this broker: its high watermark minus its last stable offset. Read-only
+        /// mirror topics do not count.
         LAST_STABLE_OFFSET_LAG: Gauge = "ottla_last_stable_offset_lag_max";
         /// Transactions that this broker has ended. `outcome` is `commit` or `abort`.
         TRANSACTIONS_ENDED: Counter = "ottla_transactions_ended" { outcome };

@@ -8,6 +8,7 @@ mod controllers;
 mod groups;
 mod logins;
 mod logs;
+mod mirrors;
 mod process;
 mod quotas;
 mod remote_storage;
@@ -67,6 +68,7 @@ pub(super) async fn scrape(
         replicas::write(broker, &mut page);
         logs::write(broker, &mut page);
         remote_storage::write(broker, &mut page);
+        mirrors::write(broker, &mut page);
         groups.write(&mut page);
         shares.write(broker, &mut page);
         transactions::write(broker, &mut page);

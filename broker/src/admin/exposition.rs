@@ -127,6 +127,11 @@ impl Family<'_> {
         self.write_sample("", label_values, None, &value.into());
     }
 
+    /// Like [`Self::sample`], but a total over the last label has no value for it.
+    pub(super) fn sample_or_total(&mut self, label_values: &[&str], value: impl Into<i128>) {
+        self.write_sample("", label_values, None, &value.into());
+    }
+
     /// Writes a sample without labels: the metric's only value, or its total.
     pub(super) fn value(&mut self, value: impl Into<i128>) {
         self.write_sample("", &[], None, &value.into());

@@ -3,6 +3,8 @@
 //! Verification (KIP-890) prevents them, unless `__transaction_state` loses records or a partition
 //! loses a marker in an unclean election. They are reported and never aborted automatically, because
 //! the lost outcome may have been a commit.
+//!
+//! A mirrored transaction has its coordinator in the source, so a partition does not list it.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 

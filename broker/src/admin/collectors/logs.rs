@@ -45,8 +45,14 @@ impl LogStats {
 
 pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     let mut stats = LogStats::default();
+    let image = broker.cluster.metadata.owned_image();
     for partition in broker.replicas.partitions.all() {
-        stats.add(partition.topic(), &partition.usage());
+        let (mut usage, (topic_id, _)) = (partition.usage(), partition.key());
+        // A mirrored transaction stays open until its marker is copied, also throughout a pause.
+        if image.mirrors().is_read_only(topic_id) {
+            usage.unstable_records = 0;
+        }
+        stats.add(partition.topic(), &usage);
     }
     let mut sizes = page.family(&catalog::TOPIC_SIZE);
     for (topic, bytes) in stats.largest_topics() {
