@@ -1,7 +1,7 @@
 // Starts headless Chromium for a test of the web console.
 //
-// Usage: node SCRIPT OTTLA DIRECTORY CLUSTER, where CLUSTER is the JSON line of `ottla dev --faults`.
-// `chromium` must be on the PATH.
+// Usage: node SCRIPT OTTLA DIRECTORY CLUSTER [SOURCE], where CLUSTER is the JSON line of `ottla dev --faults`,
+// and SOURCE is the address of another cluster. `chromium` must be on the PATH.
 
 const assert = require('node:assert/strict')
 const { spawn } = require('node:child_process')
@@ -10,7 +10,7 @@ const fs = require('node:fs')
 const path = require('node:path')
 const { chromium } = require('playwright-core')
 
-const [binary, directory, ready] = process.argv.slice(2)
+const [binary, directory, ready, source] = process.argv.slice(2)
 const { control, nodes } = JSON.parse(ready)
 const bootstrap = nodes[0].address
 
@@ -21,7 +21,8 @@ const children = new Set()
 
 /** Starts a client command, which is killed when the test ends. Its standard input stays open. */
 function client(...args) {
-  const child = spawn(binary, [...args, '--bootstrap', bootstrap], { stdio: ['pipe', 'ignore', 'inherit'] })
+  const target = args.includes('--bootstrap') ? [] : ['--bootstrap', bootstrap]
+  const child = spawn(binary, [...args, ...target], { stdio: ['pipe', 'ignore', 'inherit'] })
   children.add(child)
   child.on('exit', () => children.delete(child))
   return child
@@ -121,4 +122,4 @@ async function test(body) {
   process.exit()
 }
 
-module.exports = { bootstrap, client, kill, run, test }
+module.exports = { bootstrap, client, kill, run, source, test }

@@ -2,18 +2,19 @@
 
 const assert = require('node:assert/strict')
 const { Kafka, logLevel } = require('kafkajs')
-const { bootstrap, client, kill, run, test } = require('./harness')
+const { bootstrap, client, kill, run, source, test } = require('./harness')
 
 const markup = (name) => `<img src=//example.com/${name} onerror=alert(1)><script>alert(2)</script>`
 const [GROUP, CLIENT, TRANSACTION] = [`../${markup('group')}&id=#?`, markup('client'), markup('txn')]
 const [KEY, VALUE, HEADER] = ['key', 'value', 'header'].map(markup)
+const SOURCE_GROUP = markup('source-group')
 const HEADER_NAME = '<script>alert(3)</script>'
 
 /** The client is kafkajs, because `ottla consume` has a fixed client id. */
-async function joinGroup() {
-  const kafka = new Kafka({ clientId: CLIENT, brokers: [bootstrap], logLevel: logLevel.NOTHING })
-  const consumer = kafka.consumer({ groupId: GROUP, allowAutoTopicCreation: false })
-  await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+async function joinGroup(address, groupId, topic) {
+  const kafka = new Kafka({ clientId: CLIENT, brokers: [address], logLevel: logLevel.NOTHING })
+  const consumer = kafka.consumer({ groupId, allowAutoTopicCreation: false })
+  await consumer.subscribe({ topic, fromBeginning: true })
   await consumer.run({ eachMessage: async () => {} })
 }
 
@@ -27,7 +28,7 @@ async function fillCluster() {
     .stdin.write('open\n')
   const json = '{"id":9007199254740993,"tags":["<b>"]}'
   await Promise.all([
-    joinGroup(),
+    joinGroup(bootstrap, GROUP, 'orders'),
     run(['produce', 'audit', '-z', 'zstd'], Array.from({ length: 250 }, (_, it) => `line ${it}\n`).join('')),
     run(
       ['produce', 'orders', '-p', '0', '-K', '|', '-Z', '-H', `${HEADER_NAME}=${HEADER}`],
@@ -126,6 +127,47 @@ async function groupsAndTransactions(tab) {
   await tab.check('transactions')
 }
 
+async function mirrors(tab) {
+  const link = tab.page.getByRole('navigation', { name: 'Sections' }).getByText('Mirrors')
+  assert.equal(await link.count(), 0)
+  const inSource = (args, input) => run([...args, '--bootstrap', source], input)
+  // This cluster has its own `orders`, which is a problem of the mirror.
+  await Promise.all(['clicks', 'orders', 'views'].map((it) => inSource(['topic', 'create', it, '--partitions', '2'])))
+  await inSource(['produce', 'clicks'], 'a\nb\nc\n')
+  await joinGroup(source, SOURCE_GROUP, 'clicks')
+  const intervals = ['mirror.metadata.refresh.interval.ms=1000', 'mirror.promote.quiet.ms=1000']
+  await run(['mirror', 'create', 'legacy', '--source', source, ...intervals.flatMap((it) => ['--config', it])])
+  await link.click()
+  await tab.hasColumn(0, ['clicks', 'views'])
+  await tab.hasColumn(3, ['0', '0'])
+  await tab.shows(source, 'Problems', 'orders')
+  await tab.check('mirrors')
+  await tab.click('clicks')
+  await tab.hasColumn(1, ['Copying', 'Copying'])
+  await tab.click('Open the topic')
+  await tab.shows('This topic is a read-only mirror')
+  await tab.check('mirror-topic')
+
+  // The group's member in the source holds the promotion back.
+  const pattern = `clicks|${HEADER_NAME}`
+  const promotion = client('mirror', 'promote', 'legacy', '--topics', pattern)
+  await link.click()
+  await tab.shows('Promoting', pattern, SOURCE_GROUP)
+  await tab.check('promotion')
+  promotion.kill('SIGKILL')
+  await run(['mirror', 'promote', 'legacy', '--cancel'])
+
+  await inSource(['topic', 'delete', 'views'])
+  await tab.hasColumn(2, ['2 failed', 'Copying'])
+  await tab.click('views')
+  await tab.hasColumn(1, ['Failed', 'Failed'])
+  await tab.check('mirror-partitions')
+  await tab.click('Overview')
+  await tab.shows('Mirror legacy has 2 failed partitions')
+  await run(['mirror', 'delete', 'legacy', '--delete-topics'])
+  await link.waitFor({ state: 'detached' })
+}
+
 async function failures(tab) {
   tab.expectedFailures = /status of 404/
   await tab.visit('topic', { name: VALUE })
@@ -156,6 +198,6 @@ async function failures(tab) {
 
 test(async (tab) => {
   await Promise.all([fillCluster(), tab.visit('')])
-  for (const step of [overview, topics, records, groupsAndTransactions]) await step(tab)
+  for (const step of [overview, topics, records, groupsAndTransactions, mirrors]) await step(tab)
   await failures(tab)
 })

@@ -18,14 +18,15 @@ const PAGES_SETTINGS: [&str; 3] = [
 
 const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Visits every page of a three-node cluster whose names and records hold markup, and kills nodes.
+/// Visits every page of a three-node cluster whose names and records hold markup, and kills nodes. A
+/// second cluster is the source of a mirror.
 pub(crate) fn pages(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "pages", NODES, &PAGES_SETTINGS).or_else(Outcome::skip_if_missing)
+    run(context, "pages", NODES, &PAGES_SETTINGS, true).or_else(Outcome::skip_if_missing)
 }
 
 /// Pages through 10,000 partitions, first in one topic and then in many.
 pub(crate) fn many_partitions(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "many_partitions", 1, &["offsets.topic.num.partitions=1"])
+    run(context, "many_partitions", 1, &["offsets.topic.num.partitions=1"], false)
         .or_else(Outcome::skip_if_missing)
 }
 
@@ -34,6 +35,7 @@ fn run(
     script: &str,
     nodes: u16,
     settings: &[&str],
+    has_source: bool,
 ) -> Result<Outcome> {
     let modules = npm::modules(context, "playwright", &PACKAGES)?;
     programs::install_debian(context, "chromium", "chromium")?;
@@ -42,7 +44,11 @@ fn run(
     command.arg(context.project.root.join(format!("xtask/console/{script}.js")));
     let directory = context.project.target.join("console").join(script);
     let cluster = cluster::dev_cluster(&binary, &directory, nodes, settings)?;
+    let start_source =
+        || cluster::dev_cluster(&binary, &directory.with_file_name("source"), 1, settings);
+    let source = has_source.then(start_source).transpose()?;
     command.arg(binary).arg(&directory).arg(cluster.ready().to_string()).env("NODE_PATH", modules);
+    command.args(source.as_ref().map(|source| source.bootstrap()));
     context.log.run(&mut command, TIMEOUT)?;
     // A controlled shutdown of thousands of partitions is slow.
     (1..=nodes).try_for_each(|node| cluster.kill(node))?;

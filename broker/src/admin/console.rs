@@ -15,6 +15,7 @@ mod guard;
 mod history;
 mod listing;
 mod logs;
+mod mirrors;
 mod overview;
 mod peers;
 mod problems;
@@ -170,14 +171,14 @@ impl Console {
         source: &Source<'_>,
     ) -> Result<Value, ApiError> {
         let query = &Query::parse(request.head.uri.query().unwrap_or_default());
-        if matches!(route, "history" | "cluster" | "events") {
+        if matches!(route, "history" | "cluster" | "events" | "mirrors") {
             source.require(Operation::Describe, Resource::Cluster)?;
         }
         if matches!(route, "degraded" | "topics" | "topic") {
             source.find_unreachable().await;
         }
         match route {
-            "node" => Ok(self.node(&source.viewer)),
+            "node" => Ok(self.node(source)),
             "history" => Ok(self.history.to_json()),
             "cluster" => Ok(overview::describe(source, &self.last_voters).await),
             "degraded" => topics::list_degraded(source, query),
@@ -187,6 +188,7 @@ impl Console {
             "groups" => groups::list(source, query).await,
             "group" => groups::describe(source, query).await,
             "transactions" => transactions::list(source, query).await,
+            "mirrors" => mirrors::list(source, query).await,
             "events" => events::list(source, query, &self.last_voters).await,
             "records" => {
                 let access = self.broker.config.console.records_access;
@@ -198,10 +200,12 @@ impl Console {
         }
     }
 
-    fn node(&self, viewer: &Viewer) -> Value {
+    fn node(&self, source: &Source<'_>) -> Value {
+        let viewer = &source.viewer;
         json!({
             "user": self.broker.authorizer.is_enabled().then(|| viewer.principal.as_str()),
             "sees_cluster": viewer.sees_cluster(),
+            "has_mirrors": !source.image.mirrors().is_empty() && viewer.sees_cluster(),
             "id": self.broker.id().0,
             "cluster_id": self.broker.cluster.cluster_id,
             "is_broker": self.broker.config.roles.broker,

@@ -23,6 +23,7 @@ const FILES: &[(&str, &str)] = embed![
     "main.js",
     "pages/events.js",
     "pages/groups.js",
+    "pages/mirrors.js",
     "pages/overview.js",
     "pages/record.js",
     "pages/records.js",

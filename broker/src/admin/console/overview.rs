@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 
 use super::{
     listing::Long,
+    mirrors,
     problems::{self, BrokerStatus, LogDir, NodeStatus, State, VoterStatus},
     quorum::{self, Voters},
     replication::PartitionCounts,
@@ -40,7 +41,7 @@ pub(super) async fn describe(source: &Source<'_>, last_voters: &Mutex<Voters>) -
     for id in ids {
         probes.push(probe(source, id, voters.get(&id), described.as_ref()));
     }
-    let mut nodes = join_all(probes).await;
+    let (mut nodes, mirror_problems) = tokio::join!(join_all(probes), mirrors::problems(source));
     count_replicas(source, &mut nodes);
     if described.is_none() {
         let is_unreachable = |node: &&NodeStatus| {
@@ -52,8 +53,10 @@ pub(super) async fn describe(source: &Source<'_>, last_voters: &Mutex<Voters>) -
     }
     let partitions = PartitionCounts::of_cluster(source);
     let features: BTreeMap<_, _> = source.image.features().iter().collect();
+    let mut problems = problems::find(&nodes, described.is_some(), &partitions);
+    problems.extend(mirror_problems);
     json!({
-        "problems": problems::find(&nodes, described.is_some(), &partitions),
+        "problems": problems,
         "nodes": nodes,
         "quorum": described.map(|quorum| json!({
             "leader": quorum.leader_id.0,

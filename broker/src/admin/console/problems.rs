@@ -67,6 +67,12 @@ pub(super) struct Problem {
     text: String,
 }
 
+impl Problem {
+    pub(super) fn warning(text: String) -> Self {
+        Self { is_critical: false, text }
+    }
+}
+
 /// The cluster's problems, critical ones first.
 pub(super) fn find(
     nodes: &[NodeStatus],

@@ -39,6 +39,8 @@ struct TopicRow<'a> {
     topic: &'a Topic,
     name: &'a str,
     is_internal: bool,
+    /// Whether a mirror still copies it.
+    is_read_only: bool,
     partitions: PartitionCounts,
     replication_factor: usize,
     /// Whether the viewer has DescribeConfigs. If not, the next four fields are unset.
@@ -63,6 +65,7 @@ impl<'a> TopicRow<'a> {
             name: topic.name.as_str(),
             is_internal: [OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC]
                 .contains(&topic.name.as_str()),
+            is_read_only: source.image.mirrors().is_read_only(topic.id),
             partitions,
             replication_factor,
             has_configs: false,
@@ -282,6 +285,8 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     let mut body = json!(listing.page(rows, |a, b| a.compare(b, listing.sort)));
     body["topic"] = json!(summary);
     body["topic_id"] = json!(topic.id.to_string());
+    let copy = source.image.mirrors().topic(topic.id).filter(|it| !it.is_stopped);
+    body["mirror"] = json!(copy.filter(|_| source.viewer.sees_cluster()).map(|it| &it.mirror));
     Ok(body)
 }
 

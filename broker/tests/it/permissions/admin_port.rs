@@ -8,8 +8,11 @@ use protocol::{
         Operation::{Describe, DescribeConfigs, Read},
         ResourceType,
     },
-    api::alter_user_scram_credentials::{
-        AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
+    api::{
+        alter_user_scram_credentials::{
+            AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
+        },
+        manage_mirror::{CREATE, ManageMirrorRequest, MirrorConfigEntry},
     },
 };
 use sasl::scram::{Algorithm, salted_password};
@@ -20,9 +23,11 @@ use super::{
 };
 use crate::{
     client::Client,
+    cluster::wait_for,
     node::TestNode,
     operators::{http, open_admin_port},
-    security_fixture::{ADMIN, password_of},
+    records::batch,
+    security_fixture::{ADMIN, password_of, secured_host},
 };
 
 /// Returns the status, and the whole response.
@@ -115,7 +120,8 @@ async fn admin_port_shows_only_the_names_that_its_user_may_see() {
         let (status, some) = get_as(port, path, "bob").await;
         assert!(status == 200 && !some.contains(TOPIC), "{path}: {some}");
     }
-    for path in ["/api/cluster", "/api/history", "/api/events", "/metrics/clients"] {
+    for path in ["/api/cluster", "/api/history", "/api/events", "/api/mirrors", "/metrics/clients"]
+    {
         assert_eq!(get_as(port, path, "carol").await.0, 403, "{path}");
         assert_eq!(get_as(port, path, "bob").await.0, 200, "{path}");
     }
@@ -146,4 +152,81 @@ async fn admin_port_shows_only_the_names_that_its_user_may_see() {
     assert!(get_as(port, "/can-stop", "bob").await.1.contains("__consumer_offsets"));
     grant(&mut admin, vec![on_topic("ANONYMOUS", Describe, "*").with_host("127.0.0.1")]).await;
     assert!(get(port, "/metrics", None).await.1.contains(TOPIC));
+}
+
+/// Waits until a page, as [`ADMIN`] sees it, has all of these parts.
+async fn wait_for_parts(port: u16, path: &str, parts: &[&str]) -> String {
+    wait_for(&format!("{path} has {parts:?}"), async || {
+        let (_, page) = get_as(port, path, ADMIN).await;
+        parts.iter().all(|part| page.contains(part)).then_some(page)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn mirror_is_shown_without_credentials_and_forbidden_names() {
+    let source = secured_host(&[]).start().await;
+    let (node, port) = start().await;
+    let (mut admin, mut producer) = (node.connect().await, source.connect().await);
+    let copied = producer.create_topic("table-copied", 1, &[]).await;
+    producer.append(&copied, batch(&["a", "b", "c"])).await;
+    // A name that exists in both clusters is a problem of the mirror.
+    producer.create_topic("table-taken", 1, &[]).await;
+    admin.create_topic("table-taken", 1, &[]).await;
+    let acls = vec![on_cluster("bob", Describe), on_topic("carol", Describe, "table-copied")];
+    grant(&mut admin, acls).await;
+    assert!(!get(port, "/metrics", None).await.1.contains("ottla_mirror_"));
+    wait_for_parts(port, "/api/node", &[r#""has_mirrors":false"#]).await;
+
+    let (address, password) =
+        (format!("127.0.0.1:{}", source.host().broker_port()), password_of("alice"));
+    let login = format!(
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" \
+         password=\"{password}\";"
+    );
+    let configs = [
+        ("bootstrap.servers", address.as_str()),
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "PLAIN"),
+        ("sasl.jaas.config", &login),
+    ]
+    .map(|(name, value)| MirrorConfigEntry { name: name.into(), value: Some(value.into()) });
+    let create = new!(ManageMirrorRequest {
+        name: "legacy".into(),
+        action: CREATE,
+        configs: configs.into()
+    });
+    succeed(&mut admin, 0, &create).await;
+
+    let copied = r#"ottla_mirror_copied_records_total{mirror="legacy"} 3"#;
+    let lag = r#"ottla_mirror_lag_records{mirror="legacy",topic="table-copied"} 0"#;
+    let problems = r#"ottla_mirror_problems{mirror="legacy"} 1"#;
+    wait_for_parts(port, "/metrics", &[copied, lag, problems]).await;
+    // The alerts need no rights.
+    let (_, metrics) = get(port, "/metrics", None).await;
+    assert!(metrics.contains(r#"ottla_mirror_lag_records{mirror="legacy"} 0"#), "{metrics}");
+    assert!(metrics.contains(problems) && !metrics.contains("table-"), "{metrics}");
+
+    let (mirrors, partitions) = ("/api/mirrors", "/api/mirrors?name=table-copied");
+    for (path, parts) in [
+        (mirrors, &[&address, r#""topic":"table-copied""#, r#""topic":"table-taken""#][..]),
+        (partitions, &[r#""partition":0"#, r#""lag_records":"0""#]),
+        ("/api/cluster", &["Mirror legacy has a problem: "]),
+        ("/api/topic?name=table-copied", &[r#""is_read_only":true"#, r#""mirror":"legacy""#]),
+        ("/api/node", &[r#""has_mirrors":true"#]),
+    ] {
+        assert!(!wait_for_parts(port, path, parts).await.contains(&password), "{path}");
+    }
+    for path in [mirrors, "/api/cluster"] {
+        let (_, page) = get_as(port, path, "bob").await;
+        assert!(page.contains("User:bob lacks Describe") && !page.contains("table-"), "{page}");
+    }
+    assert_eq!(get_as(port, partitions, "bob").await.0, 403);
+    for (path, part) in [
+        ("/api/node", r#""has_mirrors":false"#),
+        ("/api/topic?name=table-copied", r#""is_read_only":true"#),
+    ] {
+        let (_, page) = get_as(port, path, "carol").await;
+        assert!(page.contains(part) && !page.contains("legacy"), "{page}");
+    }
 }

@@ -7,6 +7,7 @@ import { h, patch } from './dom.js'
 import { clockTime } from './format.js'
 import { eventsPage } from './pages/events.js'
 import { groupPage, groupsPage } from './pages/groups.js'
+import { mirrorsPage } from './pages/mirrors.js'
 import { health, overviewPage } from './pages/overview.js'
 import { recordDialog } from './pages/record.js'
 import { topicPage, topicsPage } from './pages/topics.js'
@@ -24,6 +25,7 @@ const SECTIONS = [
   ['Topics', 'M2.5 4h11M2.5 8h11M2.5 12h7', ['topics', 'topic']],
   ['Groups', 'M2 8h5m0 0 3-4.5h4M7 8h7M7 8l3 4.5h4', ['groups', 'group']],
   ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
+  ['Mirrors', 'M5.5 5.5v-3h8v8h-3m-8-5h8v8h-8z', ['mirrors']],
   ['Events', 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2m0 3v3l2 1.5', ['events']],
 ]
 
@@ -53,6 +55,7 @@ function openPage() {
     case 'groups': return groupsPage()
     case 'group': return groupPage(params.id ?? '', params.tab)
     case 'transactions': return transactionsPage()
+    case 'mirrors': return mirrorsPage(params.name)
     case 'events': return eventsPage()
   }
   const link = h('a', { href: href('') }, 'Go to the overview')
@@ -114,13 +117,13 @@ function clusterNotice() {
 
 function sidebarView() {
   const { path } = route()
-  const links = SECTIONS.map(([label, icon, paths]) =>
+  const own = node.data
+  const links = SECTIONS.filter(([label]) => label !== 'Mirrors' || own?.has_mirrors).map(([label, icon, paths]) =>
     h('a', { href: href(paths[0]), 'aria-current': paths.includes(path) && 'page' },
       h('svg.icon', { viewBox: '0 0 16 16', 'aria-hidden': 'true' }, h('path', { d: icon })),
       label,
     ),
   )
-  const own = node.data
   return [
     h('button.skip', { type: 'button', onclick: () => main.focus() }, 'Skip to the content'),
     h('a.brand', { href: href('') }, h('img', { src: 'console/icon.svg', alt: '' }), 'Ottla'),

@@ -21,6 +21,8 @@ export interface OwnNode extends Response {
   /** Null without an authorizer. */
   user: string | null
   sees_cluster: boolean
+  /** False without Describe on the cluster. */
+  has_mirrors: boolean
   version: string
   commit: string
 }
@@ -102,6 +104,7 @@ export interface Requests {
 export interface Topic {
   name: string
   is_internal: boolean
+  is_read_only: boolean
   partitions: PartitionCounts
   replication_factor: number
   has_configs: boolean
@@ -116,6 +119,8 @@ export interface Topic {
 export interface TopicDetail extends Paged<Partition> {
   topic: Topic
   topic_id: string
+  /** The mirror of a read-only topic. Null without Describe on the cluster. */
+  mirror: string | null
 }
 
 export interface Partition {
@@ -217,6 +222,45 @@ export interface Transaction {
   timeout_ms: number | null
   open_ms: number | null
   partitions: PartitionSet
+}
+
+export interface MirrorProgress {
+  is_paused: boolean
+  /** The number of failed partitions. */
+  failed: number
+  lag_records: Long | null
+  lag_ms: number | null
+}
+
+export interface Mirror extends MirrorProgress {
+  name: string
+  source: string | null
+  source_cluster_id: string
+  is_stopped: boolean
+  /** Null too if the user may not describe every topic. The promotion then has one wait, which says so. */
+  promotion: string | null
+  waits: string[]
+  wait_count: number
+  problems: MirrorProblem[]
+  problem_count: number
+  read_only_topics: number
+  offsets_age_ms: number | null
+}
+
+export interface MirrorRow extends MirrorProgress {
+  mirror: string
+  topic: string
+  partition: number | null
+  is_writable: boolean
+  open_transactions: number
+  skipped_offsets: Long
+  problem: MirrorProblem | null
+}
+
+export interface MirrorProblem {
+  topic: string | null
+  cause: string
+  remedy: string
 }
 
 export interface ClusterEvent {

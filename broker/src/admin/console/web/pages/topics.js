@@ -9,7 +9,7 @@ import { NONE, bytes, count, duration, integer } from '../format.js'
 import { href } from '../route.js'
 import { pagedTable, tableParams } from '../table.js'
 import {
-  badge, choices, empty, figures, filterField, heading, loaded, muted, tabs, toolbar, topicLink,
+  badge, choices, empty, figures, filterField, heading, loaded, muted, notice, tabs, toolbar, topicLink,
 } from '../widgets.js'
 import { groupList } from './groups.js'
 import { recordBrowser } from './records.js'
@@ -31,7 +31,12 @@ const TOPICS = {
   key: (topic) => topic.name,
   defaultSort: 'name',
   columns: [
-    { label: 'Topic', sort: 'name', kind: 'wide', cell: (it) => [topicLink(it.name), it.is_internal && muted(' internal')] },
+    {
+      label: 'Topic',
+      sort: 'name',
+      kind: 'wide',
+      cell: (it) => [topicLink(it.name), it.is_internal && muted(' internal'), it.is_read_only && muted(' mirror')],
+    },
     { label: 'State', sort: 'state', cell: (topic) => topicState(topic.partitions) },
     { label: 'Partitions', sort: 'partitions', kind: 'number', cell: (it) => integer(it.partitions.total) },
     { label: 'Replicas', kind: 'number', cell: (topic) => topic.replication_factor },
@@ -163,6 +168,10 @@ function partitionList(name) {
   return {
     load: () => detail.load({ name, ...tableParams() }),
     view: () => loaded(detail, (data) => [
+      data.topic.is_read_only && notice('info', [
+        'This topic is a read-only mirror. It accepts producers after a promotion or a failover. ',
+        data.mirror !== null && h('a', { href: href('mirrors', { name }) }, `Progress of mirror ${data.mirror}`),
+      ]),
       figures([
         ['Partitions', integer(data.topic.partitions.total), topicState(data.topic.partitions)],
         ['Replicas', data.topic.replication_factor, `min ISR ${integer(data.topic.min_isr)}`],
@@ -199,9 +208,9 @@ function topicState({ offline, under_min_isr, under_replicated }) {
 }
 
 /** @param {Topic} topic */
-function retention({ has_configs, deletes, compacts, retention_ms }) {
+function retention({ has_configs, is_read_only, deletes, compacts, retention_ms }) {
   if (!has_configs) return NONE
-  const time = deletes && retention_ms !== null && duration(retention_ms)
+  const time = is_read_only ? "the source's" : deletes && retention_ms !== null && duration(retention_ms)
   return [compacts && 'compacted', time].filter(Boolean).join(', ') || 'no time limit'
 }
 
