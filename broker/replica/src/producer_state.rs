@@ -59,7 +59,10 @@ impl ProducerStates {
     pub fn from_snapshot(entries: impl IntoIterator<Item = ProducerStateEntry>) -> Self {
         let mut states = Self::new();
         for entry in entries {
-            states.producers.entry(entry.producer_id).or_default().restore(&entry);
+            match entry.producer_id == ProducerId::default() {
+                true => states.restore_gap(&entry),
+                false => states.producers.entry(entry.producer_id).or_default().restore(&entry),
+            }
         }
         for (producer_id, producer) in &states.producers {
             if let Some(first_offset) = producer.transaction_first_offset {
@@ -75,7 +78,8 @@ impl ProducerStates {
     /// replaces the earlier one. Without the older batches, a retry of one of them would look like
     /// a sequence gap, and the producer could not know which records were stored.
     pub fn entries(&self) -> impl Iterator<Item = ProducerStateEntry> {
-        self.producers.iter().flat_map(|(producer_id, producer)| producer.to_entries(*producer_id))
+        let producers = self.producers.iter().flat_map(|(id, producer)| producer.to_entries(*id));
+        self.gap_entry().into_iter().chain(producers)
     }
 
     /// The number of producers.
@@ -146,6 +150,9 @@ impl ProducerStates {
     ) -> Option<CompletedTransaction> {
         if self.is_mirrored(header) {
             return self.replay_mirrored(header, marker);
+        }
+        if !header.attributes.is_control() {
+            self.before_local_batch();
         }
         if !header.has_producer_id() {
             return None;

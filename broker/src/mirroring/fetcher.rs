@@ -15,7 +15,7 @@ use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, Message as _, Offset, TopicId, TopicName,
     api::{
-        fetch::{FetchRequest, FetchResponse, PartitionData},
+        fetch::{FetchRequest, FetchResponse, FetchTopic, PartitionData},
         list_offsets::EARLIEST,
     },
     records::gap_batches,
@@ -26,7 +26,7 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::{
     Mirror, Problem, Task, lock,
@@ -91,6 +91,7 @@ impl FetcherHandle {
             session: FetchSessionHandler::default(),
             entries: BTreeMap::new(),
             topics: TopicNames::default(),
+            turn: 0,
             to_check: BTreeSet::new(),
             sweep_at: Instant::now(),
             warnings: Warnings::default(),
@@ -118,6 +119,8 @@ struct Fetcher {
     /// By the source's topic id, or the local one if it has none. So is the session.
     entries: BTreeMap<Key, Entry>,
     topics: TopicNames,
+    /// The number of requests, which decides the order of their partitions.
+    turn: usize,
     /// The partitions whose next fetch may have changed.
     to_check: BTreeSet<Key>,
     sweep_at: Instant,
@@ -132,6 +135,8 @@ struct Entry {
     cursor: Cursor,
     /// The log at the time of the fetch.
     log: MirrorLog,
+    /// Whether the partition is left out of fetches.
+    is_held: bool,
     /// The end offset and size of each append that may not be committed.
     uncommitted: VecDeque<(Offset, usize)>,
 }
@@ -168,7 +173,7 @@ impl Fetcher {
                 }
                 // The broker may have restarted with another log, so each partition is verified again.
                 for (key, entry) in std::mem::take(&mut self.entries) {
-                    entry.route.copy.failed(problem.clone(), true);
+                    entry.failed(problem.clone(), true);
                     self.session.remove(key);
                 }
                 self.connection = None;
@@ -184,10 +189,8 @@ impl Fetcher {
         let opened: Vec<_> = stream::iter(entries).buffered(DISK_WAITS_MAX).collect().await;
         for entry in opened.into_iter().flatten() {
             let key = self.topics.add(&entry.route.copy);
-            // The source may still have the partition in the session, and would then omit it while it is idle.
-            if self.entries.insert(key, entry).is_some() || self.session.may_be_cached(key) {
-                self.session.reset();
-            }
+            self.session.add_for_response(key);
+            self.entries.insert(key, entry);
             self.to_check.insert(key);
         }
     }
@@ -203,8 +206,14 @@ impl Fetcher {
             let entry = self.entries.get_mut(&key).filter(|entry| !entry.route.has_ended());
             match entry.and_then(|entry| Some((entry.route.copy.log()?, entry))) {
                 Some((log, entry)) => match entry.next_fetch(log) {
-                    Some(fetch) => self.session.set(key, fetch),
+                    Some(fetch) => {
+                        if std::mem::take(&mut entry.is_held) {
+                            self.session.add_for_response(key);
+                        }
+                        self.session.set(key, fetch);
+                    }
                     None => {
+                        entry.is_held = true;
                         self.session.remove(key);
                         self.to_check.insert(key);
                     }
@@ -240,6 +249,10 @@ impl Fetcher {
         mirror.throttle.charge(bytes, false);
         drop(permit);
         let is_throttled = response.throttle_time_ms > 0;
+        if bytes == 0 {
+            // A source that does not hold an empty fetch must not cause a busy loop.
+            sleep(HELD_CHECK_INTERVAL.saturating_sub(sent_at.elapsed())).await;
+        }
         let responses = match self.session.handle_response(response) {
             Ok(responses) => responses,
             // The source has evicted the session, and the next request creates another.
@@ -274,6 +287,14 @@ impl Fetcher {
             ..FetchRequest::default()
         };
         self.session.build_request(number(config.replica_fetch_bytes_max), &mut request);
+        // A source that grants no session fills each response in the order of the request.
+        self.turn = self.turn.wrapping_add(1);
+        let topic_count = request.topics.len().max(1);
+        request.topics.rotate_left(self.turn % topic_count);
+        if let Some(FetchTopic { partitions, .. }) = request.topics.first_mut() {
+            let first = self.turn / topic_count % partitions.len();
+            partitions.rotate_left(first);
+        }
         let topics = &self.topics;
         let latest = match topics.lacks_ids {
             true => FETCH_VERSION_BY_NAME,
@@ -319,7 +340,7 @@ impl Fetcher {
                     None => entry.apply(&data, sent_at).await,
                 };
                 if let Err(Some(problem)) = &applied {
-                    entry.route.copy.failed(problem.clone(), false);
+                    entry.failed(problem.clone(), false);
                 }
                 applied.is_ok().then_some((key, entry))
             });
@@ -335,12 +356,12 @@ impl Entry {
     async fn open(mirror: &Arc<Mirror>, link: &Link, route: Arc<Route>) -> Option<Self> {
         let (mirror, link, copy) = (Arc::clone(mirror), Arc::clone(link), Arc::clone(&route.copy));
         let (cursor, log, uncommitted) = Default::default();
-        let mut entry = Self { mirror, link, route, cursor, log, uncommitted };
+        let mut entry = Self { mirror, link, route, cursor, log, is_held: false, uncommitted };
         entry.log = copy.log()?;
         let last_batch = copy.partition.last_batch(&entry.log).await;
         let last_batch = last_batch.map_err(|_| copy.failed(storage_failure(), false)).ok()?;
         last_batch.iter().for_each(|last| copy.set_last_timestamp(last.max_timestamp));
-        entry.cursor = Cursor::new(last_batch);
+        entry.cursor = Cursor::new(last_batch, &entry.log);
         Some(entry)
     }
 
@@ -388,6 +409,8 @@ impl Entry {
         if !self.cursor.is_verified() {
             return Ok(());
         }
+        // This comes first too, so that a full disk can free space.
+        copy.partition.source_start_moved(self.log.leader_epoch, data.log_start_offset);
         if !gap.is_empty() {
             self.append(gap_batches(gap.clone(), self.log.last_epoch)).await?;
             self.report_skipped(gap);
@@ -402,6 +425,9 @@ impl Entry {
                 records.map(|it| u64::from(it.record_count.unsigned_abs())).sum::<u64>();
         }
         copy.partition.source_start_moved(self.log.leader_epoch, data.log_start_offset);
+        if self.route.has_ended() {
+            return Err(None);
+        }
         let source_end = (data.high_watermark, self.route.leader_epoch);
         copy.responded(source_end, self.log.end_offset, sent_at, &self.link);
         // A response with only the batch to compare does not show that the next one can be copied.
@@ -434,8 +460,9 @@ impl Entry {
 
     /// The first copy starts at the source's log start offset, and misses nothing.
     fn report_skipped(&self, offsets: std::ops::Range<Offset>) {
-        if offsets.start == Offset(0) {
-            return;
+        let (mirror, partition) = (&self.mirror.record.name, self.route.copy.partition.name());
+        if offsets.start == Offset(0) && !self.route.copy.has_had_contact() {
+            return info!(mirror, %partition, offset = %offsets.end, "the copy starts at the source's log start offset");
         }
         sometimes!("the source's retention overtakes a mirror");
         let skipped = offsets.end.0 - offsets.start.0;
@@ -443,12 +470,19 @@ impl Entry {
         let total = &mut lock(&self.mirror.totals).skipped_offsets;
         *total = total.saturating_add(skipped.unsigned_abs());
         warn!(
-            mirror = self.mirror.record.name,
-            partition = %self.route.copy.partition.name(),
+            mirror,
+            %partition,
             from = %offsets.start,
             to = %offsets.end,
             "the source has deleted records before the mirror could copy them; continuing at its log start offset"
         );
+    }
+
+    /// Reports a failure, unless the partition has another route by now, whose status it would overwrite.
+    fn failed(&self, problem: Problem, is_shared: bool) {
+        if !self.route.has_ended() {
+            self.route.copy.failed(problem, is_shared);
+        }
     }
 
     fn refused(&self, error: ErrorCode) -> Option<Problem> {

@@ -98,6 +98,10 @@ impl PartitionCopy {
         lock(&self.progress).behind(now).map_or(age, |behind| behind.min(age))
     }
 
+    pub(super) fn has_had_contact(&self) -> bool {
+        lock(&self.progress).source_end.is_some()
+    }
+
     pub(super) fn set_last_timestamp(&self, timestamp: Timestamp) {
         lock(&self.progress).last_timestamp = timestamp;
     }

@@ -39,6 +39,8 @@ pub(super) const COPY_AGAIN: &str = "delete the topic in this cluster, and the m
 pub(super) struct Cursor {
     /// The last local batch, until the source has returned the same one.
     unverified: Option<BatchHeader>,
+    /// Whether the source compares the last leader epoch too (KIP-595), until the first append.
+    checks_epoch: bool,
     /// The source's log start offset, as far as it is known.
     source_start: Offset,
 }
@@ -53,9 +55,16 @@ pub(super) struct Appends {
 }
 
 impl Cursor {
-    pub(super) fn new(last_batch: Option<BatchHeader>) -> Self {
-        let unverified = last_batch.filter(|it| !it.is_gap() && !bug!(MirrorIgnoresDivergence));
-        Self { unverified, source_start: Offset(0) }
+    pub(super) fn new(last_batch: Option<BatchHeader>, log: &MirrorLog) -> Self {
+        if last_batch.is_some_and(|last| last.is_gap()) || bug!(MirrorIgnoresDivergence) {
+            return Self::default();
+        }
+        // The last batch may be only in the bucket, or the source may have compacted it away.
+        let checks_epoch = match last_batch {
+            Some(_) => log.tombstone_retention_ms.is_some(),
+            None => log.has_records,
+        };
+        Self { unverified: last_batch, checks_epoch, source_start: Offset(0) }
     }
 
     /// Whether the local log is known to be a prefix of the source's.
@@ -63,16 +72,11 @@ impl Cursor {
         self.unverified.is_none()
     }
 
-    /// The offset and the last fetched epoch of the next fetch. Compaction may have removed the last local batch
-    /// from the source, which then compares the epoch instead (KIP-595).
+    /// The offset and the last fetched epoch of the next fetch.
     pub(super) fn position(&self, log: &MirrorLog) -> (Offset, LeaderEpoch) {
-        match self.unverified {
-            Some(last) if log.tombstone_retention_ms.is_some() => {
-                (last.last_offset(), last.partition_leader_epoch)
-            }
-            Some(last) => (last.last_offset(), LeaderEpoch(-1)),
-            None => (log.end_offset.max(self.source_start), LeaderEpoch(-1)),
-        }
+        let next = log.end_offset.max(self.source_start);
+        let epoch = if self.checks_epoch { log.last_epoch } else { LeaderEpoch(-1) };
+        (self.unverified.map_or(next, |last| last.last_offset()), epoch)
     }
 
     /// Handles OFFSET_OUT_OF_RANGE, given the source's log start offset after it.
@@ -81,11 +85,18 @@ impl Cursor {
         log: &MirrorLog,
         start: Offset,
     ) -> Result<(), Problem> {
-        if start <= self.position(log).0 && self.source_start <= log.end_offset {
-            return Err(diverged(format!("it ends before offset {}", log.end_offset)));
+        let requested = self.position(log).0;
+        if start == requested {
+            return Err(problem(
+                format!("the source cannot serve its first offset, {start}"),
+                "check the source's log of this partition, and its tiered storage",
+            ));
+        }
+        if start < requested && self.source_start <= log.end_offset {
+            return Err(diverged(format!("offset {requested} is out of its range")));
         }
         // Neither log keeps a record that could be compared.
-        *self = Self { unverified: None, source_start: start };
+        *self = Self { source_start: start, ..Self::default() };
         Ok(())
     }
 
@@ -107,9 +118,13 @@ impl Cursor {
                 format!(
                     "the source has committed only the offsets below {committed}, but the copy ends at {end}"
                 ),
-                format!(
-                    "wait if the source is recovering from a failure. If it has lost records, {COPY_AGAIN}"
-                ),
+                "wait until the source's partition has its minimum ISR again; the copy is intact",
+            ));
+        }
+        if data.preferred_read_replica.0 >= 0 {
+            return Err(problem(
+                "the source's leader sends the mirror to one of its followers",
+                "have the source's replica.selector.class choose the leader for a client without a rack",
             ));
         }
         let mut batches = data.records.clone().unwrap_or_default();
@@ -137,6 +152,7 @@ impl Cursor {
             check_tombstones(log, &headers, behind)?;
         }
         let batches = with_valid_epochs(log, batches, &mut headers)?;
+        self.checks_epoch &= headers.is_empty();
         Ok(Appends { gap, batches, headers })
     }
 }
@@ -229,7 +245,7 @@ fn check_tombstones(
     let records: i64 = headers.iter().map(|header| i64::from(header.record_count)).sum();
     let is_compacted = records < last.next_offset().0 - log.end_offset.0;
     let is_late = behind.as_millis() > u128::try_from(retention_ms).unwrap_or(0);
-    if !is_compacted || !is_late || log.end_offset == log.start_offset {
+    if !is_compacted || !is_late || !log.has_records {
         return Ok(());
     }
     sometimes!("a mirror may have missed a tombstone");

@@ -129,9 +129,14 @@ fn as_change_of(image: &ClusterImage, local: &Topic, source: SourceTopic) -> Opt
     let has_changed = source.partition_count > count
         || distance <= EPOCH_DISTANCE_MIN
         || !source.configs.is_empty();
-    let (source_topic_id, partition_count) =
-        (record.source_topic_id, source.partition_count.max(count));
-    has_changed.then_some(SourceTopic { source_topic_id, partition_count, ..source })
+    let partition_count = source.partition_count.max(count);
+    // One of the two is zero, or they are equal. A source gets topic ids by an upgrade.
+    let source_topic_id = source.source_topic_id.max(record.source_topic_id);
+    (has_changed || source_topic_id != record.source_topic_id).then_some(SourceTopic {
+        source_topic_id,
+        partition_count,
+        ..source
+    })
 }
 
 async fn describe_configs(

@@ -8,7 +8,7 @@
 use std::ops::Range;
 
 use protocol::{
-    LeaderEpoch, Offset, bug,
+    LeaderEpoch, Offset, ProducerId, ProducerStateEntry, bug,
     records::{BatchHeader, EndTransactionMarker},
     sometimes,
 };
@@ -45,6 +45,33 @@ impl ProducerStates {
         self.before_gap.take_if(|offsets| offsets.end <= log_start_offset);
     }
 
+    /// The snapshot entry that keeps the end of a gap. It has no producer id.
+    pub(super) fn gap_entry(&self) -> Option<ProducerStateEntry> {
+        let last_offset = self.before_gap.as_ref()?.end.plus(-1);
+        let entry = Producer::default().to_entries(ProducerId::default()).next()?;
+        Some(ProducerStateEntry { last_offset, ..entry })
+    }
+
+    pub(super) fn restore_gap(&mut self, entry: &ProducerStateEntry) {
+        self.before_gap = Some(Offset(0)..Offset(entry.last_offset.0.saturating_add(1)));
+    }
+
+    /// Drops the copied transactions, because the leader has none, or it would not have accepted a producer's batch.
+    /// This replica may have copied batches of them in a range that a later leader had to skip.
+    pub(super) fn before_local_batch(&mut self) {
+        let oldest = self.transactions.open_producers().next();
+        if oldest.is_some_and(|id| self.producers[&id].is_mirrored())
+            && !bug!(FailoverKeepsTransactionsOpen)
+        {
+            self.drop_transactions();
+        }
+    }
+
+    fn drop_transactions(&mut self) {
+        self.producers.clear();
+        self.transactions = Default::default();
+    }
+
     pub(super) fn replay_mirrored(
         &mut self,
         header: &BatchHeader,
@@ -75,8 +102,7 @@ impl ProducerStates {
         self.before_gap = Some(unstable.unwrap_or(header.base_offset)..header.next_offset());
         sometimes!("a mirror skips offsets during a transaction", !self.producers.is_empty());
         if !bug!(SkippedRangeKeepsTransactions) {
-            self.producers.clear();
-            self.transactions = Default::default();
+            self.drop_transactions();
         }
     }
 }
@@ -157,6 +183,8 @@ mod tests {
         assert!(states.is_empty() && states.first_unstable_offset().is_none());
         states.on_log_start_moved(Offset(8));
         assert_eq!(states.unstable_until_deleted(), Some(&(Offset(4)..Offset(9))));
+        let restored = ProducerStates::from_snapshot(states.entries());
+        assert_eq!(restored.unstable_until_deleted(), Some(&(Offset(0)..Offset(9))));
         states.on_log_start_moved(Offset(9));
         assert_eq!(states.unstable_until_deleted(), None);
     }

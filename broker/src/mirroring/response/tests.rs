@@ -21,6 +21,7 @@ fn log(end: i64) -> MirrorLog {
         first_local_epoch: LeaderEpoch(100),
         start_offset: Offset(0),
         end_offset: Offset(end),
+        has_records: end > 0,
         last_epoch: LeaderEpoch(if end == 0 { 0 } else { 3 }),
         ..MirrorLog::default()
     }
@@ -37,7 +38,7 @@ fn data(source: Range<i64>, batches: &[Bytes]) -> PartitionData {
 
 /// The cursor of a log that ends with the batch at offsets 8 and 9.
 fn restarted() -> Cursor {
-    Cursor::new(BatchHeader::parse(&batch(8, 3, "a")).ok())
+    Cursor::new(BatchHeader::parse(&batch(8, 3, "a")).ok(), &log(10))
 }
 
 fn cause(mut cursor: Cursor, log: &MirrorLog, data: &PartitionData) -> String {
@@ -66,9 +67,23 @@ fn source_with_another_last_batch_has_diverged() {
         assert!(cause.contains("another batch at offset 9"), "{cause}");
     }
     assert!(
-        restarted().on_out_of_range(&log(10), Offset(2)).unwrap_err().cause.contains("ends before")
+        restarted()
+            .on_out_of_range(&log(10), Offset(2))
+            .unwrap_err()
+            .cause
+            .contains("out of its range")
     );
     assert!(cause(restarted(), &log(10), &data(0..9, &[])).contains("only the offsets below 9"));
+}
+
+#[test]
+fn source_compares_the_epoch_if_the_last_batch_is_only_in_the_bucket() {
+    let log = MirrorLog { start_offset: Offset(10), ..log(10) };
+    let cursor = Cursor::new(None, &log);
+    assert_eq!(cursor.position(&log), (Offset(10), LeaderEpoch(3)));
+    let diverging_epoch = EpochEndOffset { epoch: LeaderEpoch(3), end_offset: Offset(7) };
+    let response = PartitionData { diverging_epoch, ..data(0..20, &[]) };
+    assert!(cause(cursor, &log, &response).contains("other records from offset 7"));
 }
 
 #[test]

@@ -34,8 +34,11 @@ pub(super) struct MirrorState {
 pub(crate) struct MirrorLog {
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) first_local_epoch: LeaderEpoch,
+    /// The start of the local log.
     pub(crate) start_offset: Offset,
     pub(crate) end_offset: Offset,
+    /// Whether the partition has a record, in either tier.
+    pub(crate) has_records: bool,
     /// `None` while it may be below that of the previous leader (KIP-207).
     pub(crate) high_watermark: Option<Offset>,
     /// The end of the copied records; `None` if retention has deleted the first local record.
@@ -137,6 +140,7 @@ impl PartitionState {
             first_local_epoch,
             start_offset: log.log_start_offset(),
             end_offset: log.log_end_offset(),
+            has_records: self.log_start_offset() < log.log_end_offset(),
             high_watermark: (high_watermark >= leader.epoch_start_offset())
                 .then_some(high_watermark),
             copied_end,

@@ -48,9 +48,12 @@ impl FetchSessionHandler {
         }
     }
 
-    /// Whether the leader may have a partition in its cache.
-    pub(crate) fn may_be_cached(&self, key: Key) -> bool {
-        self.partitions.contains_key(&key) || self.changed.contains(&key)
+    /// Makes sure that the next response has a partition that is about to be set. If the leader may still have it
+    /// in its cache, an incremental response would omit it while it is idle.
+    pub(crate) fn add_for_response(&mut self, key: Key) {
+        if self.partitions.contains_key(&key) || self.changed.contains(&key) {
+            self.reset();
+        }
     }
 
     /// Fills in the session fields of a request, and the changes since the last one.
