@@ -18,6 +18,14 @@ const COPIED_TYPES: [ResourceType; 3] =
     [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId];
 
 impl ClusterImage {
+    /// Whether a mirror has yet to copy an ACL of its source: the cluster lacks it, or has it only
+    /// from other mirrors, which could remove it.
+    #[must_use]
+    pub fn mirror_lacks_acl(&self, mirror_id: Uuid, acl: &Acl) -> bool {
+        let copiers: Vec<_> = self.mirrors().copiers_of(acl).collect();
+        !self.acls().contains(acl) || !copiers.is_empty() && !copiers.contains(&mirror_id)
+    }
+
     /// The records that make `acls` the mirror's ACLs. One refused ACL refuses them all, because an
     /// Allow without its Deny would grant too much.
     pub(super) fn copy_acls(
@@ -70,11 +78,8 @@ impl ClusterImage {
             created.iter().for_each(|record| image.replay(record));
             records.extend(created);
         }
-        let is_new_copy = |acl: &&Acl| {
-            let copiers: Vec<_> = self.mirrors().copiers_of(acl).collect();
-            !self.acls().contains(acl) || !copiers.is_empty() && !copiers.contains(&mirror_id)
-        };
-        records.extend(wanted.iter().filter(is_new_copy).map(|acl| copy(acl, true)));
+        let new = wanted.iter().filter(|acl| self.mirror_lacks_acl(mirror_id, acl));
+        records.extend(new.map(|acl| copy(acl, true)));
         Ok(records)
     }
 }
