@@ -32,6 +32,7 @@ mod logging;
 mod man_pages;
 mod metadata_tree;
 mod metrics;
+mod mirror;
 mod perf;
 mod probe;
 mod process;

@@ -55,6 +55,7 @@ mod log_dir_moves;
 mod log_dirs;
 mod log_noise;
 mod metadata;
+mod mirroring;
 mod open_files;
 mod operators;
 mod other_versions;
