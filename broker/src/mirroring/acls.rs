@@ -47,7 +47,7 @@ pub(super) async fn copy(mirror: &Mirror) -> Result<(), Problem> {
     })?;
     acls.retain(is_copied);
     let has_removed = image.mirrors().copied_acls(mirror.record.id).any(|it| !acls.contains(it));
-    if has_removed || acls.iter().any(|acl| !image.acls().contains(acl)) {
+    if has_removed || acls.iter().any(|acl| image.mirror_lacks_acl(mirror.record.id, acl)) {
         let acls = Some(acls.into_iter().map(Into::into).collect());
         mirror.update(UpdateMirrorRequest { acls, ..UpdateMirrorRequest::default() }).await?;
     }

@@ -17,14 +17,15 @@ crate::api! {
         creations: Vec<AclCreation> { 1.. },
     }
 
+    /// Its fields start at version 0, because UpdateMirror has this struct too.
     struct AclCreation {
-        resource_type: i8 { 1.. },
-        resource_name: String { 1.. },
-        resource_pattern_type: i8 { 1.., default 3_i8 },
-        principal: String { 1.. },
-        host: String { 1.. },
-        operation: i8 { 1.. },
-        permission_type: i8 { 1.. },
+        resource_type: i8 { 0.. },
+        resource_name: String { 0.. },
+        resource_pattern_type: i8 { 0.., default 3_i8 },
+        principal: String { 0.. },
+        host: String { 0.. },
+        operation: i8 { 0.. },
+        permission_type: i8 { 0.. },
     }
 
     /// One result for each ACL, in the request's order.
