@@ -382,8 +382,8 @@ impl controller::Observer for ViewRecorder {
         {
             let mut state = self.view.state();
             if state.active.is_none_or(|(known_term, _)| term >= known_term) {
-                state.active = Some((term, node));
-                journal::record(Change::ActiveController(node));
+                let previous = state.active.replace((term, node)).map(|(_, node)| node);
+                journal::record(Change::ActiveController { node, previous });
             }
         }
         self.observer.active(node, term);

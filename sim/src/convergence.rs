@@ -58,6 +58,13 @@ pub async fn wait_for_convergence(world: &World) -> Result<()> {
     wait_for(world, check_converged).await
 }
 
+/// Waits until every partition has a leader and a full ISR. It does not compare the logs, which is costly while
+/// producers write.
+pub(crate) async fn wait_for_replication(world: World) -> Result<()> {
+    wait_for(&world, |world| check_leaders(&world.cast).and_then(|()| check_full_isrs(&world.cast)))
+        .await
+}
+
 /// Like [`wait_for_convergence`], and also waits until every replica's high watermark has reached
 /// its log end offset. Producers must have stopped.
 ///

@@ -37,7 +37,11 @@ pub(crate) enum Change {
         node: BrokerId,
         fault: String,
     },
-    ActiveController(BrokerId),
+    /// A controller is active, in place of another one of its cluster.
+    ActiveController {
+        node: BrokerId,
+        previous: Option<BrokerId>,
+    },
     /// The controllers have committed this metadata.
     Metadata(Box<ClusterImage>),
     /// A replica has learned its leader.

@@ -227,7 +227,8 @@ impl Machine {
             let node_spec = &self.shared.spec;
             let replaced = InitialControllers::Replaced(node_spec.controllers_directory());
             let initial = if self.state().is_replaced { &replaced } else { &self.shared.initial };
-            format(&config, &env, initial).map_err(|error| error.to_string())?;
+            let cluster_id = self.shared.observer.cluster_id();
+            format(&config, &env, cluster_id, initial).map_err(|error| error.to_string())?;
             self.state().is_formatted = true;
         }
         let started = match &self.shared.bucket {

@@ -11,6 +11,7 @@ pub mod full_disk;
 pub mod io_error;
 pub mod kill;
 pub mod late_duplicate;
+pub(crate) mod mirror;
 pub(crate) mod moments;
 pub(crate) mod object_store;
 pub(crate) mod operations;

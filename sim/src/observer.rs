@@ -14,6 +14,7 @@
 //! | `quorum` | the committed metadata log |
 //! | `transactions` | the committed state of every transaction, and its checks |
 //! | `bucket`, `answers` | the objects of tiered storage; the checks of a tiered partition's answers |
+//! | `mirrors` | mirror topics, and the link to the model of their source |
 //! | `disk` | reading a replica's files |
 //! | `coverage` | counters of rare situations that a run has reached |
 
@@ -26,6 +27,7 @@ pub(crate) mod fixture;
 mod invariant;
 pub(crate) mod log;
 pub(crate) mod losses;
+mod mirrors;
 pub(crate) mod model;
 pub(crate) mod partition;
 pub(crate) mod quorum;
@@ -82,8 +84,9 @@ pub struct Observer(Arc<Shared>);
 struct Shared {
     trace: Trace,
     model: Mutex<Model>,
-    violation: Mutex<Option<Violation>>,
-    violated: Notify,
+    /// The observers of all clusters of a run share these two.
+    violation: Arc<Mutex<Option<Violation>>>,
+    violated: Arc<Notify>,
 }
 
 impl Observer {
@@ -95,9 +98,31 @@ impl Observer {
         Self(Arc::new(Shared {
             trace: trace.clone(),
             model: Mutex::new(Model::new(static_config, quorum)),
-            violation: Mutex::default(),
-            violated: Notify::new(),
+            violation: Arc::default(),
+            violated: Arc::default(),
         }))
+    }
+
+    /// Creates the observer of another cluster of the same run.
+    pub(crate) fn of_neighbour(
+        &self,
+        cluster_id: &'static str,
+        static_config: Overrides,
+        voters: usize,
+    ) -> Self {
+        let mut model = Model::new(static_config, Quorum::new(voters));
+        model.neighbour_id = Some(cluster_id);
+        Self(Arc::new(Shared {
+            trace: self.0.trace.clone(),
+            model: Mutex::new(model),
+            violation: Arc::clone(&self.0.violation),
+            violated: Arc::clone(&self.0.violated),
+        }))
+    }
+
+    /// The id of the observed cluster.
+    pub(crate) fn cluster_id(&self) -> &'static str {
+        self.model().cluster_id()
     }
 
     /// Records the start of a process, and returns the hook to which the process reports events.
@@ -182,12 +207,15 @@ impl Observer {
 
     /// The offset from which the replicas' segments must match. After an unsafe election, records
     /// that every replica has deleted may be from different histories.
-    pub(crate) fn first_matching_offset(&self, partition: &TopicPartition) -> Offset {
+    pub(crate) fn first_matching_offset(&self, name: &TopicPartition) -> Offset {
         let model = self.model();
-        let partition = model.partition_named(partition);
-        // A replica that starts at the tiered offset may have no batch at all.
-        if let Some(tiered) = partition.filter(|it| it.tiered_end_max > Offset(0)) {
-            return tiered
+        let partition = model.partition_named(name);
+        // A replica that starts at the tiered offset may have no batch at all. A mirror's replicas may have
+        // different gap batches.
+        let is_mirror =
+            model.id_of(name).is_some_and(|id| model.topics[&id.topic].mirror.is_some());
+        if let Some(partition) = partition.filter(|it| it.tiered_end_max > Offset(0) || is_mirror) {
+            return partition
                 .replicas
                 .values()
                 .map(|replica| replica.log.start())

@@ -248,6 +248,14 @@ planted_bugs! {
     epoch_end_ignores_remote_epochs,
     missing_remote_segment_is_skipped,
     remote_chunk_not_verified,
+    mirror_keeps_producer_state,
+    mirror_ignores_divergence,
+    mirror_offsets_not_clamped,
+    promotion_ignores_lag,
+    promotion_skips_offset_copy,
+    failover_keeps_transactions_open,
+    skipped_range_keeps_transactions,
+    mirror_accepts_local_markers,
 }
 
 /// The bug with this name or code, ignoring case.

@@ -183,6 +183,22 @@ properties! {
     /// Once faults end, closed segments are copied, orphans are deleted, and an idle cluster sends no request.
     TIERING_SETTLES: "tiering-settles" = "tiering-settles",
 
+    // Mirrors
+    /// A mirror has the source's committed batches at their offsets, never continues a diverged log, and lacks only
+    /// offsets that the source has deleted.
+    MIRROR_MATCHES_SOURCE: "mirror-matches-source" = "mirror-matches-source",
+    /// No local record or marker is appended to a mirror topic before its stop.
+    MIRROR_READ_ONLY: "mirror-read-only" = "mirror-read-only",
+    /// Once faults end, topics, partitions, configs and records follow the source, or a justified problem is reported.
+    MIRROR_CONVERGES: "mirror-converges" = "mirror-converges",
+    /// A copied group offset is beyond neither the mirror's records nor the source's commits.
+    MIRROR_SKIPS_NO_RECORD: "mirror-skips-no-record" = "mirror-skips-no-record",
+    /// A promotion completes, with every record of the source and every group at its offsets.
+    PROMOTION_LOSES_NOTHING: "promotion-loses-nothing" = "promotion-loses-nothing",
+    /// A stopped mirror aborts its open transactions, and then neither fences nor deduplicates a producer that has
+    /// the id of a copied one.
+    MIRROR_STOPS_CLEANLY: "mirror-stops-cleanly" = "mirror-stops-cleanly",
+
     // Liveness, once faults end
     /// A controller becomes active.
     CONTROLLER_ELECTED: "controller-elected" = "V1",

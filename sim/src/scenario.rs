@@ -26,6 +26,10 @@ mod interim_leader;
 mod late_requests;
 mod log_dir_moves;
 mod min_isr;
+mod mirror_checks;
+mod mirror_sources;
+mod mirror_swarms;
+mod mirror_transactions;
 mod new_topics;
 mod offsets_log;
 mod operations;
@@ -420,6 +424,22 @@ scenarios! {
         tiered_storage::duplicated_writes_leave_no_orphans,
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
     }
+    MIRROR_SWARMS on (mirror_swarms::with_any_features) {
+        mirror_swarms::mirror_promotion_swarm,
+        mirror_swarms::mirror_failover_swarm,
+    }
+    MIRRORS on (mirror_sources::three_brokers) {
+        mirror_sources::mirror_stops_where_its_source_diverged,
+        mirror_sources::mirror_stops_at_a_recreated_topic,
+        mirror_sources::mirror_stops_after_a_missed_tombstone,
+        mirror_sources::mirror_refuses_another_cluster_at_its_address,
+        mirror_sources::mirror_starts_at_a_high_offset,
+        mirror_sources::chain_of_mirrors_follows_a_jump_of_leader_epochs,
+        mirror_transactions::overtaken_mirror_drops_its_open_transaction,
+        mirror_transactions::mirror_replicas_agree_after_different_gaps,
+        mirror_transactions::promotion_waits_for_records_and_offsets,
+        mirror_transactions::failover_aborts_copied_transactions,
+    }
     BALANCING on (balancing::four_brokers) {
         balancing::balancer_fills_new_broker_and_then_rests,
         balancing::balancer_ignores_rolling_restart,
@@ -537,6 +557,9 @@ const TIERING_SWARMS: &[&[Scenario]] = &[
     TIERED_RECOVERY_SWARMS,
 ];
 
+/// The name that lets the seed pick among the scenarios of mirrors.
+const MIRRORING_CAMPAIGN: &str = "mirroring";
+
 /// The name that lets the seed pick among the swarms with operations.
 const OPERATIONS_CAMPAIGN: &str = "operations";
 
@@ -567,7 +590,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
 
 /// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
-/// with `shares` one of share groups, with `tiering` one of tiered storage,
+/// with `shares` one of share groups, with `tiering` one of tiered storage, with `mirroring` one of mirrors,
 /// with `operations` a swarm with operations, with `security` one
 /// on a secured cluster, and with `conformance` a conformance scenario.
 ///
@@ -598,6 +621,8 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE], round),
         (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_DELETION_SWARMS[0]),
         (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
+        (Some(MIRRORING_CAMPAIGN), 8 | 9) => return in_rotation(&[MIRRORS], 2 * round + slot % 2),
+        (Some(MIRRORING_CAMPAIGN), _) => return in_rotation(&[MIRROR_SWARMS], slot),
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
         (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),

@@ -1,6 +1,7 @@
 //! The simulated world: a network, the machines of one cluster, and a host for clients.
 
 mod logins;
+mod neighbours;
 mod operations;
 mod voters;
 
@@ -15,6 +16,7 @@ use std::{
 use anyhow::{Context, Result};
 use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
 use madsim::runtime::Handle;
+use metadata::config::Overrides;
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
 
@@ -73,27 +75,35 @@ impl World {
     /// The settings are invalid, or a directory cannot be created.
     pub fn new(directory: &Path, spec: ClusterSpec, trace: Trace) -> Result<Self> {
         let carrier = Handle::current().create_node().name("network").build();
-        let network = Network::new(carrier);
+        let (static_config, voters) = static_config_and_voters(&spec)?;
+        let observer = Observer::new(&trace, static_config, voters);
+        Self::on(&Network::new(carrier), directory, spec, &trace, observer)
+    }
+
+    fn on(
+        network: &Network,
+        directory: &Path,
+        spec: ClusterSpec,
+        trace: &Trace,
+        observer: Observer,
+    ) -> Result<Self> {
         let cast = ClusterView::default();
-        let config = configuration(&spec, &spec.nodes[0])?;
-        let voters = spec.nodes.iter().filter(|node| node.is_controller).count();
-        let observer = Observer::new(&trace, config.static_overrides, voters);
         let bucket = spec.orphan_grace().map(|_| SimBucket::new(&observer));
         let machine = |node| {
             let directory = stores_of(directory, node)?;
             Machine::new(
                 &spec,
                 node,
-                &network,
-                &trace,
+                network,
+                trace,
                 &directory,
                 (&cast, &observer, bucket.as_ref()),
             )
         };
         let machines = spec.nodes.iter().map(machine).collect::<Result<Vec<_>>>()?;
         Ok(Self {
-            network,
-            trace,
+            network: network.clone(),
+            trace: trace.clone(),
             cast,
             observer,
             history: History::default(),
@@ -270,6 +280,12 @@ impl World {
     pub(crate) fn pending_loss(&self) -> MutexGuard<'_, Option<BrokerId>> {
         self.pending_loss.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The facts about a cluster that its observer starts with.
+fn static_config_and_voters(spec: &ClusterSpec) -> Result<(Overrides, usize)> {
+    let voters = spec.nodes.iter().filter(|node| node.is_controller).count();
+    Ok((configuration(spec, &spec.nodes[0])?.static_overrides, voters))
 }
 
 /// Creates the real directory for one machine's RocksDB files.

@@ -19,8 +19,8 @@ const FRAME_BYTES_MAX: usize = 64 << 10;
 /// The APIs that are never duplicated, because the server cannot distinguish a late duplicate from
 /// a new request: OffsetCommit, CreateTopics, DeleteTopics, AlterConfigs, CreatePartitions,
 /// IncrementalAlterConfigs, UpdateFeatures, Envelope, ShareFetch, ShareAcknowledge,
-/// StreamsGroupHeartbeat, AlterShareGroupOffsets and DeleteShareGroupOffsets.
-const NON_IDEMPOTENT_APIS: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58, 78, 79, 88, 91, 92];
+/// StreamsGroupHeartbeat, AlterShareGroupOffsets, DeleteShareGroupOffsets and ManageMirror.
+const NON_IDEMPOTENT_APIS: &[i16] = &[8, 19, 20, 33, 37, 44, 57, 58, 78, 79, 88, 91, 92, 10060];
 
 /// A captured request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -77,7 +77,8 @@ impl Model {
             record.is_since_creation && record.source.is_none() || loaded == Some(record.generation)
         });
         let local = partition.replicas.values().map(|it| it.log.start()).filter(|_| !is_tiered);
-        local.fold(partition.log_start_max.max(partition.deletion_requested), Offset::max)
+        let requested = partition.deletion_requested.max(self.deleted_in_source(id));
+        local.fold(partition.log_start_max.max(requested), Offset::max)
     }
 
     pub(crate) fn check_answer(
@@ -157,11 +158,13 @@ impl Model {
         let Some(before) = self.before_request(name) else { return Ok(()) };
         let start = self.log_start_max(before.id, before.loaded);
         let batches = self.partitions[&before.id].committed.beyond(start);
-        // A restore forgets the producers of the other cluster.
+        // A restore and a mirror forget the producers of the other cluster.
         let inherited =
             self.remote_log(before.id).and_then(|(_, log)| log?.manifest.origins.last());
         let own = batches.filter(|it| {
-            it.base >= start && inherited.is_none_or(|origin| it.epoch > origin.last_epoch)
+            it.base >= start
+                && !self.is_mirrored(before.id, it)
+                && inherited.is_none_or(|origin| it.epoch > origin.last_epoch)
         });
         let last: BTreeMap<ProducerId, &BatchInfo> =
             own.map(|batch| (batch.producer, batch)).collect();

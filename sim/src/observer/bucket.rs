@@ -20,10 +20,7 @@ use super::{
     model::{CheckResult, Model},
     partition::PartitionId,
 };
-use crate::{
-    format::CLUSTER_ID,
-    property::{Finding, REMOTE_LOG_COMPLETE, TIERING_SETTLES, Violation, demand},
-};
+use crate::property::{Finding, REMOTE_LOG_COMPLETE, TIERING_SETTLES, Violation, demand};
 
 /// The objects, and the remote logs that they form.
 #[derive(Debug, Default)]
@@ -136,13 +133,17 @@ impl Model {
         id: PartitionId,
     ) -> Option<(&RemoteLogRecord, Option<&RemoteLog>)> {
         let record = self.quorum.image.remote_logs().active(id.topic)?;
-        Some((record, self.bucket.logs.get(&(prefix_of(record), id.partition))))
+        Some((record, self.bucket.logs.get(&(self.prefix_of(record), id.partition))))
+    }
+
+    fn prefix_of(&self, record: &RemoteLogRecord) -> String {
+        log_prefix(self.cluster_id(), record.topic_id, record.generation)
     }
 
     /// The partition of an object, unless its remote log is deleted.
     fn partition_of(&self, key: &ObjectKey<'_>) -> Option<PartitionId> {
         let mut active = self.quorum.image.remote_logs().all_active();
-        let record = active.find(|record| prefix_of(record) == key.directory.prefix)?;
+        let record = active.find(|record| self.prefix_of(record) == key.directory.prefix)?;
         Some(PartitionId { topic: record.topic_id, partition: key.directory.partition })
     }
 
@@ -247,10 +248,6 @@ impl Model {
             Err(Violation { property: TIERING_SETTLES, partition: None, details })
         })
     }
-}
-
-fn prefix_of(record: &RemoteLogRecord) -> String {
-    log_prefix(CLUSTER_ID, record.topic_id, record.generation)
 }
 
 fn decode<T: Stored>(key: &str, bytes: &Bytes) -> Result<T, Finding> {

@@ -14,6 +14,7 @@ pub(super) mod isr_rules;
 pub(super) mod leader_completeness;
 pub(super) mod log_matching;
 pub(super) mod min_isr;
+pub(super) mod mirror;
 pub(super) mod no_uncommitted_read;
 pub(super) mod on_device;
 pub(super) mod order;
@@ -95,6 +96,11 @@ impl<'a> EventContext<'a> {
     /// Whether the replica may discard its whole log, and fetch it again.
     pub(crate) fn may_discard_log(&self) -> bool {
         self.is_compacted() && !self.partition.may_elect(self.broker)
+    }
+
+    /// Whether a mirror has copied the batch.
+    pub(crate) fn is_mirrored(&self, batch: &BatchInfo) -> bool {
+        self.model.is_mirrored(self.partition_id, batch)
     }
 
     /// The identity of a batch in this log.
@@ -197,6 +203,7 @@ pub(crate) const EVENT_CHECKS: &[EventCheck] = &[
     identity::check,
     recovered_log::check,
     on_device::check,
+    mirror::check,
     epoch_unique::check,
     log_matching::check,
     order::check,

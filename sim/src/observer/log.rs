@@ -50,6 +50,17 @@ impl BatchInfo {
         self.attributes.is_control()
     }
 
+    /// Whether a mirror has written the batch in place of offsets that its source had deleted.
+    pub(crate) fn is_gap(&self) -> bool {
+        self.is_control() && self.producer.0 < 0
+    }
+
+    /// Whether two logs with these batches at one offset are equal, apart from records that a mirror's source has
+    /// deleted.
+    pub(crate) fn agrees_with(&self, other: &Self) -> bool {
+        self == other || self.is_gap() || other.is_gap()
+    }
+
     /// Whether the batch has sequence numbers of an idempotent producer.
     pub(crate) fn has_sequence(&self) -> bool {
         self.producer.0 >= 0 && !self.attributes.is_control()
@@ -164,7 +175,7 @@ impl Log {
     /// compares only the last batch, since `log-matching` covers the earlier ones.
     pub(crate) fn has_prefix(&self, other: &Self, end: Offset) -> bool {
         let same = match (self.before(end), other.before(end)) {
-            (Some(ours), Some(theirs)) => ours == theirs,
+            (Some(ours), Some(theirs)) => ours.agrees_with(theirs),
             _ => true,
         };
         self.end >= end && same

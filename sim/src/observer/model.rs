@@ -3,14 +3,14 @@
 
 mod generations;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{
     ClusterImage, MetadataRecord, MetadataVersion, Partition as Decided,
     config::{Overrides, TopicConfig},
-    record::{LeaderRecoveryState, LogComparison, QuorumGeneration},
+    record::{LeaderRecoveryState, LogComparison, MirrorTopicRecord, QuorumGeneration},
 };
 use protocol::{
     BrokerEpoch, BrokerId, Offset, TopicId, TopicName, TopicPartition, api::fetch::PartitionData,
@@ -20,7 +20,7 @@ use replica::{Acks, Assignment};
 use tiering::Retention;
 
 use super::{
-    ExitKind,
+    ExitKind, Observer,
     bucket::Bucket,
     coverage::{self as point, Coverage},
     disk::DiskLog,
@@ -32,7 +32,10 @@ use super::{
     replica::{Replica, Role},
     transactions::Transactions,
 };
-use crate::property::{Finding, Violation};
+use crate::{
+    format::CLUSTER_ID,
+    property::{Finding, Violation},
+};
 
 /// The result of checking an event.
 pub(crate) type CheckResult = Result<(), Violation>;
@@ -51,6 +54,10 @@ pub(crate) struct Model {
     pub(crate) transactions: Transactions,
     pub(crate) bucket: Bucket,
     pub(crate) coverage: Coverage,
+    /// The cluster id, unless this is the first cluster of its run.
+    pub(super) neighbour_id: Option<&'static str>,
+    /// The observer of the cluster that mirrors copy from.
+    pub(super) source: Option<Observer>,
 }
 
 /// A machine that runs a node.
@@ -88,11 +95,17 @@ pub(crate) struct Topic {
     pub(crate) is_unclean_allowed: bool,
     /// Whether an operator has requested an unclean election.
     is_unclean_requested: bool,
+    /// Set if the topic is or was a mirror.
+    pub(crate) mirror: Option<Arc<MirrorTopicRecord>>,
 }
 
 impl Model {
     pub(crate) fn new(static_config: Overrides, quorum: Quorum) -> Self {
         Self { static_config, quorum, ..Self::default() }
+    }
+
+    pub(crate) fn cluster_id(&self) -> &'static str {
+        self.neighbour_id.unwrap_or(CLUSTER_ID)
     }
 
     /// The partition's name, for messages and directory names.
@@ -317,10 +330,17 @@ impl Model {
 
     /// Checks and applies the batches from `from` on, which have just been committed.
     fn commit_transactions(&mut self, partition_id: PartitionId, from: Offset) -> CheckResult {
-        let Some(partition) = self.partitions.get(&partition_id) else { return Ok(()) };
-        for batch in partition.committed.beyond(from) {
+        // The name of a deleted topic may be another's by now.
+        let existing = self.partitions.get(&partition_id).filter(|it| it.decided.is_some());
+        for batch in existing.into_iter().flat_map(|partition| partition.committed.beyond(from)) {
             let Some(name) = self.name(partition_id) else { break };
-            let result = self.transactions.commit(&name, batch, &mut self.coverage);
+            let result =
+                match self.source.as_ref().filter(|_| self.is_mirrored(partition_id, batch)) {
+                    Some(source) => self.transactions.commit_mirrored(&name, batch, |offset| {
+                        source.transactions(|all| all.outcome(&name, offset))
+                    }),
+                    None => self.transactions.commit(&name, batch, &mut self.coverage),
+                };
             result.map_err(|finding| self.violation(finding, Some(partition_id)))?;
         }
         Ok(())
@@ -646,7 +666,9 @@ impl Model {
                 retention: Retention::default(),
                 is_unclean_allowed: false,
                 is_unclean_requested: false,
+                mirror: None,
             });
+            known.mirror = image.mirrors().topic(topic.id).cloned();
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
             known.is_synced &= config.flush_messages == Some(1);
             known.is_compacted |= config.cleanup_policy.compact;
@@ -691,6 +713,7 @@ impl Model {
                 .keys()
                 .any(|broker| !self.machines.get(broker).is_some_and(|machine| machine.is_up));
             self.coverage.reach_if(is_down, point::TOPIC_DELETED_BEHIND_A_BROKER);
+            self.name(*partition_id).inspect(|name| self.transactions.forget(name));
             return;
         };
         partition.replicas_decided(before.as_ref(), after);
@@ -736,6 +759,7 @@ impl Model {
         match *event {
             Event::Opened { log_start_offset, log_end_offset, high_watermark } => {
                 partition.batches.mark_deleted(&replica.log, log_start_offset);
+                partition.local_start_max = partition.local_start_max.max(log_start_offset);
                 let mut log = log_of(replica, found, log_end_offset);
                 log.move_start(log_start_offset);
                 let died_in_an_append = register_unseen(partition, &log);
@@ -790,6 +814,7 @@ impl Model {
             }
             Event::LogStartMoved { log_start_offset } => {
                 partition.batches.mark_deleted(&replica.log, log_start_offset);
+                partition.local_start_max = partition.local_start_max.max(log_start_offset);
                 replica.move_start(log_start_offset);
             }
             Event::Compacted { .. } => coverage.reach(point::COMPACTION),
@@ -832,6 +857,9 @@ impl Model {
         let (led, lags) = (replica.leading().is_some(), replica.high_watermark < replica.log.end());
         replica.assign(id, assignment);
         let leads = replica.leading().is_some();
+        partition
+            .epoch_starts
+            .extend(replica.leading().map(|it| (it.leader_epoch, it.epoch_start)));
         coverage.reach_if(led && !leads && lags, point::LEADER_DEPOSED_WITH_UNCOMMITTED);
         coverage.reach_if(!led && leads && lags, point::NEW_LEADER_LAGS_HIGH_WATERMARK);
         if leads && assignment.leader_epoch >= decided_epoch {
@@ -839,8 +867,10 @@ impl Model {
                 || partition.committed.end() < partition.tiered_end_max;
             let lost = partition.settle(id, assignment.leader_epoch);
             coverage.reach_if(lost > 0, point::COMMITTED_LOST);
-            if lost > 0 {
-                self.transactions.committed_records_lost();
+            if lost > 0
+                && let Some(name) = self.name(partition_id)
+            {
+                self.transactions.committed_records_lost_in(&name);
             }
             if may_adopt {
                 self.adopt_remote_log(partition_id, id);
@@ -890,7 +920,7 @@ fn log_of(replica: &Replica, found: Option<&DiskLog>, end: Offset) -> Log {
 fn register_unseen(partition: &mut Partition, log: &Log) -> bool {
     let (mut unseen, mut previous) = (false, None);
     for batch in log.batches() {
-        unseen |= partition.batches.get(batch).is_none();
+        unseen |= !batch.is_gap() && partition.batches.get(batch).is_none();
         partition.batches.add(*batch, previous);
         previous = Some(batch);
     }

@@ -44,6 +44,8 @@ pub(crate) struct Partition {
     pub(crate) appenders: BTreeMap<LeaderEpoch, Appender>,
     /// The elected leader of each epoch.
     pub(crate) elected: BTreeMap<LeaderEpoch, Option<BrokerId>>,
+    /// The log end offset at which the leader of each epoch took over.
+    pub(crate) epoch_starts: BTreeMap<LeaderEpoch, Offset>,
     /// The controller's latest state of the partition. `None` once the topic is deleted.
     pub(crate) decided: Option<Decided>,
     pub(crate) losses: Losses,
@@ -55,6 +57,8 @@ pub(crate) struct Partition {
     /// The highest tiered offset, and the highest log start offset, of any manifest so far.
     pub(crate) tiered_end_max: Offset,
     pub(crate) log_start_max: Offset,
+    /// The highest start offset of any local log so far.
+    pub(crate) local_start_max: Offset,
     /// The highest offsets of the DeleteRecords requests and responses that a client has reported.
     pub(crate) deletion_requested: Offset,
     pub(crate) deletion_acknowledged: Offset,
@@ -183,12 +187,14 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
         after.leader = (leader.0 >= 0).then_some(leader);
         after.leader_epoch = LeaderEpoch(after.leader_epoch.0 + 1);
     }
+    after.leader_epoch = after.leader_epoch.max(record.leader_epoch_min.unwrap_or_default());
     after.partition_epoch = PartitionEpoch(after.partition_epoch.0 + 1);
     after
 }
 
 /// All batches by base offset and leader epoch, each with a link to its predecessor. The key is
-/// unique, so each batch has one chain of predecessors.
+/// unique, so each batch has one chain of predecessors. Gap batches are left out: each leader of a mirror
+/// may write its own.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Batches(BTreeMap<(Offset, LeaderEpoch), KnownBatch>);
 
@@ -205,11 +211,11 @@ pub(crate) struct KnownBatch {
 impl Batches {
     /// The known batch with the same base offset and epoch.
     pub(crate) fn get(&self, batch: &BatchInfo) -> Option<&KnownBatch> {
-        self.0.get(&(batch.base, batch.epoch))
+        self.0.get(&(batch.base, batch.epoch)).filter(|_| !batch.is_gap())
     }
 
     /// Among `last` and its predecessors, the batch that contains the offset just before `offset`.
-    fn ancestor_before(&self, last: &BatchInfo, offset: Offset) -> Option<&BatchInfo> {
+    pub(crate) fn ancestor_before(&self, last: &BatchInfo, offset: Offset) -> Option<&BatchInfo> {
         let chain = successors(self.get(last), |known| self.0.get(&known.previous?));
         let mut batches = chain.map(|known| &known.batch);
         batches.find(|batch| batch.base < offset).filter(|batch| offset <= batch.end)
@@ -222,7 +228,11 @@ impl Batches {
 
     /// Records a batch and its predecessor.
     pub(crate) fn add(&mut self, batch: BatchInfo, previous: Option<&BatchInfo>) {
-        let previous = previous.map(|previous| (previous.base, previous.epoch));
+        if batch.is_gap() {
+            return;
+        }
+        let previous =
+            previous.filter(|it| !it.is_gap()).map(|previous| (previous.base, previous.epoch));
         let new = KnownBatch { batch, previous, is_deleted: false };
         let known = self.0.entry((batch.base, batch.epoch)).or_insert(new);
         known.previous = known.previous.or(previous);

@@ -10,6 +10,7 @@
 
 mod contents;
 mod fetch;
+mod mirrored;
 #[cfg(test)]
 mod tests;
 
@@ -55,6 +56,8 @@ pub(crate) struct Transactions {
 struct PartitionTransactions {
     /// The batches of each producer's open transaction.
     open: BTreeMap<ProducerId, Vec<BatchInfo>>,
+    /// The same for the transactions that a mirror has copied.
+    mirrored: BTreeMap<ProducerId, Vec<BatchInfo>>,
     /// The batches of ended transactions by base offset, and whether they were committed.
     ended: BTreeMap<Offset, (BatchInfo, bool)>,
 }
@@ -76,7 +79,7 @@ impl Transactions {
         batch: &BatchInfo,
         coverage: &mut Coverage,
     ) -> Verdict {
-        if self.is_void {
+        if self.is_void || self.abort_mirrored(at, batch)? {
             return Ok(());
         }
         if batch.is_transactional() && !batch.is_control() {
@@ -103,9 +106,23 @@ impl Transactions {
         *self = Self { is_void: true, ..Self::default() };
     }
 
+    /// Records a loss in one partition. It changes nothing if no transaction has ever depended on that partition.
+    pub(crate) fn committed_records_lost_in(&mut self, at: &TopicPartition) {
+        if self.partitions.contains_key(at) || at.topic.as_str() == STATE_TOPIC {
+            self.committed_records_lost();
+        }
+    }
+
+    /// Forgets a partition of a deleted topic.
+    pub(crate) fn forget(&mut self, at: &TopicPartition) {
+        self.partitions.remove(at);
+        self.contents.forget(at);
+    }
+
     /// The first offset of the oldest open transaction of a partition.
     pub(crate) fn first_unstable_offset(&self, at: &TopicPartition) -> Option<Offset> {
-        let open = self.partitions.get(at)?.open.values();
+        let partition = self.partitions.get(at)?;
+        let open = partition.open.values().chain(partition.mirrored.values());
         open.filter_map(|batches| batches.first()).map(|first| first.base).min()
     }
 

@@ -126,9 +126,10 @@ impl Timeline {
                     track.close(at);
                 }
             }
-            Change::ActiveController(active) => {
-                let others = self.nodes.iter_mut().filter(|(id, _)| *id != active);
-                others.for_each(|(_, node)| node.controller.close(at));
+            Change::ActiveController { node: active, previous } => {
+                if let Some(previous) = previous.filter(|previous| previous != active) {
+                    self.nodes.entry(previous).or_default().controller.close(at);
+                }
                 let track = &mut self.nodes.entry(*active).or_default().controller;
                 track.set(at, "controller", "active controller".to_owned());
             }
@@ -190,8 +191,11 @@ impl Timeline {
                 partition.committed.set(at, class, format!("{leader}, ISR{isr}"));
             }
         }
-        let deleted =
-            self.partitions.iter_mut().filter(|((id, _), _)| image.topics().by_id(*id).is_none());
+        // A run may have several clusters, each with its own node ids.
+        let deleted = self.partitions.iter_mut().filter(|((id, _), partition)| {
+            let is_here = partition.roles.keys().any(|node| image.brokers().get(*node).is_some());
+            (is_here || partition.roles.is_empty()) && image.topics().by_id(*id).is_none()
+        });
         deleted.for_each(|(_, partition)| partition.committed.close(at));
     }
 

@@ -18,13 +18,13 @@ use crate::{
 };
 
 /// A key that the filler records do not overwrite.
-const KEPT: &str = "kept";
+pub(super) const KEPT: &str = "kept";
 
 /// A key that is overwritten many times.
-const REPLACED: &str = "replaced";
+pub(super) const REPLACED: &str = "replaced";
 
 /// The topic's `delete.retention.ms`.
-const DELETE_RETENTION: Duration = Duration::from_secs(2);
+pub(super) const DELETE_RETENTION: Duration = Duration::from_secs(2);
 
 /// A replica with a new disk copies the compacted log and becomes leader. Another replica has been
 /// offline since an epoch of which no record is left, and requests that epoch's end offset. If
@@ -126,7 +126,7 @@ pub(super) async fn tombstone_outlives_offline_replica(world: World) -> Result<(
     Ok(())
 }
 
-async fn start(world: &World) -> Result<PartitionFixture> {
+pub(super) async fn start(world: &World) -> Result<PartitionFixture> {
     let topic = topic(Flush::Sometime)
         .config("min.insync.replicas", "1")
         .config("cleanup.policy", "compact")
@@ -144,7 +144,7 @@ async fn expect_kept_key(fixture: &PartitionFixture) -> Result<()> {
     Ok(())
 }
 
-async fn delete(fixture: &PartitionFixture, key: &'static str) -> Result<()> {
+pub(super) async fn delete(fixture: &PartitionFixture, key: &'static str) -> Result<()> {
     let tombstone = ProducerRecord::to(fixture.partition.topic.clone()).with_key(key);
     producer(fixture).send(tombstone).await?;
     Ok(())
@@ -158,7 +158,11 @@ fn producer(fixture: &PartitionFixture) -> Producer {
 }
 
 /// Writes a key `times` times, one batch each.
-async fn write(fixture: &PartitionFixture, key: &'static str, times: usize) -> Result<()> {
+pub(super) async fn write(
+    fixture: &PartitionFixture,
+    key: &'static str,
+    times: usize,
+) -> Result<()> {
     let producer = producer(fixture);
     for time in 0..times {
         let value = Bytes::from(format!("the value that it has the {time}th time"));
@@ -169,7 +173,7 @@ async fn write(fixture: &PartitionFixture, key: &'static str, times: usize) -> R
 }
 
 /// Waits until compaction has reduced the log to fewer than 100 records.
-async fn wait_for_compaction(fixture: &PartitionFixture) -> Result<()> {
+pub(super) async fn wait_for_compaction(fixture: &PartitionFixture) -> Result<()> {
     for _ in 0..60 {
         let log = read_without_history(&fixture.cluster, &fixture.partition).await?;
         if log.len() < 100 {

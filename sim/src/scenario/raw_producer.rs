@@ -1,7 +1,7 @@
 //! A transactional producer that sends raw requests, for sequences that the library avoids.
 
 use anyhow::{Context, Result, ensure};
-use client::cluster::Pool;
+use client::{Cluster, cluster::Pool};
 use protocol::{
     ErrorCode, GroupId, Offset, ProducerEpoch, ProducerId, Request, Sequence, Timestamp,
     TopicPartition, TransactionProtocol,
@@ -21,6 +21,7 @@ use protocol::{
 use tokio::time::{Instant, sleep};
 
 use super::transaction_fixture::{RETRY_PAUSE, RETRY_TIME_MAX, TransactionFixture};
+use crate::world::World;
 
 const TRANSACTIONAL_ID: &str = "raw";
 
@@ -93,27 +94,15 @@ impl RawProducer {
 
     /// Sends Produce with the next sequence.
     pub(super) async fn produce(&self, value: &str) -> Result<ErrorCode> {
-        let mut builder = BatchBuilder::new();
-        builder.append(Timestamp(0), None, Some(value.as_bytes()), &[]);
-        let records = Some(builder.finish(&BatchOptions {
+        let options = BatchOptions {
             producer_id: self.producer_id,
             producer_epoch: self.producer_epoch,
             base_sequence: self.sequence,
             transactional: true,
             ..BatchOptions::default()
-        }));
-        let at = &self.fixture.partition;
-        let partition_data = vec![PartitionProduceData { index: at.partition, records }];
-        let request = ProduceRequest {
-            transactional_id: Some(TRANSACTIONAL_ID.to_owned()),
-            acks: -1,
-            timeout_ms: 4_000,
-            topic_data: vec![TopicProduceData {
-                name: at.topic.clone(),
-                partition_data,
-                ..Default::default()
-            }],
         };
+        let at = &self.fixture.partition;
+        let request = produce_request(at, Timestamp(0), None, value, &options);
         let version = self.version(TransactionProtocol::PRODUCE_V2_FROM);
         let called = call(&self.fixture, at, &request, version, |it| {
             it.responses[0].partition_responses[0].error_code
@@ -211,10 +200,42 @@ impl RawProducer {
     }
 }
 
-/// Sends a request to the leader of a partition, on a new connection each time, until the error
-/// code is not one of a failover or of a transition in progress.
+/// A Produce request with one record, for acks=all.
+pub(super) fn produce_request(
+    at: &TopicPartition,
+    timestamp: Timestamp,
+    key: Option<&[u8]>,
+    value: &str,
+    options: &BatchOptions,
+) -> ProduceRequest {
+    let mut builder = BatchBuilder::new();
+    builder.append(timestamp, key, Some(value.as_bytes()), &[]);
+    let records = Some(builder.finish(options));
+    let partition_data = vec![PartitionProduceData { index: at.partition, records }];
+    let topic = TopicProduceData { name: at.topic.clone(), partition_data, ..Default::default() };
+    ProduceRequest {
+        transactional_id: options.transactional.then(|| TRANSACTIONAL_ID.to_owned()),
+        acks: -1,
+        timeout_ms: 4_000,
+        topic_data: vec![topic],
+    }
+}
+
+/// Like [`call_leader`], in the fixture's cluster.
 pub(super) async fn call<R: Request>(
     fixture: &TransactionFixture,
+    to_leader_of: &TopicPartition,
+    request: &R,
+    version: i16,
+    code_of: impl Fn(&R::Response) -> ErrorCode,
+) -> Result<(ErrorCode, R::Response)> {
+    call_leader((&fixture.world, &fixture.cluster), to_leader_of, request, version, code_of).await
+}
+
+/// Sends a request to the leader of a partition, on a new connection each time, until the error
+/// code is not one of a failover or of a transition in progress.
+pub(super) async fn call_leader<R: Request>(
+    (world, cluster): (&World, &Cluster),
     to_leader_of: &TopicPartition,
     request: &R,
     version: i16,
@@ -226,8 +247,7 @@ pub(super) async fn call<R: Request>(
     };
     let deadline = Instant::now() + RETRY_TIME_MAX;
     loop {
-        let (pool, leader) =
-            (Pool::new(fixture.cluster.clone()), fixture.world.leader(to_leader_of).await?);
+        let (pool, leader) = (Pool::new(cluster.clone()), world.leader(to_leader_of).await?);
         let result = async { pool.connection(leader.id()).await?.call_at(request, version).await };
         let result = result.await.map(|response| (code_of(&response), response));
         let is_retriable = result.as_ref().map_or(true, |(code, _)| {

@@ -131,7 +131,7 @@ pub(super) async fn check_history(
     partitions: &[TopicPartition],
 ) -> Result<usize> {
     let deliveries = world.network.end_txn_deliveries();
-    let decisions = world.observer.transactions(|all| all.decisions().to_vec());
+    let decisions = world.observer.decisions();
     world.history.transactions(|log| {
         let evidence = late_end_txn::evidence(&log.attempts, &deliveries, &decisions);
         world.trace.note(format_args!(

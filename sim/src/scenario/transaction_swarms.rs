@@ -165,7 +165,7 @@ pub(super) async fn pipeline_swarm_all_faults(world: World) -> Result<()> {
 }
 
 /// Waits until each writer has committed a transaction that begins from now on.
-async fn wait_for_commits_of_all_writers(world: &World) -> Result<()> {
+pub(super) async fn wait_for_commits_of_all_writers(world: &World) -> Result<()> {
     let since = now();
     let has_committed = |slot| {
         world.history.transactions(|log| {

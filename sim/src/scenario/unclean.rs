@@ -332,7 +332,10 @@ pub(super) async fn emptied_log_forgets_its_truncated_epochs(world: World) -> Re
 
 /// Starts a fixture with a few records and `min.insync.replicas=1`, so no record is guaranteed to
 /// survive.
-async fn start_without_guarantee(world: &World, topic: NewTopic) -> Result<PartitionFixture> {
+pub(super) async fn start_without_guarantee(
+    world: &World,
+    topic: NewTopic,
+) -> Result<PartitionFixture> {
     let topic = topic.config("min.insync.replicas", "1");
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     world.history.set_guarantee(&fixture.partition.topic, DurabilityGuarantee::Nothing);
@@ -378,7 +381,7 @@ async fn bounds(fixture: &PartitionFixture) -> Result<[Option<Offset>; 2]> {
 
 /// Kills a follower and writes more records. Returns that follower, the leader and the other
 /// follower.
-async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine; 3]> {
+pub(super) async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine; 3]> {
     let world = fixture.world.clone();
     let leader = world.leader(&fixture.partition).await?;
     let mut followers = world.followers(&fixture.partition).await?;
@@ -390,7 +393,10 @@ async fn make_one_replica_lag(fixture: &mut PartitionFixture) -> Result<[Machine
 }
 
 /// Starts an out-of-sync replica and has it elected.
-async fn start_and_elect_uncleanly(fixture: &PartitionFixture, successor: &Machine) -> Result<()> {
+pub(super) async fn start_and_elect_uncleanly(
+    fixture: &PartitionFixture,
+    successor: &Machine,
+) -> Result<()> {
     successor.start();
     successor.wait_until_serving().await?;
     request_unclean_election(&fixture.world, &fixture.partition).await?;

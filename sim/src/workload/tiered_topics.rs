@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The time limit of a send or an admin request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 const LOCAL_RETENTION: &str = "local.retention.bytes";
 
@@ -54,7 +54,7 @@ pub(crate) async fn delete_records(
 
 /// The change that an admin makes to a topic again and again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Change {
+pub(super) enum Change {
     DeleteRecords,
     SwitchTiering,
     Recreate,
@@ -98,7 +98,8 @@ impl TieredTopics {
                     .config("min.insync.replicas", "1");
             }
             let partitions = create(&cluster, topic.clone()).await?;
-            let writer = write(cluster.clone(), partitions.clone(), stop.clone());
+            let written = partitions.clone();
+            let writer = write(cluster.clone(), move || written.clone(), stop.clone());
             tasks.push(entity::spawn_as(&format!("writer of {name}"), writer));
             let (world, admin, stop) = (world.clone(), Admin::new(cluster.clone()), stop.clone());
             tasks.push(entity::spawn_as(&format!("admin of {name}"), async move {
@@ -122,7 +123,7 @@ impl TieredTopics {
 }
 
 impl Change {
-    async fn make(
+    pub(super) async fn make(
         self,
         world: &World,
         admin: &Admin,
@@ -162,7 +163,11 @@ impl Change {
 }
 
 /// Writes records whose timestamps are out of order, so that any segment may have the maximum.
-async fn write(cluster: Cluster, partitions: Vec<TopicPartition>, stop: StopSignal) {
+pub(crate) async fn write(
+    cluster: Cluster,
+    partitions: impl Fn() -> Vec<TopicPartition>,
+    stop: StopSignal,
+) {
     let options = ProducerOptions {
         delivery_timeout: REQUEST_TIMEOUT,
         block_max: REQUEST_TIMEOUT,
@@ -172,6 +177,7 @@ async fn write(cluster: Cluster, partitions: Vec<TopicPartition>, stop: StopSign
     };
     let (producer, mut rng) = (Producer::new(cluster, options), task_rng());
     while !stop.is_stopped() {
+        let partitions = partitions();
         let at = &partitions[rng.gen_range(0..partitions.len())];
         for _ in 0..rng.gen_range(1..4) {
             let value = Bytes::from(vec![b'.'; rng.gen_range(1..150)]);

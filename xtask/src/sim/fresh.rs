@@ -8,11 +8,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 12] = [
+const TURNS: [Option<&str>; 13] = [
     None,
     Some(TRANSACTIONS),
     Some("shares"),
     Some("tiering"),
+    Some("mirroring"),
     Some("conformance"),
     None,
     Some("operations"),

@@ -1,5 +1,5 @@
 //! `one-leader-per-epoch`: only one process of the elected broker appends in a leader epoch, and
-//! the epochs in a log never decrease.
+//! the epochs in a log never decrease. A batch that a mirror copies keeps the epoch of its source.
 //!
 //! A restarted broker counts as a different leader, since it may have lost data. Planted bugs
 //! `PublishUncommittedMetadata` (an uncommitted epoch) and `RestartedBrokerKeepsRegistration` (an
@@ -29,16 +29,16 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
                 return Ok(());
             }
             demand!(
-                epoch == *leader_epoch,
+                epoch == *leader_epoch || context.is_mirrored(&context.batch_info(header)),
                 ONE_LEADER_PER_EPOCH,
                 "broker {broker}, leading epoch {leader_epoch}, appends a batch of epoch {epoch}"
             );
             let appender = Appender { broker: *broker, incarnation: context.incarnation() };
-            let other = partition.appenders.get(&epoch).filter(|other| **other != appender);
+            let other = partition.appenders.get(leader_epoch).filter(|other| **other != appender);
             demand!(
                 other.is_none(),
                 ONE_LEADER_PER_EPOCH,
-                "broker {broker} appends in epoch {epoch}, and so did {other:?}"
+                "broker {broker} appends in epoch {leader_epoch}, and so did {other:?}"
             );
             Ok(())
         }

@@ -7,6 +7,9 @@
 //! only batches that its current leader has: a fetch response from an earlier leader must be
 //! discarded (KAFKA-13266; planted bug `AppendStaleFetchResponse`).
 //!
+//! Several leaders of a mirror may copy the same batch. `mirror-matches-source` checks such a batch
+//! and its predecessor against the source, on every replica.
+//!
 //! This is Raft's log matching (Ongaro 2014, 3.5), which KIP-101, KIP-279 and KIP-320 brought to
 //! Kafka.
 
@@ -41,6 +44,9 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
 
 fn check_append(context: &EventContext<'_>, batch: &BatchInfo, as_leader: bool) -> Verdict {
     let EventContext { broker, partition, replica, .. } = context;
+    if context.is_mirrored(batch) {
+        return if as_leader { Ok(()) } else { check_leader_has(context, batch) };
+    }
     let known = partition.batches.get(batch);
     if as_leader {
         demand!(
@@ -77,12 +83,17 @@ fn check_append(context: &EventContext<'_>, batch: &BatchInfo, as_leader: bool) 
         replica.log.last().map(ToString::to_string).unwrap_or_default(),
         known.previous
     );
+    check_leader_has(context, batch)
+}
+
+fn check_leader_has(context: &EventContext<'_>, batch: &BatchInfo) -> Verdict {
     // A leader only ever deletes a prefix of its log.
     let leader = context.leader().filter(|leader| batch.end > leader.start());
     demand!(
         leader.is_none_or(|leader| leader.has(batch)),
         LOG_MATCHING,
-        "broker {broker} replicates {batch}, which its current leader does not have"
+        "broker {} replicates {batch}, which its current leader does not have",
+        context.broker
     );
     Ok(())
 }
@@ -95,7 +106,7 @@ fn check_below_high_watermark(context: &EventContext<'_>, high_watermark: Offset
         (replica.log.before(end), partition.committed.before(end))
     {
         demand!(
-            ours == committed,
+            ours.agrees_with(committed),
             LOG_MATCHING,
             "broker {broker} has {ours} below its high watermark, but {committed} is committed"
         );

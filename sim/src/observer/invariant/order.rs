@@ -17,7 +17,9 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     let Event::Appended { header, as_leader, .. } = *context.event else { return Ok(()) };
     let batch = context.batch_info(header);
     let end = replica.log.end();
-    let is_dense = batch.base == end || (batch.base > end && context.is_compacted() && !as_leader);
+    let is_mirrored = context.is_mirrored(&batch);
+    let is_copy = is_mirrored || !as_leader;
+    let is_dense = batch.base == end || (batch.base > end && context.is_compacted() && is_copy);
     // An empty follower starts at the leader's log start offset.
     let begins = replica.log.last().is_none() && batch.base >= end && !as_leader;
     demand!(
@@ -25,7 +27,8 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         LOG_ORDER,
         "broker {broker} appends {batch} to a log that ends at {end}"
     );
-    if !batch.has_sequence() || context.is_compacted() {
+    // The observer of a mirror's source has checked the sequences.
+    if !batch.has_sequence() || context.is_compacted() || is_mirrored {
         return Ok(());
     }
     let Some(last) = last_of_producer(context, &batch) else { return Ok(()) };
@@ -50,11 +53,11 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     Ok(())
 }
 
-/// The producer's last batch in the log.
+/// The producer's last batch in the log. A mirrored one is of another cluster's producer.
 fn last_of_producer<'a>(context: &EventContext<'a>, batch: &BatchInfo) -> Option<&'a BatchInfo> {
     let end = context.replica.last_by_producer.get(&batch.producer)?;
     let last = context.replica.log.before(*end)?;
-    (last.producer == batch.producer).then_some(last)
+    (last.producer == batch.producer && !context.is_mirrored(last)).then_some(last)
 }
 
 #[cfg(test)]

@@ -127,7 +127,8 @@ fn check_log_start(
 ) -> Verdict {
     let (partition, retention) = (&model.partitions[&id], model.topics[&id.topic].retention);
     let start = manifest.start_offset;
-    let allowed = partition.log_start_max.max(partition.deletion_requested);
+    let requested = partition.deletion_requested.max(model.deleted_in_source(id));
+    let allowed = partition.log_start_max.max(requested);
     let was_untiered = model.remote_log(id).is_some_and(|(record, _)| !record.is_since_creation);
     if start <= allowed
         || was_untiered && start <= manifest.untiered_end

@@ -30,8 +30,9 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
         replica.high_watermark
     );
     if let Some(unstable) = context.model.first_unstable_offset(context.partition_id) {
+        // A mirror follows a source in which the transaction has ended.
         demand!(
-            log_start_offset <= unstable,
+            log_start_offset <= unstable.max(context.model.deleted_in_source(context.partition_id)),
             SAFE_RETENTION,
             "broker {broker} deletes offsets before {log_start_offset}, but a transaction is open \
              from {unstable}"

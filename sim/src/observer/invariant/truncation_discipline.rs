@@ -12,9 +12,18 @@ use protocol::Offset;
 
 use super::EventContext;
 use crate::{
-    observer::log::Log,
+    observer::{log::Log, replica::Role},
     property::{SAFE_TRUNCATION, Verdict, demand},
 };
+
+/// Whether a follower of a mirror removes only gap batches, and batches that its leader lacked when it took over.
+/// That leader may have copied them again since. `leader-completeness` still demands them of a candidate.
+fn is_copied_again(context: &EventContext<'_>, end: Offset) -> bool {
+    let Role::Follower { leader_epoch, .. } = context.replica.role else { return false };
+    let Some(epoch_start) = context.partition.epoch_starts.get(&leader_epoch) else { return false };
+    let mut removed = context.replica.log.beyond(end);
+    removed.all(|it| context.is_mirrored(it) && (it.is_gap() || it.end > *epoch_start))
+}
 
 /// Checks a truncation.
 pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
@@ -30,6 +39,9 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     }
     // A truncation into a hole goes on to its start. The model does not know the holes.
     if context.model.is_under_repair(*broker) && !partition.may_elect(*broker) {
+        return Ok(());
+    }
+    if is_copied_again(context, end) {
         return Ok(());
     }
     let leader = context.leader();

@@ -52,6 +52,10 @@ impl Contents {
         }
     }
 
+    pub(super) fn forget(&mut self, at: &TopicPartition) {
+        self.0.remove(at);
+    }
+
     pub(super) fn get(&self, at: &TopicPartition, batch: &BatchInfo) -> Option<&Content> {
         self.0.get(at)?.get(&(batch.base, batch.epoch))
     }

@@ -42,8 +42,12 @@ pub(crate) struct AtomicWrites {
 
 impl AtomicWrites {
     pub(crate) fn start(&self, world: &World) -> Application {
+        self.start_slots(world, SLOTS)
+    }
+
+    pub(crate) fn start_slots(&self, world: &World, count: u32) -> Application {
         let workload = self.clone();
-        Application::start(world, SLOTS, move |instance| Box::pin(workload.clone().run(instance)))
+        Application::start(world, count, move |instance| Box::pin(workload.clone().run(instance)))
     }
 
     pub(crate) fn transactional_id(slot: u32) -> String {

@@ -30,7 +30,7 @@ use crate::{
     world::World,
 };
 
-const GROUP_ID: &str = "copiers";
+pub(crate) const GROUP_ID: &str = "copiers";
 
 /// The group's name in the history.
 const GROUP: Group = Group(0);

@@ -72,7 +72,8 @@ impl Drop for Readers {
 }
 
 async fn consume(world: World, cluster: Cluster, partitions: Vec<TopicPartition>) {
-    let mut consumer = read_committed(&cluster, task_rng().gen_range(200..4_000));
+    let mut consumer =
+        read_committed(&cluster, OffsetReset::None, task_rng().gen_range(200..4_000));
     consumer.assign(partitions.iter().cloned());
     loop {
         let mut positions = BTreeMap::new();
@@ -154,10 +155,14 @@ fn random_offset(world: &World, at: &TopicPartition) -> Offset {
     Offset(end - task_rng().gen_range(0..=distance_max))
 }
 
-fn read_committed(cluster: &Cluster, partition_max_bytes: i32) -> Consumer {
+fn read_committed(
+    cluster: &Cluster,
+    offset_reset: OffsetReset,
+    partition_max_bytes: i32,
+) -> Consumer {
     let options = ConsumerOptions {
         isolation: Isolation::ReadCommitted,
-        offset_reset: OffsetReset::None,
+        offset_reset,
         partition_max_bytes,
         ..ConsumerOptions::default()
     };
@@ -169,15 +174,26 @@ pub(crate) async fn read_all(
     cluster: &Cluster,
     at: &TopicPartition,
 ) -> Result<Vec<ConsumerRecord>> {
+    read_from(cluster, at, OffsetSpec::At(Offset(0))).await
+}
+
+/// Reads a partition up to its last stable offset. A read from the beginning follows the log start offset.
+pub(crate) async fn read_from(
+    cluster: &Cluster,
+    at: &TopicPartition,
+    from: OffsetSpec,
+) -> Result<Vec<ConsumerRecord>> {
+    let reset =
+        if from == OffsetSpec::Beginning { OffsetReset::Earliest } else { OffsetReset::None };
     let reading = async {
         let spec = BTreeMap::from([(at.clone(), OffsetSpec::End)]);
         let ends =
             Admin::new(cluster.clone()).list_offsets(&spec, Isolation::ReadCommitted).await?;
         let end =
             ends.get(at).and_then(|end| end.offset).context("ListOffsets returned no offset")?;
-        let (mut consumer, mut records) = (read_committed(cluster, 1 << 20), Vec::new());
+        let (mut consumer, mut records) = (read_committed(cluster, reset, 1 << 20), Vec::new());
         consumer.assign([at.clone()]);
-        consumer.seek(at, OffsetSpec::At(Offset(0)))?;
+        consumer.seek(at, from)?;
         while consumer.position(at).await? < end {
             records.extend(consumer.poll(POLL_TIME_MAX).await?);
         }
