@@ -7,7 +7,7 @@ use crate::cell::CellResults;
 use crate::cluster::NODES;
 use crate::comparison::target::Topic;
 use crate::fetcher::Fetcher;
-use crate::load::{Latencies, Volume, in_parallel, join, paced};
+use crate::load::{DEPTH, Latencies, Volume, in_parallel, join, paced, saturate};
 use crate::measure::{Aim, Quantity};
 use crate::schedule::Schedule;
 use anyhow::{Context, Result, ensure};
@@ -23,6 +23,11 @@ const BATCHES_PER_SECOND: u64 = 625;
 
 /// The time allowed for connecting before the first batch is due.
 const START_DELAY: Duration = Duration::from_millis(100);
+
+/// The source gets these as single records before the first turn. The turns alone have too few
+/// requests for its JIT compilers.
+const SOURCE_WARM_UP_BYTES: u64 = 30_000_000;
+const SOURCE_WARM_UP_BYTES_QUICK: u64 = 3_000_000;
 
 const FETCH_WAIT_MS: i32 = 500;
 
@@ -50,6 +55,9 @@ pub(super) fn run(bench: &Bench) -> Result<CellResults> {
     let pair = Destination::pair(bench, &source, &[(&topic, NODES)], &[])?;
     let mut results = CellResults::default();
     let [_, mirror_maker] = &pair;
+    let bytes = if bench.quick { SOURCE_WARM_UP_BYTES_QUICK } else { SOURCE_WARM_UP_BYTES };
+    let requests = topic.shape(0).requests();
+    mirror_maker.running(&topic, || saturate(source.address(), &requests, 1, DEPTH, bytes))?;
     warm_up(bench, &mut results, || {
         Ok(turn(bench, &source, mirror_maker, &topic, duration / 2)?.cpu)
     })?;

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use testkit::{DIE_WITH_PARENT, Process};
 
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 20] = [
     "clusters = kafka, ottla",
     "kafka->ottla.enabled = true",
     "replication.factor = 3",
@@ -26,6 +26,9 @@ const SETTINGS: [&str; 18] = [
     "ottla.producer.max.request.size = 4194304",
     "ottla.producer.buffer.memory = 134217728",
     "ottla.producer.send.buffer.bytes = -1",
+    // The start needs no scan of the class path.
+    "plugin.discovery = service_load",
+    "ottla.plugin.discovery = service_load",
     // The worker is frozen outside its turns, and must stay in its group.
     "ottla.session.timeout.ms = 600000",
     "ottla.rebalance.timeout.ms = 600000",
