@@ -82,6 +82,7 @@ struct Context {
     partitions: Arc<Partitions>,
     groups: Arc<GroupCoordinator>,
     channel: BrokerChannel,
+    offsets_topic_needed: Notify,
     /// The mirrors that are neither paused nor stopped, by name.
     running: Mutex<BTreeMap<String, Arc<Mirror>>>,
     /// The partitions of mirror topics that this broker leads.
@@ -160,6 +161,7 @@ impl Mirrors {
         let context = Context {
             channel: BrokerChannel::new(&config, Arc::clone(&cluster), brokers, "mirror"),
             read_barrier: ReadBarrier::new(Arc::clone(&cluster)),
+            offsets_topic_needed: Notify::new(),
             running: Mutex::default(),
             copies: Mutex::default(),
             config,
@@ -278,6 +280,11 @@ impl Mirrors {
         id.ok_or_else(|| {
             "the source reports no cluster id; it needs Kafka 0.11 or later".to_owned()
         })
+    }
+
+    /// Completes when a mirror has group offsets to store, and `__consumer_offsets` is missing.
+    pub(crate) async fn offsets_topic_needed(&self) {
+        self.context.offsets_topic_needed.notified().await;
     }
 
     /// Handles CopyMirrorOffsets.

@@ -21,7 +21,8 @@ pub(super) async fn copy(mirror: &Mirror) -> Result<(), Problem> {
         return Err(source::refused("DescribeAcls", response.error_code));
     }
     let image = mirror.context.cluster.metadata.owned_image();
-    let topics = image.mirrors().topics_of(mirror.record.id);
+    // A Deny that fences the source's copy of a promoted topic must not reach this one.
+    let topics = image.mirrors().topics_of(mirror.record.id).filter(|it| !it.is_stopped);
     let topics = topics.filter_map(|it| Some(image.topics().by_id(it.topic_id)?.name.as_str()));
     let topics: BTreeSet<_> = topics.collect();
     let is_copied = |acl: &Acl| {

@@ -15,14 +15,6 @@ use protocol::{
 use super::{Mirror, Problem, problem};
 use crate::config::topic_config::with_layers;
 
-/// The keys that describe a cluster's replicas, and not a topic's records.
-const CLUSTER_KEYS: [&str; 4] = [
-    "follower.replication.throttled.replicas",
-    "leader.replication.throttled.replicas",
-    "min.insync.replicas",
-    "unclean.leader.election.enable",
-];
-
 /// The starts of the keys of tiered storage.
 const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];
 
@@ -110,8 +102,6 @@ fn changes_from(
 /// Whether the source decides on a key. Any other may be set on the mirror topic.
 fn is_copied(config: &MirrorConfig, key: &str) -> bool {
     topic_key(key).is_some_and(|def| !matches!(def.effect, Effect::Ignored(_)))
-        && !CLUSTER_KEYS.contains(&key)
-        && !is_tiered_key(key)
         && config.copies_config(key)
 }
 

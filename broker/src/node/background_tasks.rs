@@ -15,7 +15,7 @@ use tracing::error;
 use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
 use crate::{
     admin::hanging_transactions,
-    api::Broker,
+    api::{Broker, create_offsets_topic_for_mirrors},
     cluster::ControllerSearch,
     replica_manager::log_dirs::LogDirHandle,
     runtime::{Supervisor, blocking},
@@ -79,6 +79,9 @@ pub(super) fn start(
     }
     let mirrors = Arc::clone(&broker.mirrors);
     tasks.push(supervisor.spawn("mirror manager", move || Arc::clone(&mirrors).run()));
+    let creating = Arc::clone(broker);
+    let creator = move || create_offsets_topic_for_mirrors(Arc::clone(&creating));
+    tasks.push(supervisor.spawn("offsets topic creation", creator));
     let watched = Arc::clone(broker);
     tasks.push(supervisor.spawn("hanging transaction check", move || {
         let broker = Arc::clone(&watched);

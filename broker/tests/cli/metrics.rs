@@ -129,7 +129,8 @@ fn a_node_exports_every_documented_metric() {
     let page = scraped.page();
     let rows =
         include_str!("../../../docs/reference/metrics.md").split_once("<!-- Generated").unwrap().1;
-    for row in rows.lines().filter(|row| row.starts_with("| `")) {
+    // Only a cluster with a mirror has the metrics of mirrors.
+    for row in rows.lines().filter(|row| row.starts_with("| `") && !row.contains("ottla_mirror_")) {
         let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
         assert!(page.contains(&format!("# TYPE {} {}\n", cells[1], cells[2])), "no {row}");
     }

@@ -63,6 +63,12 @@ fn wait_until_copied(cli: &Cli, end: i64) -> Value {
     })
 }
 
+fn assert_read_only(cli: &Cli) {
+    let output = cli.output("produce orders", "refused\n").unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("read-only"), "{error}");
+}
+
 #[test]
 fn topic_and_group_move_with_a_promotion() {
     let ((source, from), (_destination, to)) = (start(&[]), start(&[]));
@@ -77,7 +83,7 @@ fn topic_and_group_move_with_a_promotion() {
     assert_eq!((&listed["state"], &listed["topics"]), (&json!("copying"), &json!(1)));
     assert!(run(&to, "mirror status --check", 0).contains("orders"));
     assert_eq!(to.run("consume orders --from-beginning --exit").unwrap(), "a\nb\nc\n");
-    to.expect_refusal("produce orders", "refused\n", "read-only").unwrap();
+    assert_read_only(&to);
     assert!(run(&to, "topic describe orders", 0).contains("orders is read-only"));
     assert!(run(&to, "mirror delete m", 1).contains("read-only"));
     run(&to, "mirror status other", 3);
@@ -128,7 +134,7 @@ fn failover_reports_the_state_at_the_last_contact() {
     assert!(run(&to, "mirror status m --check", 1).contains("remedy: "));
     assert!(run(&to, "cluster status --check", 1).contains("ottla mirror status m"));
     assert_eq!(to.json("mirror failover m --dry-run").unwrap()["outcome"], "dry-run");
-    to.expect_refusal("produce orders", "refused\n", "read-only").unwrap();
+    assert_read_only(&to);
 
     let report = to.json("mirror failover m").unwrap();
     let partition = &report["partitions"][0];

@@ -66,6 +66,14 @@ pub(in crate::api) async fn create_internal(broker: &Broker, name: &str) {
     }
 }
 
+/// Creates `__consumer_offsets` whenever a mirror needs it. Never returns.
+pub(crate) async fn create_offsets_topic_for_mirrors(broker: std::sync::Arc<Broker>) {
+    loop {
+        broker.mirrors.offsets_topic_needed().await;
+        Box::pin(create_internal(&broker, OFFSETS_TOPIC)).await;
+    }
+}
+
 /// Catches up with the controller if a coordinator's topic is missing. Another broker may have just
 /// created it, and named this one as a coordinator.
 pub(in crate::api) async fn await_internal(broker: &Broker, name: &str) {

@@ -15,8 +15,7 @@ use futures_util::{StreamExt as _, stream};
 use metadata::ClusterImage;
 use protocol::{
     ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
-    api::{describe_mirrors::MirrorPartition, find_coordinator::FindCoordinatorRequest},
-    bug,
+    api::describe_mirrors::MirrorPartition, bug,
 };
 use tokio::time::Instant;
 
@@ -346,20 +345,17 @@ fn may_write(mirror: &Mirror, offsets: &[SourceOffset]) -> bool {
     is_current(mirror, &image) && offsets.iter().all(is_read_only)
 }
 
-/// The first FindCoordinator creates `__consumer_offsets`, and a standby cluster may have no clients.
+/// A standby cluster may have no client that would create `__consumer_offsets`.
 async fn create_offsets_topic(mirror: &Mirror) -> Result<(), Problem> {
-    let (context, coordinator_keys) = (&mirror.context, vec![mirror.record.name.clone()]);
-    let request = FindCoordinatorRequest { coordinator_keys, ..Default::default() };
-    let response = context.channel.call(context.cluster.node_id, &request).await;
-    if context.cluster.metadata.image().topics().get(OFFSETS_TOPIC).is_some() {
-        return Ok(());
+    let exists = |image: &ClusterImage| image.topics().get(OFFSETS_TOPIC).is_some();
+    let metadata = &mirror.context.cluster.metadata;
+    mirror.context.offsets_topic_needed.notify_one();
+    metadata.wait_until(exists).await;
+    match exists(&metadata.image()) {
+        true => Ok(()),
+        false => Err(problem(
+            format!("{OFFSETS_TOPIC} does not exist yet"),
+            "if this lasts, check that this cluster has offsets.topic.replication.factor brokers",
+        )),
     }
-    let cause = match response {
-        Ok(mut response) => response.coordinators.pop().and_then(|it| it.error_message),
-        Err(error) => Some(error.to_string()),
-    };
-    Err(problem(
-        format!("{OFFSETS_TOPIC} was not created: {}", cause.unwrap_or_default()),
-        "start enough brokers, and make one of them a super user; any client of a group also creates the topic",
-    ))
 }

@@ -88,9 +88,9 @@ fn secured_source_needs_only_read_rights_and_its_credentials_stay_hidden() {
     run(&to, "config set broker-loggers 1 root=TRACE", 0);
     let create = format!("mirror create m --source {} {SHORT_INTERVALS}", source.address());
     let wrong = settings("wrong", "mirror", WRONG_PASSWORD);
-    let refusal = run(&to, &format!("{create} --source-config {wrong}"), 1);
+    let refusal = run(&to, &format!("{create} --source-config {wrong}"), 2);
     assert!(refusal.contains("SCRAM-SHA-256 login"), "{refusal}");
-    let plaintext = run(&to, &create, 1);
+    let plaintext = run(&to, &create, 2);
     assert!(plaintext.contains("TLS"), "{plaintext}");
     let right = settings("right", "mirror", PASSWORD);
     let mut shown = vec![refusal, run(&to, &format!("{create} --source-config {right}"), 0)];
@@ -105,7 +105,7 @@ fn secured_source_needs_only_read_rights_and_its_credentials_stay_hidden() {
     assert_eq!(status["configs"]["security.protocol"], "SASL_SSL");
 
     // The stored credentials must not go to another address, so this one is tried without them.
-    shown.push(run(&to, &format!("mirror alter m --source {}", source.address()), 1));
+    shown.push(run(&to, &format!("mirror alter m --source {}", source.address()), 2));
     let line = destination.wait_for_log(&["metrics are on http://"]);
     let console = line.split_once("http://").unwrap().1.split('/').next().unwrap();
     let routes = ["/api/mirrors", "/api/cluster", "/api/events", "/metrics"];
