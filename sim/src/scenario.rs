@@ -438,6 +438,8 @@ scenarios! {
         mirror_transactions::overtaken_mirror_drops_its_open_transaction,
         mirror_transactions::mirror_replicas_agree_after_different_gaps,
         mirror_transactions::promotion_waits_for_records_and_offsets,
+        mirror_transactions::promotion_distrusts_a_deposed_source_leader,
+        mirror_transactions::late_fetch_commits_no_recopied_batch,
         mirror_transactions::failover_aborts_copied_transactions,
     }
     BALANCING on (balancing::four_brokers) {

@@ -47,7 +47,7 @@ impl Action {
         if rng.gen_bool(0.5) {
             links.retain(|_| rng.gen_bool(0.5));
         }
-        mirror.target.trace.note(format_args!("nemesis: {} of {} links", self.name(), links.len()));
+        mirror.target.trace.note(format_args!("nemesis: {}", self.name()));
         let back = links.iter().map(|(own, other)| (*other, *own));
         let both_ways = links.iter().copied().chain(back);
         let lasting = sleep(log_uniform(DURATION_MIN, DURATION_MAX));
@@ -67,7 +67,7 @@ impl Action {
                 lasting.await;
                 both_ways.for_each(|(from, to)| network.speed_up(from, to));
             }
-            // A mirror that has stopped refuses these requests.
+            // A mirror refuses a pause during a promotion.
             Self::Pause => {
                 _ = mirror.pause().await;
                 lasting.await;

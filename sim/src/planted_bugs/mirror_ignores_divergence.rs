@@ -10,7 +10,7 @@ use crate::property::{MIRROR_CONVERGES, MIRROR_MATCHES_SOURCE};
 pub(super) const BUG: Definition = Definition {
     bug: Bug::MirrorIgnoresDivergence,
     title: "a mirror continues from its log end without comparing its log with the source's",
-    tier: Tier::Canary,
+    tier: Tier::A,
     scenario: "mirror_stops_where_its_source_diverged",
     properties: &[MIRROR_MATCHES_SOURCE, MIRROR_CONVERGES],
 };

@@ -1,7 +1,7 @@
 //! Scenarios of a mirror whose source changes in a way that it must report, or that is hard to follow. The run's own
 //! cluster is the target.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use client::{Connection, ConnectionOptions};
@@ -12,7 +12,7 @@ use protocol::{
         update_mirror::{SourceTopic, UpdateMirrorRequest},
     },
 };
-use storage::disk::Disk;
+use storage::disk::{Disk, Mode};
 use tokio::time::sleep;
 
 use super::{
@@ -29,7 +29,6 @@ use crate::{
     entity::{Rng, task_rng},
     history::History,
     machine::Machine,
-    nemesis::file_damage::files_in,
     property::MIRROR_CONVERGES,
     workload::{Flush, consume::read_without_history, mirror::Mirror},
     world::World,
@@ -229,15 +228,11 @@ pub(super) async fn mirror_starts_at_a_high_offset(world: World) -> Result<()> {
     check_visible_records(&mirror).await
 }
 
-/// Renames the only segment of a node's only log.
+/// Gives a node's only log, which has no segment yet, an empty one.
 async fn start_empty_log_at(machine: &Machine, start: Offset) -> Result<()> {
     machine.stop().await?;
     let (files, log) = (machine.files(), machine.logs().pop().context("the node has no log")?);
-    for path in files_in(machine, &log, |name| name.starts_with("000")) {
-        let name = Path::new(&format!("{:020}", start.0))
-            .with_extension(path.extension().unwrap_or_default());
-        files.rename(&path, &log.join(name))?;
-    }
+    files.open(&log.join(format!("{:020}.log", start.0)), Mode::CreateNew)?;
     files.sync_dir(&log)?;
     machine.start();
     machine.wait_until_serving().await

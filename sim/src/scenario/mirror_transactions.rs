@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, ConfigResource, Offsets, admin::ConfigChange};
-use protocol::{ErrorCode, Offset, TransactionProtocol};
+use protocol::{ApiKey, ErrorCode, Offset, TransactionProtocol};
 use tokio::{select, time::sleep};
 
 use super::{
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     convergence,
-    entity::{Rng, task_rng},
+    entity::{Rng, seq::SliceRandom, task_rng},
     history::History,
     machine::Machine,
     net::NetworkPartition,
@@ -238,6 +238,68 @@ async fn promote_behind_source(fixture: &Fixture) -> Result<()> {
     check_visible_records(mirror).await?;
     ensure!(check_colliding_producers(mirror).await? > 0, "no producer id was reused");
     Ok(())
+}
+
+/// The mirror fetches from a deposed leader of the source, whose end stands still, and cannot reach the new one.
+pub(super) async fn promotion_distrusts_a_deposed_source_leader(world: World) -> Result<()> {
+    let fixture = Fixture::start(world.clone(), &[]).await?;
+    let Fixture { mirror, source: TransactionFixture { world: source, partition, .. }, .. } =
+        &fixture;
+    fixture.write(0..10).await?;
+    wait_for_mirror(mirror).await?;
+    let deposed = source.leader(partition).await?;
+    let mut links = mirror.links();
+    links.retain(|(_, other)| *other != deposed.address());
+    let mut faults =
+        [NetworkPartition::of_links(&world.network, links), source.isolate_from_nodes(&deposed)];
+    source.wait_for_new_leader(partition, deposed.id()).await?;
+    fixture.write(10..20).await?;
+    mirror.promote(None).await?;
+    faults.shuffle(&mut task_rng());
+    for fault in faults {
+        sleep_up_to(10_000).await;
+        drop(fault);
+    }
+    wait_for_promotion(mirror, &source_ends(mirror), &[]).await
+}
+
+/// A follower is ahead of the mirror's new leader, and truncates. The leader copies the same batches again, and then
+/// gets a late copy of the follower's earlier fetch, which no longer diverges.
+pub(super) async fn late_fetch_commits_no_recopied_batch(world: World) -> Result<()> {
+    let fixture = Fixture::start(world.clone(), &[]).await?;
+    let (mirror, at, network) = (&fixture.mirror, &fixture.target.partition, &world.network);
+    fixture.write(0..10).await?;
+    wait_for_mirror(mirror).await?;
+    let (leader, mut followers) = (world.leader(at).await?, world.followers(at).await?);
+    let (_, state) =
+        world.cast.partitions().into_iter().find(|(it, _)| it == at).context("no partition")?;
+    followers.sort_by_key(|it| state.replicas.iter().position(|id| *id == it.id()));
+    let (successor, ahead) = (&followers[0], &followers[1]);
+    let behind = world.isolate_from(successor, [&leader]);
+    fixture.write(10..20).await?;
+    let pause = || sleep(Duration::from_millis(300));
+    pause().await;
+    let cut = mirror.cut();
+    leader.lose_power();
+    network.stall_responses(ApiKey::Fetch);
+    world.wait_for_leadership(at, successor).await?;
+    pause().await;
+    network.reset(ahead.address(), successor.address());
+    // The follower reconnects, and sends a full fetch, which no session can refuse later.
+    sleep(Duration::from_millis(1200)).await;
+    let late = network.last_request(ahead.address(), ApiKey::Fetch).context("no fetch")?;
+    drop((behind, cut));
+    network.heal();
+    let cut = mirror.cut();
+    pause().await;
+    network.block_one_way(successor.address(), ahead.address());
+    drop(cut);
+    pause().await;
+    world.trace.note("the late fetch arrives");
+    network.send(late).await;
+    network.heal();
+    leader.start();
+    wait_for_mirror(mirror).await
 }
 
 /// A local transaction commits in the read-only topic, often with the producer id of a copied one that is open. The

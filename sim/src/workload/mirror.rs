@@ -128,9 +128,6 @@ impl Mirror {
 
     /// Ends a pause and a throttle. A request that timed out may set either again later.
     pub(crate) async fn release(&self) -> Result<()> {
-        if self.record().is_stopped() {
-            return Ok(());
-        }
         self.resume().await?;
         self.throttle(None).await
     }
@@ -174,16 +171,17 @@ impl Mirror {
         NetworkPartition::of_links(&self.target.network, links.collect())
     }
 
-    /// Sends a request until the committed metadata shows its effect.
+    /// Sends a request until the committed metadata shows its effect, or the mirror has stopped.
     async fn repeat(
         &self,
         request: ManageMirrorRequest,
         is_done: impl Fn(&MirrorRecord) -> bool,
     ) -> Result<()> {
         let deadline = Instant::now() + ACTION_TIME_MAX;
-        while !is_done(&self.record()) {
+        let is_done = || is_done(&self.record()) || self.record().is_stopped();
+        while !is_done() {
             let result = self.send(&request).await;
-            if !is_done(&self.record()) {
+            if !is_done() {
                 ensure!(Instant::now() < deadline, "{request:?} has no effect: {result:?}");
                 sleep(RETRY_PAUSE).await;
             }

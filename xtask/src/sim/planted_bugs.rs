@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 24] = [
+pub(crate) const QUICK_BUGS: [&str; 27] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -40,6 +40,9 @@ pub(crate) const QUICK_BUGS: [&str; 24] = [
     "LocalRetentionIgnoresTieredOffset",
     "ManifestSkipsReadBarrier",
     "TieredStartOmitsProducers",
+    "MirrorKeepsProducerState",
+    "PromotionIgnoresLag",
+    "MirrorAcceptsLocalMarkers",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.
