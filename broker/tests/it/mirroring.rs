@@ -241,7 +241,7 @@ fn entry(name: &str, value: Option<&str>) -> MirrorConfigEntry {
 fn creation(source: &TestNode, configs: &[(&str, &str)]) -> ManageMirrorRequest {
     let address = address(source);
     let all = [&[("bootstrap.servers", address.as_str())][..], &SHORT_INTERVALS, configs].concat();
-    let all: std::collections::BTreeMap<_, _> = all.into_iter().collect();
+    let all: BTreeMap<_, _> = all.into_iter().collect();
     let configs = all.into_iter().map(|(name, value)| entry(name, Some(value))).collect();
     ManageMirrorRequest { configs, ..request(CREATE) }
 }

@@ -5,12 +5,12 @@
 //! The batches keep the source's leader epochs. An epoch and an offset identify a record there, and so also here:
 //! the replicas find their divergence as in any other partition (KIP-101).
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use metadata::record::MirrorTopicRecord;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, bug,
+    BrokerId, ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, bug,
     records::{BatchHeader, Batches},
     sometimes,
 };
@@ -19,14 +19,21 @@ use storage::FirstBatch;
 use tokio::time::Instant;
 use tracing::info;
 
-use super::{FetchedBatches, Partition, PartitionState, RefusedBatch, produce::append::Append};
+use super::{
+    FetchOrigin, FetchedBatches, Partition, PartitionState, RefusedBatch, produce::append::Append,
+};
 use crate::replica_manager::log_dirs::DiskSpaceState;
+
+/// How long a fetch may be delayed. A follower without a fetch session cannot prove that its fetch is recent.
+const FETCH_DELAY_MAX: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
 pub(super) struct MirrorState {
     record: Arc<MirrorTopicRecord>,
     /// The source's log start offset, as far as the log reaches, and the leader epoch in which that holds.
     source_start: (LeaderEpoch, Offset),
+    /// The fetch offsets that each follower was told to truncate, and when it was told last.
+    truncated: BTreeMap<BrokerId, (RangeInclusive<Offset>, Instant)>,
 }
 
 /// The log of a mirror topic's leader.
@@ -63,7 +70,8 @@ pub(crate) enum MirrorAppendError {
 
 impl MirrorState {
     pub(super) fn new(record: &Arc<MirrorTopicRecord>) -> Box<Self> {
-        Box::new(Self { record: Arc::clone(record), source_start: Default::default() })
+        let (source_start, truncated) = Default::default();
+        Box::new(Self { record: Arc::clone(record), source_start, truncated })
     }
 }
 
@@ -93,6 +101,34 @@ impl PartitionState {
         let is_earlier = (LeaderEpoch(0)..self.replica.leader_epoch()).contains(&epoch);
         (self.mirror.is_some() && is_earlier)
             .then(|| (self.log.latest_epoch().unwrap_or(epoch), self.log.log_end_offset()))
+    }
+
+    /// As the leader: notes that a follower was told to truncate from `fetch_offset` to `end`.
+    pub(super) fn follower_diverged(
+        &mut self,
+        origin: FetchOrigin,
+        end: Offset,
+        fetch_offset: Offset,
+    ) {
+        let Some(mirror) = &mut self.mirror else { return };
+        mirror.truncated.retain(|_, (_, at)| at.elapsed() < FETCH_DELAY_MAX);
+        let earlier = mirror.truncated.remove(&origin.follower.broker).map(|(offsets, _)| offsets);
+        let (first, last) =
+            earlier.map_or((fetch_offset, fetch_offset), RangeInclusive::into_inner);
+        let offsets = first.min(end.plus(1))..=last.max(fetch_offset);
+        mirror.truncated.insert(origin.follower.broker, (offsets, Instant::now()));
+    }
+
+    /// Whether a fetch may precede the follower's truncation, and so must not acknowledge its offset. Unlike any other
+    /// leader, a mirror's appends the same offsets in the same epoch again, so a late fetch no longer diverges.
+    pub(super) fn may_precede_truncation(&self, origin: FetchOrigin, fetch_offset: Offset) -> bool {
+        let truncated =
+            self.mirror.as_ref().and_then(|it| it.truncated.get(&origin.follower.broker));
+        truncated.is_some_and(|(offsets, at)| {
+            offsets.contains(&fetch_offset)
+                && origin.sent_after < Some(*at)
+                && at.elapsed() < FETCH_DELAY_MAX
+        })
     }
 
     /// Errors: INVALID_TOPIC_EXCEPTION until the mirror has stopped; then NOT_LEADER_OR_FOLLOWER, which clients

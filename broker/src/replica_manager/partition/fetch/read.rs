@@ -171,11 +171,14 @@ impl Partition {
         if checks_epochs && !is_follower_read {
             read.diverging = diverging_epoch(&state, spec)?;
         }
-        if read.diverging.is_some() {
+        if let Some((_, end)) = read.diverging {
+            spec.follower.iter().for_each(|it| state.follower_diverged(*it, end, spec.offset));
             return Ok(read);
         }
         bounds.check(spec.offset)?;
-        if let Some(origin) = spec.follower {
+        if let Some(origin) =
+            spec.follower.filter(|it| !state.may_precede_truncation(*it, spec.offset))
+        {
             Self::count_follower_fetch(&mut state, spec, origin, &mut read)?;
             if read.diverging.is_some() {
                 return Ok(read);
