@@ -1,6 +1,7 @@
 //! The clusters that several steps share, and requests to their HTTP ports.
 
 use anyhow::{Context, Result};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -51,10 +52,26 @@ pub(crate) fn dev_cluster(
 
 /// The body of the response.
 pub(crate) fn http_get(address: SocketAddr, path: &str) -> Result<String> {
+    http_get_with(address, path, "")
+}
+
+/// Like [`http_get`], as a user of a secured node.
+pub(crate) fn http_get_as(
+    address: SocketAddr,
+    path: &str,
+    user: &str,
+    password: &str,
+) -> Result<String> {
+    let login = BASE64_STANDARD.encode(format!("{user}:{password}"));
+    http_get_with(address, path, &format!("Authorization: Basic {login}\r\n"))
+}
+
+fn http_get_with(address: SocketAddr, path: &str, headers: &str) -> Result<String> {
     let (stream, mut response) = (TcpStream::connect(address), String::new());
     let mut stream = stream.with_context(|| format!("connecting to {address}"))?;
     stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
+    stream
+        .write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n{headers}\r\n").as_bytes())?;
     stream.read_to_string(&mut response).with_context(|| format!("GET {path} on {address}"))?;
     Ok(response.split_once("\r\n\r\n").context("the response has no body")?.1.to_owned())
 }

@@ -138,13 +138,15 @@ impl<'a> Move<'a> {
 
         self.create_mirror(&create)?;
         let on_ottla = self.ottla.add_user("shop", self.directory.join("new.properties"))?;
-        on_ottla.expect_refusal(&format!("produce {INPUT_TOPIC}"), "early\n", "read-only")?;
+        self.ottla.add_user("admin", self.directory.join("console.properties"))?;
+        let early = "echo early | ottla produce input";
+        self.operator.expect_failure(early, 2, "read-only: the mirror kafka copies it")?;
         self.change_source()?;
         self.kill_nodes()?;
         let [manage] = self.operator.page.blocks("Managing a mirror", "sh")?;
         self.operator.follow(&manage)?;
         self.await_progress()?;
-        checks::collect_responses(&mut self.operator, &self.ottla.cluster)?;
+        checks::collect_responses(&mut self.operator, &self.ottla)?;
 
         let dry_run = self.operator.follow_json("ottla mirror promote kafka --dry-run")?;
         ensure!(list(&dry_run[0]["obstacles"]).count() > 0, "running applications are no obstacle");
@@ -156,7 +158,7 @@ impl<'a> Move<'a> {
         let dump = self.compare()?;
         self.operator.follow(&fence)?;
         wait::retry("Kafka refuses the producer", WAIT_MAX, || {
-            on_kafka.expect_refusal("produce shop-classic", "late\n", "uthoriz")
+            on_kafka.expect_refusal("produce shop-classic", "late\n", "AUTHORIZATION_FAILED")
         })?;
 
         self.restart_applications(&on_ottla)?;

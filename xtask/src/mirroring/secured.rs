@@ -46,9 +46,14 @@ impl Secured {
         Vec::from_iter(addresses).join(",")
     }
 
-    /// Creates a user whose password holds only in this cluster, and writes its settings to `file`.
+    /// A user's password, which holds only in this cluster.
+    pub(super) fn password(&self, user: &str) -> String {
+        format!("{user}-{}", self.cluster.layout().cluster_id)
+    }
+
+    /// Creates a user, and writes its settings to `file`.
     pub(super) fn add_user(&self, user: &str, file: PathBuf) -> Result<Cli> {
-        let password = format!("{user}-{}", self.cluster.layout().cluster_id);
+        let password = self.password(user);
         self.cli.run_with_input(&format!("user set {user}"), &password)?;
         let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
         let settings = [

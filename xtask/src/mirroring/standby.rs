@@ -26,8 +26,8 @@ const CLUSTERS: [(&str, &str); 3] = [
 /// The shop's topics, one with an open transaction, and one on which the standby lags.
 const TOPICS: [&str; 5] = [INPUT_TOPIC, Shop::LOOPS[0], Shop::LOOPS[1], "payments", "bulk"];
 
-/// At the throttled rate, the copy of these records takes an hour.
-const BULK_RECORDS: usize = 4000;
+/// At the throttled rate, the copy of these records takes a quarter of an hour.
+const BULK_RECORDS: usize = 1000;
 const BULK_RECORD_BYTES: usize = 5000;
 const THROTTLE_BYTES_PER_SECOND: usize = 5000;
 

@@ -1,7 +1,7 @@
 //! Compares Ottla with the Kafka that it has mirrored.
 
 use super::source;
-use crate::cluster::http_get;
+use crate::cluster::http_get_as;
 use crate::mirroring::batches::Batches;
 use crate::mirroring::operator::{Operator, PASSWORD};
 use crate::mirroring::secured::Secured;
@@ -62,16 +62,17 @@ pub(super) fn batches(kafka: &Secured, dump: &str, ottla: &Cluster) -> Result<us
 }
 
 /// Adds each response that describes the mirror to the operator's transcript.
-pub(super) fn collect_responses(operator: &mut Operator<'_>, ottla: &Cluster) -> Result<()> {
+pub(super) fn collect_responses(operator: &mut Operator<'_>, ottla: &Secured) -> Result<()> {
     let commands = ["mirror list", "mirror status", "cluster events", "cluster metadata"];
     for command in commands.into_iter().chain(["cluster status", "topic describe"]) {
         operator.transcript += &operator.target.run(command)?;
         operator.transcript += &operator.target.json(command)?.to_string();
     }
-    for node in ottla.nodes() {
-        for path in ["/metrics", "/api/mirrors"] {
-            let body = http_get(node.address(Listener::Admin), path)?;
-            ensure!(body.contains("kafka"), "{path} of node {} lacks the mirror: {body}", node.id);
+    let password = ottla.password("admin");
+    for node in ottla.cluster.nodes() {
+        for (path, name) in [("/metrics", r#"mirror="kafka""#), ("/api/mirrors", r#""kafka""#)] {
+            let body = http_get_as(node.address(Listener::Admin), path, "admin", &password)?;
+            ensure!(body.contains(name), "{path} of node {} lacks the mirror: {body}", node.id);
             operator.transcript += &body;
         }
     }
