@@ -102,5 +102,5 @@ mod write_txn_markers;
 
 pub(crate) use broker::Broker;
 pub(crate) use dispatch::RequestHandler;
-pub(crate) use shared::auto_creation::create_offsets_topic_for_mirrors;
 use request_context::RequestContext;
+pub(crate) use shared::auto_creation::create_offsets_topic_for_mirrors;

@@ -1,3 +1,5 @@
+//! The ACLs that a mirror copies and removes.
+
 use protocol::{
     acl::{Acl, CLUSTER_NAME, Operation, ResourceType},
     api::{create_acls::CreateAclsRequest, delete_acls::DeleteAclsRequest},

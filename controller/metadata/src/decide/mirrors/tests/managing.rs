@@ -1,3 +1,5 @@
+//! An administrator's actions on a mirror.
+
 use protocol::ErrorCode::{
     DuplicateResource, InvalidConfig, InvalidRequest, InvalidUpdateVersion, PolicyViolation,
     ResourceNotFound, TopicDeletionDisabled, UnsupportedVersion,

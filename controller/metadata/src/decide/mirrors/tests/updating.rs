@@ -1,3 +1,5 @@
+//! The changes that a mirror's coordinator requests.
+
 use protocol::{
     ErrorCode::{
         InvalidConfig, InvalidRequest, InvalidTopicException, InvalidUpdateVersion,
