@@ -215,7 +215,9 @@ impl Expected<'_> {
         );
         let mut expected = self.log().beyond(offset).filter(|_| offset >= self.log().start());
         for (header, bytes) in Batches::new(&records).map_while(Result::ok) {
-            let (batch, next) = (BatchInfo::from(&header), expected.next());
+            let batch = BatchInfo::from(&header);
+            // A fetch passes over batches without records, of which a tiered topic has only a mirror's gaps.
+            let next = expected.find(|next| !next.is_gap() || next.end > batch.base);
             let is_valid = validate(bytes).is_ok();
             demand!(
                 is_valid && next == Some(&batch)
