@@ -371,7 +371,10 @@ impl Model {
         name: &TopicPartition,
         response: &PartitionData,
     ) -> CheckResult {
-        let result = self.transactions.check_fetch(name, self.last_stable_offset(name), response);
+        // As in Kafka, it is never below the log start offset. A mirror's follows its source's into an open transaction.
+        let start = self.partition_named(name).map(|it| it.log_start_max.max(it.local_start_max));
+        let stable_end = self.last_stable_offset(name).max(start.unwrap_or_default());
+        let result = self.transactions.check_fetch(name, stable_end, response);
         result.map_err(|Finding { property, details }| Violation {
             property,
             partition: Some(name.clone()),
