@@ -371,8 +371,12 @@ impl Model {
         name: &TopicPartition,
         response: &PartitionData,
     ) -> CheckResult {
-        // As in Kafka, it is never below the log start offset. A mirror's follows its source's into an open transaction.
-        let start = self.partition_named(name).map(|it| it.log_start_max.max(it.local_start_max));
+        // A mirror's log start offset follows its source's into an open transaction, and the last stable offset with it.
+        let image = &self.quorum.image;
+        let topic = image.topics().get(name.topic.as_str());
+        let is_mirror = topic.is_some_and(|topic| image.mirrors().topic(topic.id).is_some());
+        let mirrored = self.partition_named(name).filter(|_| is_mirror);
+        let start = mirrored.map(|it| it.log_start_max.max(it.local_start_max));
         let stable_end = self.last_stable_offset(name).max(start.unwrap_or_default());
         let result = self.transactions.check_fetch(name, stable_end, response);
         result.map_err(|Finding { property, details }| Violation {
