@@ -5,7 +5,6 @@
 //! outage at its start, the node serves everything but these logins.
 
 mod fetch;
-mod https;
 
 use std::{sync::Arc, time::Duration};
 

@@ -10,6 +10,8 @@ mod error;
 pub mod generate;
 mod handshake_error;
 mod host_names;
+#[cfg(feature = "ureq")]
+mod https;
 mod pacing;
 mod path_validation;
 mod principal_mapping;
@@ -29,6 +31,8 @@ pub use certificate::Certificate;
 pub use connector::{BlockingStream, Connector};
 pub use error::Error;
 pub use handshake_error::{HandshakeError, is_refusal};
+#[cfg(feature = "ureq")]
+pub use https::http_agent;
 pub use principal_mapping::PrincipalMapping;
 use protocols::provider;
 pub use settings::{ClientAuth, KEYS, Settings};

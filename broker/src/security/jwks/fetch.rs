@@ -5,15 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use protocol::Secret;
 use sasl::jwt::KeySet;
-use ureq::{
-    Agent,
-    unversioned::{
-        resolver::DefaultResolver,
-        transport::{Connector as _, TcpConnector},
-    },
-};
+use ureq::Agent;
 
-use super::https::Https;
 use crate::config::{JwksSource, OAuthSettings, read_text};
 
 /// The time limit of a whole fetch, from the name lookup to the last byte.
@@ -48,7 +41,7 @@ pub(super) fn key_set(settings: &OAuthSettings) -> Result<KeySet, FetchError> {
                 connector => connector.ok(),
             };
             let json =
-                get(url.expose(), *is_https, Https(connector)).map_err(|error| match error {
+                get(url.expose(), *is_https, connector).map_err(|error| match error {
                     // These quote a URL, which may hold a secret.
                     ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
                         Unusable("the URL is invalid".into())
@@ -63,7 +56,7 @@ pub(super) fn key_set(settings: &OAuthSettings) -> Result<KeySet, FetchError> {
     }
 }
 
-fn get(url: &str, is_https: bool, https: Https) -> Result<Vec<u8>, ureq::Error> {
+fn get(url: &str, is_https: bool, connector: Option<tls::Connector>) -> Result<Vec<u8>, ureq::Error> {
     let config = Agent::config_builder()
         .https_only(is_https)
         // Like Java, and unlike ureq's default, no proxy from the environment.
@@ -71,8 +64,7 @@ fn get(url: &str, is_https: bool, https: Https) -> Result<Vec<u8>, ureq::Error> 
         .max_redirects(REDIRECTS_MAX)
         .timeout_global(Some(FETCH_TIME_MAX))
         .build();
-    let connector = ().chain(TcpConnector::default()).chain(https);
-    let agent = Agent::with_parts(config, connector, DefaultResolver::default());
+    let agent = tls::http_agent(config, connector);
     agent.get(url).call()?.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()
 }
 

@@ -1,18 +1,31 @@
-//! TLS for ureq, so that an identity provider's certificate is verified like that of any other peer.
+//! TLS for ureq, so that an HTTPS server's certificate is verified like that of any other peer.
 
 use std::{
     fmt,
     io::{Read as _, Write as _},
 };
 
-use ureq::unversioned::transport::{
-    Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, Transport,
-    TransportAdapter,
+use ureq::{
+    Agent,
+    config::Config,
+    unversioned::{
+        resolver::DefaultResolver,
+        transport::{
+            Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, TcpConnector,
+            Transport, TransportAdapter,
+        },
+    },
 };
 
-/// `None` if no certificate is trusted.
+/// A blocking HTTP client that uses `connector` for https URLs. Without one, those fail.
+#[must_use]
+pub fn http_agent(config: Config, connector: Option<crate::Connector>) -> Agent {
+    let connector = ().chain(TcpConnector::default()).chain(Https(connector));
+    Agent::with_parts(config, connector, DefaultResolver::default())
+}
+
 #[derive(Debug)]
-pub(super) struct Https(pub(super) Option<tls::Connector>);
+struct Https(Option<crate::Connector>);
 
 impl<In: Transport> Connector<In> for Https {
     type Out = Either<In, TlsTransport>;
@@ -38,8 +51,8 @@ impl<In: Transport> Connector<In> for Https {
     }
 }
 
-pub(super) struct TlsTransport {
-    stream: tls::BlockingStream<TransportAdapter>,
+struct TlsTransport {
+    stream: crate::BlockingStream<TransportAdapter>,
     buffers: LazyBuffers,
 }
 

@@ -1,0 +1,292 @@
+//! A condition on a field of a JSON value, such as `order.items[0].price>10`.
+//!
+//! The value is read as a stream: no tree is built, and everything beside the path is skipped.
+
+use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
+
+use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+use super::Text;
+use crate::{Part, Record, View, limits::DEPTH_MAX};
+
+const SYNTAX: &str = "expected a path, alone or with one of = != < <= > >= ~ and a value, such as \
+                      customer.id=7, items[0].price>10 or \"a.b\"~text";
+
+/// `PATH`, for a field that exists, or `PATH OPERATOR VALUE`. Where the path meets an array and names
+/// no index, any element may match. A path that starts with `$key` reads the key.
+#[derive(Clone, Debug)]
+pub struct FieldFilter {
+    part: Part,
+    path: Vec<Step>,
+    condition: Condition,
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Name(String),
+    Index(usize),
+}
+
+#[derive(Clone, Debug)]
+enum Condition {
+    Exists,
+    Contains(Text),
+    /// Holds if the field compares with the operand in one of these ways.
+    Compares(&'static [Ordering], Operand),
+    Differs(Operand),
+}
+
+#[derive(Clone, Debug)]
+struct Operand {
+    text: String,
+    /// `None` for a quoted operand, which is always compared as text.
+    number: Option<Number>,
+}
+
+/// Integers are exact, because ids often exceed the 53 bits of a double.
+#[derive(Clone, Copy, Debug)]
+struct Number {
+    integer: Option<i128>,
+    float: f64,
+}
+
+impl FieldFilter {
+    pub(super) fn matches(&self, view: &View<'_, impl Record>) -> bool {
+        let Some(Ok(json)) = view.readable(self.part).map(str::from_utf8) else { return false };
+        self.condition.holds_at(&self.path, json)
+    }
+}
+
+impl Condition {
+    /// Text that is not JSON matches nothing.
+    fn holds_at(&self, path: &[Step], json: &str) -> bool {
+        let mut deserializer = serde_json::Deserializer::from_str(json);
+        let found = Walk { path, condition: self, depth: 0 }.deserialize(&mut deserializer);
+        found.unwrap_or(false) && deserializer.end().is_ok()
+    }
+
+    fn holds(&self, json: &str) -> bool {
+        let text = match json.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+            Some(content) if !content.contains('\\') => Cow::Borrowed(content),
+            Some(_) => Cow::Owned(serde_json::from_str(json).unwrap_or_default()),
+            None => Cow::Borrowed(json),
+        };
+        let is_scalar = !json.starts_with(['{', '[']);
+        match self {
+            Self::Exists => true,
+            Self::Contains(part) => part.0.is_match(text.as_bytes()),
+            Self::Differs(operand) => operand.compare(&text) != Some(Ordering::Equal),
+            Self::Compares(wanted, operand) => operand.compare(&text).is_some_and(|order| {
+                // Null and objects can be equal, but have no order.
+                wanted.contains(&order) && (order.is_eq() || is_scalar && json != "null")
+            }),
+        }
+    }
+}
+
+impl Operand {
+    /// A number also matches a string that holds it, which is how Protobuf's JSON has an int64.
+    fn compare(&self, field: &str) -> Option<Ordering> {
+        let Some(operand) = self.number else { return Some(field.cmp(&self.text)) };
+        let field = Number::parse(field)?;
+        match field.integer.zip(operand.integer) {
+            Some((field, operand)) => Some(field.cmp(&operand)),
+            None => field.float.partial_cmp(&operand.float),
+        }
+    }
+}
+
+impl Number {
+    fn parse(text: &str) -> Option<Self> {
+        let float = text.parse().ok().filter(|it: &f64| it.is_finite())?;
+        Some(Self { integer: text.parse().ok(), float })
+    }
+}
+
+/// Evaluates a condition on the JSON value that is read next.
+#[derive(Clone, Copy)]
+struct Walk<'a> {
+    path: &'a [Step],
+    condition: &'a Condition,
+    /// The number of arrays that were entered at the path's end.
+    depth: usize,
+}
+
+impl<'de> DeserializeSeed<'de> for Walk<'_> {
+    type Value = bool;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
+        if !self.path.is_empty() {
+            return deserializer.deserialize_any(self);
+        }
+        let json = <&RawValue as serde::Deserialize>::deserialize(deserializer)?.get();
+        let has_elements = json.starts_with('[') && self.depth < DEPTH_MAX;
+        if !has_elements || matches!(self.condition, Condition::Exists) {
+            return Ok(self.condition.holds(json));
+        }
+        let elements = Self { depth: self.depth + 1, ..self };
+        Ok(serde_json::Deserializer::from_str(json).deserialize_seq(elements).unwrap_or(false))
+    }
+}
+
+/// A scalar has no fields.
+macro_rules! no_match {
+    ($($method:ident($($value:ty)?)),*) => {
+        $(fn $method<E>(self $(, _: $value)?) -> Result<bool, E> {
+            Ok(false)
+        })*
+    };
+}
+
+impl<'de> Visitor<'de> for Walk<'_> {
+    type Value = bool;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<bool, A::Error> {
+        let (mut found, mut rest) = (false, self);
+        let name = match self.path {
+            [Step::Name(name), path @ ..] => {
+                rest.path = path;
+                Some(name.as_str())
+            }
+            _ => None,
+        };
+        while let Some(is_named) = map.next_key_seed(IsNamed(name))? {
+            match is_named && !found {
+                true => found = map.next_value_seed(rest)?,
+                false => _ = map.next_value::<IgnoredAny>()?,
+            }
+        }
+        Ok(found)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<bool, A::Error> {
+        let (only, rest) = match self.path {
+            [Step::Index(index), path @ ..] => (Some(*index), Self { path, ..self }),
+            _ => (None, self),
+        };
+        let mut found = false;
+        for index in 0.. {
+            let element = match !found && only.is_none_or(|only| only == index) {
+                true => elements.next_element_seed(rest)?,
+                false => elements.next_element::<IgnoredAny>()?.map(|_| found),
+            };
+            let Some(matches) = element else { break };
+            found = matches;
+        }
+        Ok(found)
+    }
+
+    no_match!(
+        visit_unit(),
+        visit_bool(bool),
+        visit_i64(i64),
+        visit_u64(u64),
+        visit_f64(f64),
+        visit_str(&str)
+    );
+}
+
+/// Compares a field's name without copying it.
+struct IsNamed<'a>(Option<&'a str>);
+
+impl<'de> DeserializeSeed<'de> for IsNamed<'_> {
+    type Value = bool;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
+        deserializer.deserialize_str(self)
+    }
+}
+
+impl Visitor<'_> for IsNamed<'_> {
+    type Value = bool;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a name")
+    }
+
+    fn visit_str<E>(self, name: &str) -> Result<bool, E> {
+        Ok(self.0 == Some(name))
+    }
+}
+
+impl FromStr for FieldFilter {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        use Ordering::{Equal, Greater, Less};
+        const COMPARISONS: [(&str, &[Ordering]); 6] = [
+            ("==", &[Equal]),
+            ("=", &[Equal]),
+            ("<=", &[Less, Equal]),
+            ("<", &[Less]),
+            (">=", &[Greater, Equal]),
+            (">", &[Greater]),
+        ];
+        let text = text.trim();
+        let (part, text) = match text.strip_prefix("$key") {
+            Some(rest) if rest.starts_with(ends_name) => (Part::Key, rest),
+            _ => (Part::Value, text),
+        };
+        let (path, rest) = parse_path(text).filter(|_| !text.is_empty()).ok_or(SYNTAX)?;
+        let comparison =
+            COMPARISONS.iter().find_map(|(sign, orders)| Some((*orders, rest.strip_prefix(sign)?)));
+        let condition = if let Some((orders, value)) = comparison {
+            Condition::Compares(orders, operand(value))
+        } else if let Some(value) = rest.strip_prefix("!=") {
+            Condition::Differs(operand(value))
+        } else if let Some(value) = rest.strip_prefix('~') {
+            Condition::Contains(Text::new(&operand(value).text)?)
+        } else if rest.is_empty() {
+            Condition::Exists
+        } else {
+            return Err(SYNTAX.to_owned());
+        };
+        Ok(Self { part, path, condition })
+    }
+}
+
+fn ends_name(c: char) -> bool {
+    ".[=!<>~".contains(c) || c.is_whitespace()
+}
+
+/// Returns the path and the text after it. It may start with `$` or `.`, as in JSONPath and jq.
+fn parse_path(text: &str) -> Option<(Vec<Step>, &str)> {
+    let mut rest = text.strip_prefix('$').filter(|it| it.starts_with(ends_name)).unwrap_or(text);
+    let mut path = Vec::new();
+    while path.len() <= DEPTH_MAX {
+        if let Some(bracketed) = rest.strip_prefix('[') {
+            let (index, after) = bracketed.split_once(']')?;
+            if !matches!(index, "" | "*") {
+                path.push(Step::Index(index.parse().ok()?));
+            }
+            rest = after;
+            continue;
+        }
+        let named = match rest.strip_prefix('.') {
+            Some(named) => named,
+            None if path.is_empty() && !rest.is_empty() && !rest.starts_with(ends_name) => rest,
+            None => return Some((path, rest.trim_start())),
+        };
+        let (name, after) = match named.strip_prefix('"') {
+            Some(quoted) => quoted.split_once('"')?,
+            None => Some(named.split_at(named.find(ends_name).unwrap_or(named.len())))
+                .filter(|(name, _)| !name.is_empty())?,
+        };
+        path.push(Step::Name(name.to_owned()));
+        rest = after;
+    }
+    None
+}
+
+fn operand(text: &str) -> Operand {
+    let text = text.trim();
+    match serde_json::from_str(text) {
+        Ok(text) => Operand { text, number: None },
+        Err(_) => Operand { text: text.to_owned(), number: Number::parse(text) },
+    }
+}
