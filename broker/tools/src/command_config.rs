@@ -8,6 +8,7 @@ use std::{
 
 use clap::Args;
 use client::{Env, Security, security::read_properties};
+use protocol::Secret;
 
 use crate::Error;
 
@@ -52,6 +53,7 @@ pub(crate) struct ClientSettings {
     pub(crate) env: Env,
     pub(crate) bootstrap: Option<String>,
     pub(crate) client_id: Option<String>,
+    properties: Secret<BTreeMap<String, String>>,
 }
 
 impl CommandConfig {
@@ -69,7 +71,8 @@ impl ClientSettings {
     /// Without a file, connections are plaintext. The error is a message for the user.
     fn read(path: Option<&Path>) -> Result<Self, String> {
         let Some(path) = path else {
-            return Ok(Self { env: Env::system(), bootstrap: None, client_id: None });
+            let properties = Secret::new(BTreeMap::new());
+            return Ok(Self { env: Env::system(), bootstrap: None, client_id: None, properties });
         };
         let properties =
             read_properties(path).map_err(|error| format!("--command-config {error}"))?;
@@ -84,7 +87,13 @@ impl ClientSettings {
             env: Env::system().with_security(security),
             bootstrap: get("bootstrap.servers").as_deref().map(without_schemes),
             client_id: get("client.id"),
+            properties: Secret::new(properties),
         })
+    }
+
+    /// A key's value, unless it is empty.
+    pub(crate) fn property(&self, key: &str) -> Option<&str> {
+        self.properties.expose().get(key).map(|value| value.trim()).filter(|it| !it.is_empty())
     }
 }
 

@@ -145,6 +145,11 @@ impl Connect {
         self.config.path()
     }
 
+    /// A key of the `--command-config` file or of the profile, unless its value is empty.
+    pub(crate) fn property(&self, key: &str) -> Result<Option<String>, Error> {
+        Ok(self.config.settings()?.property(key).map(str::to_owned))
+    }
+
     /// The environment of every connection, with the TLS and SASL settings.
     pub(crate) fn env(&self) -> Result<&Env, Error> {
         Ok(&self.config.settings()?.env)

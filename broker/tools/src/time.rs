@@ -8,6 +8,8 @@ use jiff::{
 };
 use protocol::Timestamp;
 
+use crate::units;
+
 /// The accepted formats, for error messages.
 pub(crate) const EXAMPLES: &str = "milliseconds since 1970, a date such as 2026-01-31 or 2026-01-31T12:30:00Z, \
      or how long ago, such as 90s, 10m, 2h or 1d";
@@ -78,16 +80,8 @@ fn iso_8601(text: &str) -> Option<Duration> {
 }
 
 fn number_and_unit(text: &str) -> Option<Duration> {
-    let units = text.find(|c: char| !c.is_ascii_digit())?;
-    let (number, unit) = text.split_at(units);
-    let millis: u64 = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60 * 1000,
-        "h" => 60 * 60 * 1000,
-        "d" => 24 * 60 * 60 * 1000,
-        _ => return None,
-    };
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let millis = units::millis_in(unit)?;
     Some(Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(millis)?))
 }
 

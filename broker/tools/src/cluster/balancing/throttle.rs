@@ -7,20 +7,9 @@ use client::{
     admin::{ConfigChange, ConfigResource},
 };
 
-use crate::Error;
+use crate::{Error, units::bytes_in};
 
 const KEY: &str = "ottla.reassignment.throttle.bytes.per.second";
-
-const UNITS: [(&str, i64); 8] = [
-    ("", 1),
-    ("b", 1),
-    ("kb", 1_000),
-    ("mb", 1_000_000),
-    ("gb", 1_000_000_000),
-    ("kib", 1 << 10),
-    ("mib", 1 << 20),
-    ("gib", 1 << 30),
-];
 
 /// Bytes per second; -1 for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +26,9 @@ impl FromStr for Rate {
         let text = text.strip_suffix("/s").unwrap_or(&text);
         let (digits, unit) =
             text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-        let factor = UNITS.iter().find(|(name, _)| *name == unit.trim());
+        let factor = if unit.is_empty() { Some(1) } else { bytes_in(unit.trim()) };
         let rate = digits.parse::<i64>().ok().zip(factor);
-        let rate = rate.and_then(|(number, (_, factor))| number.checked_mul(*factor));
+        let rate = rate.and_then(|(number, factor)| number.checked_mul(factor.try_into().ok()?));
         rate.filter(|rate| *rate > 0).map(Self).ok_or_else(|| {
             "expected a positive whole number of bytes per second, optionally with kB, MB, GB, \
              KiB, MiB or GiB, or `none`"
