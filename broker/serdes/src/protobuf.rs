@@ -1,30 +1,156 @@
-//! Protobuf.
+//! Protobuf, in the proto3 JSON mapping with the field names of the `.proto` file.
+//!
+//! protox parses a schema, and prost-reflect links it. Their `DynamicMessage` is not used: its size
+//! has no bound, each nested `Any` restarts its recursion limit, and its JSON drops unknown fields.
 
-use crate::schema::Source;
+mod built_in;
+mod decode;
+mod encode;
+mod fields;
+mod imports;
+mod prune;
+mod scalar;
+#[cfg(test)]
+mod tests;
+mod text;
+mod walk;
+mod well_known;
 
+use std::collections::BTreeMap;
+
+use prost_reflect::{
+    MessageDescriptor, prost::encoding::encode_varint, prost_types::DescriptorProto,
+};
+
+use self::{
+    fields::{unzigzag, varint},
+    walk::shortened,
+};
+use crate::{limits::DEPTH_MAX, schema::Source};
+
+/// The messages that an error lists.
+const LISTED_MAX: usize = 30;
+
+/// Messages by their indexes: the position in the file, and then in each enclosing message.
+type Messages = BTreeMap<Vec<usize>, MessageDescriptor>;
+
+/// Clients disagree on the indexes of nested messages. A `map` field implies a nested entry type,
+/// which Python counts, because it reads descriptors. Java reads text, and counts only the
+/// messages that are spelled out.
 #[derive(Debug)]
-pub(crate) struct ProtobufSchema;
+pub(crate) struct ProtobufSchema {
+    /// Counted in the form that the registry sent.
+    messages: Messages,
+    /// Counted the other way.
+    alternatives: Messages,
+}
 
 /// Splits the message indexes off the front.
-pub(crate) fn split_indexes(_bytes: &[u8]) -> Result<(Vec<usize>, &[u8]), String> {
-    unimplemented!()
+pub(crate) fn split_indexes(mut bytes: &[u8]) -> Result<(Vec<usize>, &[u8]), String> {
+    let mut next = || usize::try_from(unzigzag(varint(&mut bytes).ok()?)).ok();
+    let indexes = match next() {
+        Some(0) => Some(vec![0]),
+        Some(count @ ..=DEPTH_MAX) => (0..count).map(|_| next()).collect(),
+        _ => None,
+    };
+    Ok((indexes.ok_or("its message indexes are malformed")?, bytes))
 }
 
 impl ProtobufSchema {
-    pub(crate) fn compile(_source: &Source) -> Result<Self, String> {
-        unimplemented!()
+    pub(crate) fn compile(source: &Source) -> Result<Self, String> {
+        let parsed = imports::parse(imports::ROOT, &source.text)?;
+        let declared = parsed.message_type.clone();
+        let file = imports::link(parsed, &source.references)?;
+        let is_serialized = imports::serialized(&source.text).is_some();
+        let [messages, alternatives] = [is_serialized, !is_serialized].map(|counts_entries| {
+            let mut messages = Messages::new();
+            index(&declared, file.messages().collect(), counts_entries, &[], &mut messages);
+            messages
+        });
+        Ok(Self { messages, alternatives })
     }
 
-    pub(crate) fn find_message(&self, _name: Option<&str>) -> Result<Vec<usize>, String> {
-        unimplemented!()
+    /// The indexes of the message with this full name, or with a unique end of it.
+    pub(crate) fn find_message(&self, name: Option<&str>) -> Result<Vec<usize>, String> {
+        let first = self.messages.keys().next().ok_or("the schema has no message")?;
+        let Some(name) = name.map(|it| it.trim_start_matches('.')) else {
+            return Ok(first.clone());
+        };
+        let ends_in_name = |message: &MessageDescriptor| {
+            let scope = message.full_name().strip_suffix(name);
+            scope.is_some_and(|it| it.is_empty() || it.ends_with('.'))
+        };
+        let mut found = Vec::from_iter(self.messages.iter().filter(|it| ends_in_name(it.1)));
+        // The name from the root, or else from the package, wins over the end of a longer one.
+        let from_package = |it: &MessageDescriptor| format!("{}.{name}", it.package_name());
+        let shortest = found.iter().copied().min_by_key(|it| it.1.full_name().len());
+        if let Some((indexes, it)) = shortest
+            && (found.len() == 1 || [name, &from_package(it)].contains(&it.full_name()))
+        {
+            return Ok(indexes.clone());
+        }
+        let problem =
+            if found.is_empty() { "is not among those of the schema" } else { "is ambiguous" };
+        if found.is_empty() {
+            found.extend(&self.messages);
+        }
+        let names = Vec::from_iter(found.iter().take(LISTED_MAX).map(|it| it.1.full_name()));
+        let more = if found.len() > LISTED_MAX { ", ..." } else { "" };
+        Err(format!("the message {} {problem}: {}{more}", shortened(name), names.join(", ")))
     }
 
-    pub(crate) fn decode(&self, _indexes: &[usize], _bytes: &[u8]) -> Result<String, String> {
-        unimplemented!()
+    pub(crate) fn decode(&self, indexes: &[usize], bytes: &[u8]) -> Result<String, String> {
+        let (usual, other) = (self.messages.get(indexes), self.alternatives.get(indexes));
+        let message = usual.or(other).ok_or_else(|| no_message(indexes))?;
+        let mut document = decode::decode(message, bytes);
+        let fits =
+            |it: &Result<decode::Document, _>| it.as_ref().is_ok_and(|it| !it.has_unknown_fields);
+        if let Some(other) = other.filter(|it| *it != message && !fits(&document)) {
+            document = Some(decode::decode(other, bytes)).filter(fits).unwrap_or(document);
+        }
+        document.map(|it| it.json)
     }
 
     /// Appends the message indexes and the message.
-    pub(crate) fn encode(&self, _indexes: &[usize], _json: &str, _out: &mut Vec<u8>) -> Result<(), String> {
-        unimplemented!()
+    pub(crate) fn encode(
+        &self,
+        indexes: &[usize],
+        json: &str,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let message = self.messages.get(indexes).ok_or_else(|| no_message(indexes))?;
+        let bytes = encode::encode(message, json)?;
+        let indexes = if indexes == [0] { &[] } else { indexes };
+        for number in [&indexes.len()].into_iter().chain(indexes) {
+            // The zigzag encoding doubles a number that is not negative.
+            encode_varint(*number as u64 * 2, out);
+        }
+        out.extend(bytes);
+        Ok(())
+    }
+}
+
+fn no_message(indexes: &[usize]) -> String {
+    format!("the schema has no message at the indexes {indexes:?}")
+}
+
+/// Adds sibling messages and their descendants. The parser of text sets `map_entry` only in the
+/// entry types that it generates, so `declared` tells them from those that are spelled out.
+fn index(
+    declared: &[DescriptorProto],
+    linked: Vec<MessageDescriptor>,
+    counts_entries: bool,
+    parent: &[usize],
+    messages: &mut Messages,
+) {
+    let is_implied = |it: &DescriptorProto| it.options.as_ref().is_some_and(|it| it.map_entry());
+    let counted = declared.iter().zip(linked).filter(|it| counts_entries || !is_implied(it.0));
+    for (position, (declared, message)) in counted.enumerate() {
+        if !message.is_map_entry() {
+            let indexes = [parent, &[position]].concat();
+            let children = message.child_messages().collect();
+            index(&declared.nested_type, children, counts_entries, &indexes, messages);
+            messages.insert(indexes, message);
+        }
     }
 }
