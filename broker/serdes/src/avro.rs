@@ -1,20 +1,47 @@
-//! Avro.
+//! Avro's binary encoding to plain JSON, and back.
+//!
+//! A union is its bare value, or `{"branch": value}` where that would select another branch. Bytes
+//! are base64, decimals are strings of digits, and dates and times are ISO 8601.
 
+mod binary;
+mod compile;
+mod decimal;
+mod decode;
+mod encode;
+mod failure;
+mod json;
+mod parse;
+mod scalar;
+mod temporal;
+#[cfg(test)]
+mod tests;
+mod types;
+mod union;
+
+use self::{
+    failure::Failure,
+    types::{Type, TypeId},
+};
 use crate::schema::Source;
 
 #[derive(Debug)]
-pub(crate) struct AvroSchema;
+pub(crate) struct AvroSchema {
+    types: Vec<Type>,
+    root: TypeId,
+}
 
 impl AvroSchema {
-    pub(crate) fn compile(_source: &Source) -> Result<Self, String> {
-        unimplemented!()
+    pub(crate) fn compile(source: &Source) -> Result<Self, String> {
+        compile::compile(source)
     }
 
-    pub(crate) fn decode(&self, _bytes: &[u8]) -> Result<String, String> {
-        unimplemented!()
+    /// The datum as one line of JSON, with fields in the schema's order.
+    pub(crate) fn decode(&self, bytes: &[u8]) -> Result<String, String> {
+        decode::decode(self, bytes).map_err(Failure::message)
     }
 
-    pub(crate) fn encode(&self, _json: &str, _out: &mut Vec<u8>) -> Result<(), String> {
-        unimplemented!()
+    /// Appends the datum. After an error, `out` may have a part of it.
+    pub(crate) fn encode(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
+        encode::encode(self, json, out).map_err(Failure::message)
     }
 }
