@@ -10,7 +10,6 @@ mod decode;
 mod encode;
 mod failure;
 mod json;
-mod parse;
 mod scalar;
 mod temporal;
 #[cfg(test)]

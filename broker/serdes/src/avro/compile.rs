@@ -1,28 +1,33 @@
-//! Builds the table of types from the library's trees.
+//! Builds the table of types from the JSON of a schema.
+//!
+//! The `apache-avro` crate is only the tests' oracle. Its parser takes exponential time on some
+//! schemas, and refuses names and defaults that Java accepts, and that registries therefore hold.
 
 use std::{collections::HashMap, sync::Arc};
 
-use apache_avro::schema::{InnerDecimalSchema, Name, RecordSchema, Schema, UuidSchema};
 use serde_json::Value;
 
 use super::{
     AvroSchema,
     decimal::Decimal,
-    parse::{DEFAULT_TEXT, Names, parse},
+    failure::too_deep,
     scalar::{Form, Scalar},
     temporal::{Temporal, Unit},
     types::{Field, Kind, Record, Type, TypeId},
     union::Union,
 };
-use crate::schema::Source;
+use crate::{excerpt::excerpt, limits::DEPTH_MAX, schema::Source};
+
+/// The size of a type's full name, which repeats its namespace.
+const NAME_BYTES_MAX: usize = 1024;
 
 pub(super) fn compile(source: &Source) -> Result<AvroSchema, String> {
-    let (schemas, names) = parse(source)?;
-    let mut table = Table { names, ..Table::default() };
-    let mut root = 0;
-    for schema in &schemas {
-        root = table.add(schema);
+    let mut table = Table::default();
+    for (name, text) in &source.references {
+        let located = |reason| format!("in the reference {}: {reason}", excerpt(name));
+        table.add_document(text).map_err(located)?;
     }
+    let root = table.add_document(&source.text)?;
     // A union may be inside one of its own records, so it waits until all records are complete.
     let Table { mut types, unions, .. } = table;
     for (id, branches) in unions {
@@ -33,127 +38,185 @@ pub(super) fn compile(source: &Source) -> Result<AvroSchema, String> {
 
 #[derive(Default)]
 struct Table {
-    names: Names,
     types: Vec<Type>,
-    named: HashMap<Name, TypeId>,
+    /// By full name.
+    named: HashMap<Arc<str>, TypeId>,
     shapes: HashMap<Vec<Arc<str>>, usize>,
     unions: Vec<(TypeId, Vec<TypeId>)>,
 }
 
 impl Table {
-    fn add(&mut self, schema: &Schema) -> TypeId {
-        if let Schema::Ref { name } = schema {
-            return *self.named.get(name).expect("a name is defined before it is used");
-        }
-        // The entry precedes its content, which may refer to it.
-        let id = self.types.len();
-        let name = match schema.name() {
-            Some(name) => {
-                self.named.insert(name.clone(), id);
-                self.names.original(name.name())
-            }
-            None => base_name(schema).into(),
-        };
-        self.types.push(Type { name, kind: Kind::Scalar(Scalar::Null) });
-        self.types[id].kind = match schema {
-            Schema::Array(array) => Kind::Array(self.add(&array.items)),
-            Schema::Map(map) => Kind::Map(self.add(&map.types)),
-            Schema::Record(record) => Kind::Record(self.record(record)),
-            Schema::Union(union) => {
-                let branches = union.variants().iter().map(|branch| self.add(branch)).collect();
-                self.unions.push((id, branches));
-                return id;
-            }
-            _ => Kind::Scalar(self.scalar(schema)),
-        };
-        id
+    fn add_document(&mut self, text: &str) -> Result<TypeId, String> {
+        // serde_json limits the nesting of the text.
+        let schema = serde_json::from_str(text).map_err(|it| format!("it is not JSON: {it}"))?;
+        self.add(&schema, "", 0)
     }
 
-    fn record(&mut self, schema: &RecordSchema) -> Record {
+    fn add(&mut self, schema: &Value, namespace: &str, depth: usize) -> Result<TypeId, String> {
+        if depth > DEPTH_MAX {
+            return Err(too_deep());
+        }
+        let name = match (schema, &schema["type"]) {
+            (Value::Array(branches), _) => return self.add_union(branches, namespace, depth),
+            (Value::String(name), _) | (_, Value::String(name)) => name.as_str(),
+            (_, Value::Null) => {
+                return Err("a type is missing, or is not a name, an object or an array".to_owned());
+            }
+            (_, nested) => return self.add(nested, namespace, depth + 1),
+        };
+        let kind = match name {
+            "record" | "error" | "enum" | "fixed" if schema.is_object() => {
+                return self.add_named(name, schema, namespace, depth);
+            }
+            "array" if schema.is_object() => {
+                Kind::Array(self.add(&schema["items"], namespace, depth + 1)?)
+            }
+            "map" if schema.is_object() => {
+                Kind::Map(self.add(&schema["values"], namespace, depth + 1)?)
+            }
+            _ => match primitive(name, schema) {
+                Some(scalar) => Kind::Scalar(scalar),
+                None => return self.find(name, namespace),
+            },
+        };
+        Ok(self.push(name.into(), kind))
+    }
+
+    fn push(&mut self, name: Arc<str>, kind: Kind) -> TypeId {
+        self.types.push(Type { name, kind });
+        self.types.len() - 1
+    }
+
+    fn find(&self, name: &str, namespace: &str) -> Result<TypeId, String> {
+        let full = full_name(name, namespace);
+        // Java also finds a type that has no namespace.
+        let found = self.named.get(&*full).or_else(|| self.named.get(name));
+        found.copied().ok_or_else(|| format!("the type {} is not defined", excerpt(&full)))
+    }
+
+    fn add_union(
+        &mut self,
+        branches: &[Value],
+        namespace: &str,
+        depth: usize,
+    ) -> Result<TypeId, String> {
+        let branches = branches.iter().map(|branch| self.add(branch, namespace, depth + 1));
+        let branches = branches.collect::<Result<_, _>>()?;
+        let id = self.push("union".into(), Kind::Union(Union::default()));
+        self.unions.push((id, branches));
+        Ok(id)
+    }
+
+    fn add_named(
+        &mut self,
+        kind: &str,
+        schema: &Value,
+        enclosing: &str,
+        depth: usize,
+    ) -> Result<TypeId, String> {
+        let name = schema["name"].as_str().ok_or("a record, enum or fixed has no name")?;
+        let name: Arc<str> =
+            full_name(name, schema["namespace"].as_str().unwrap_or(enclosing)).into();
+        if name.len() > NAME_BYTES_MAX {
+            return Err(format!("the name {} exceeds {NAME_BYTES_MAX} bytes", excerpt(&name)));
+        }
+        // The entry precedes its content, which may refer to it. Two references may both define it.
+        let id = self.push(Arc::clone(&name), Kind::Scalar(Scalar::Null));
+        self.named.insert(Arc::clone(&name), id);
+        let lacks = |part| format!("the {kind} {} needs {part}", excerpt(&name));
+        self.types[id].kind = match kind {
+            "enum" => Kind::Scalar(symbols(schema).ok_or_else(|| lacks("distinct symbols"))?),
+            "fixed" => Kind::Scalar(fixed(schema).ok_or_else(|| lacks("a size"))?),
+            _ => Kind::Record(self.record(schema, &name, depth)?),
+        };
+        Ok(id)
+    }
+
+    fn record(&mut self, schema: &Value, name: &str, depth: usize) -> Result<Record, String> {
+        let invalid = || format!("the record {} needs fields with distinct names", excerpt(name));
+        let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
         let mut record = Record::default();
-        for field in &schema.fields {
-            let name = self.names.original(&field.name);
-            let default = field.custom_attributes.get(DEFAULT_TEXT).and_then(Value::as_str);
+        for field in schema["fields"].as_array().ok_or_else(invalid)? {
+            let name: Arc<str> = field["name"].as_str().ok_or_else(invalid)?.into();
+            if record.positions.insert(Arc::clone(&name), record.fields.len()).is_some() {
+                return Err(invalid());
+            }
+            let default = field.get("default").map(Value::to_string);
             record.required += usize::from(default.is_none());
-            record.positions.insert(Arc::clone(&name), record.fields.len());
+            let type_id = self.add(&field["type"], namespace, depth + 1)?;
             record.fields.push(Field {
-                key: format!("{}:", Value::from(&*name)),
+                key: format!("{}:", field["name"]),
                 name,
-                type_id: self.add(&field.schema),
-                default: default.map(str::to_owned),
+                type_id,
+                default,
             });
         }
         let mut names: Vec<_> = record.fields.iter().map(|it| Arc::clone(&it.name)).collect();
         names.sort();
         let next = self.shapes.len();
         record.shape = *self.shapes.entry(names).or_insert(next);
-        record
-    }
-
-    fn scalar(&self, schema: &Schema) -> Scalar {
-        let time = |unit| Scalar::Temporal(Temporal::Time(unit));
-        let utc = |unit| Scalar::Temporal(Temporal::Timestamp(unit));
-        let local = |unit| Scalar::Temporal(Temporal::LocalTimestamp(unit));
-        match schema {
-            Schema::Null => Scalar::Null,
-            Schema::Boolean => Scalar::Boolean,
-            Schema::Int => Scalar::Int,
-            Schema::Long => Scalar::Long,
-            Schema::Float => Scalar::Float,
-            Schema::Double => Scalar::Double,
-            Schema::String => Scalar::String,
-            Schema::Uuid(UuidSchema::String) => Scalar::UuidString,
-            Schema::Uuid(UuidSchema::Fixed(_)) => Scalar::Binary(Some(16), Form::Uuid),
-            Schema::Fixed(fixed) | Schema::Duration(fixed) => {
-                Scalar::Binary(Some(fixed.size), Form::Base64)
-            }
-            Schema::Enum(schema) => {
-                let symbols: Vec<_> =
-                    schema.symbols.iter().map(|symbol| self.names.original(symbol)).collect();
-                Scalar::Enum { positions: symbols.iter().cloned().zip(0..).collect(), symbols }
-            }
-            Schema::Decimal(decimal) => {
-                let size = match &decimal.inner {
-                    InnerDecimalSchema::Bytes => None,
-                    InnerDecimalSchema::Fixed(fixed) => Some(fixed.size),
-                };
-                let decimal = Decimal::new(decimal.precision.get(), decimal.scale, size);
-                Scalar::Binary(size, decimal.map_or(Form::Base64, Form::Decimal))
-            }
-            Schema::Date => Scalar::Temporal(Temporal::Date),
-            Schema::TimeMillis => time(Unit::Millis),
-            Schema::TimeMicros => time(Unit::Micros),
-            Schema::TimestampMillis => utc(Unit::Millis),
-            Schema::TimestampMicros => utc(Unit::Micros),
-            Schema::TimestampNanos => utc(Unit::Nanos),
-            Schema::LocalTimestampMillis => local(Unit::Millis),
-            Schema::LocalTimestampMicros => local(Unit::Micros),
-            Schema::LocalTimestampNanos => local(Unit::Nanos),
-            Schema::Bytes | Schema::BigDecimal | Schema::Uuid(UuidSchema::Bytes) => {
-                Scalar::Binary(None, Form::Base64)
-            }
-            Schema::Array(_)
-            | Schema::Map(_)
-            | Schema::Union(_)
-            | Schema::Record(_)
-            | Schema::Ref { .. } => unreachable!("the caller adds the other types"),
-        }
+        Ok(record)
     }
 }
 
-/// The name of an unnamed type in Avro's JSON encoding, which ignores logical types.
-fn base_name(schema: &Schema) -> &'static str {
-    match schema {
-        Schema::Null => "null",
-        Schema::Boolean => "boolean",
-        Schema::Int | Schema::Date | Schema::TimeMillis => "int",
-        Schema::Float => "float",
-        Schema::Double => "double",
-        Schema::String | Schema::Uuid(UuidSchema::String) => "string",
-        Schema::Bytes | Schema::BigDecimal | Schema::Decimal(_) | Schema::Uuid(_) => "bytes",
-        Schema::Array(_) => "array",
-        Schema::Map(_) => "map",
-        Schema::Union(_) => "union",
-        _ => "long",
+fn full_name(name: &str, namespace: &str) -> String {
+    if name.contains('.') || namespace.is_empty() {
+        name.strip_prefix('.').unwrap_or(name).to_owned()
+    } else {
+        format!("{namespace}.{name}")
     }
+}
+
+/// As the specification requires, an unknown or invalid logical type is ignored.
+fn primitive(name: &str, schema: &Value) -> Option<Scalar> {
+    use Temporal::{Date, LocalTimestamp, Time, Timestamp};
+    Some(match (name, schema["logicalType"].as_str().unwrap_or_default()) {
+        ("int", "date") => Scalar::Temporal(Date),
+        ("int", "time-millis") => Scalar::Temporal(Time(Unit::Millis)),
+        ("long", "time-micros") => Scalar::Temporal(Time(Unit::Micros)),
+        ("long", "timestamp-millis") => Scalar::Temporal(Timestamp(Unit::Millis)),
+        ("long", "timestamp-micros") => Scalar::Temporal(Timestamp(Unit::Micros)),
+        ("long", "timestamp-nanos") => Scalar::Temporal(Timestamp(Unit::Nanos)),
+        ("long", "local-timestamp-millis") => Scalar::Temporal(LocalTimestamp(Unit::Millis)),
+        ("long", "local-timestamp-micros") => Scalar::Temporal(LocalTimestamp(Unit::Micros)),
+        ("long", "local-timestamp-nanos") => Scalar::Temporal(LocalTimestamp(Unit::Nanos)),
+        ("string", "uuid") => Scalar::UuidString,
+        ("null", _) => Scalar::Null,
+        ("boolean", _) => Scalar::Boolean,
+        ("int", _) => Scalar::Int,
+        ("long", _) => Scalar::Long,
+        ("float", _) => Scalar::Float,
+        ("double", _) => Scalar::Double,
+        ("string", _) => Scalar::String,
+        ("bytes", _) => binary(schema, None),
+        _ => return None,
+    })
+}
+
+fn symbols(schema: &Value) -> Option<Scalar> {
+    let symbols = schema["symbols"].as_array()?.iter().map(|it| it.as_str().map(Arc::from));
+    let symbols: Vec<_> = symbols.collect::<Option<_>>()?;
+    let positions: HashMap<_, _> = symbols.iter().cloned().zip(0..).collect();
+    (positions.len() == symbols.len()).then_some(Scalar::Enum { positions, symbols })
+}
+
+fn fixed(schema: &Value) -> Option<Scalar> {
+    Some(binary(schema, Some(count(&schema["size"])?)))
+}
+
+fn binary(schema: &Value, size: Option<usize>) -> Scalar {
+    let decimal = || {
+        let precision = count(&schema["precision"]).filter(|it| *it > 0)?;
+        Decimal::new(precision, schema.get("scale").map_or(Some(0), count)?, size)
+    };
+    let form = match schema["logicalType"].as_str() {
+        Some("decimal") => decimal().map_or(Form::Base64, Form::Decimal),
+        Some("uuid") if size == Some(16) => Form::Uuid,
+        _ => Form::Base64,
+    };
+    Scalar::Binary(size, form)
+}
+
+fn count(number: &Value) -> Option<usize> {
+    number.as_u64()?.try_into().ok()
 }

@@ -59,7 +59,7 @@ impl Union {
                 Kind::Record(_) => union.records.push(position),
                 Kind::Array(_) => union.array = Some(position),
                 Kind::Map(_) => union.map = Some(position),
-                Kind::Union(_) => unreachable!("the library refuses a union in a union"),
+                Kind::Union(_) => return Err("a union contains a union".to_owned()),
             }
         }
         ranked.sort_unstable();

@@ -208,15 +208,15 @@ fn schemas_that_other_libraries_accept_are_readable() {
 }
 
 #[test]
-fn invalid_schemas_are_refused_by_their_own_names() {
+fn invalid_schemas_are_refused() {
     let field = r#""name":"my-field","type":"int""#;
     for (schema, part) in [
         ("{", "it is not JSON"),
         (&record("n.R", &[r#""name":"a","type":"Missing""#]), "the type n.Missing is not defined"),
-        (&record("R", &[field, field]), "my-field"),
+        (&record("R", &[field, field]), "R needs fields with distinct names"),
         (r#"{"type":"array"}"#, "a type is missing"),
         (r#"{"type":"fixed","name":"F","size":-1}"#, "size"),
-        (r#"["int",["long"]]"#, "nion"),
+        (r#"["int",["long"]]"#, "a union contains a union"),
         (&format!("[{MAP},{}]", record("map", &[])), "two branches named map"),
     ] {
         let error = try_compile(schema).unwrap_err();

@@ -102,13 +102,6 @@ fn schema_is_limited_in_depth_and_size() {
     assert_eq!(compile(&arrays(DEPTH_MAX)).decode(b"\0").as_deref(), Ok("[]"));
     assert_refused(try_compile(&arrays(DEPTH_MAX + 1)), TOO_DEEP);
     assert_refused(try_compile(&arrays(10_000)), "recursion limit");
-
-    let symbols: Vec<_> = (0..6000).map(|index| index.to_string()).collect();
-    let mut schema = format!(r#"{{"type":"enum","name":"E","symbols":{symbols:?}}}"#);
-    for level in 0..40 {
-        schema = record(&format!("R{level}"), &[&format!(r#""name":"a","type":{schema}"#)]);
-    }
-    assert_refused(try_compile(&schema), "too many fields and symbols");
     assert_refused(try_compile(&record(&"n".repeat(5000), &[])), "exceeds 1024 bytes");
 }
 
