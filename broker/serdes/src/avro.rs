@@ -8,8 +8,6 @@ mod compile;
 mod decimal;
 mod decode;
 mod encode;
-mod failure;
-mod json;
 mod scalar;
 mod temporal;
 #[cfg(test)]
@@ -17,11 +15,8 @@ mod tests;
 mod types;
 mod union;
 
-use self::{
-    failure::Failure,
-    types::{Type, TypeId},
-};
-use crate::schema::Source;
+use self::types::{Type, TypeId};
+use crate::{failure::Failure, schema::Source};
 
 #[derive(Debug)]
 pub(crate) struct AvroSchema {

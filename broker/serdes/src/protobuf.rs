@@ -3,6 +3,7 @@
 //! protox parses a schema, and prost-reflect links it. Their `DynamicMessage` is not used: its size
 //! has no bound, each nested `Any` restarts its recursion limit, and its JSON drops unknown fields.
 
+mod budget;
 mod built_in;
 mod decode;
 mod encode;
@@ -13,7 +14,6 @@ mod scalar;
 #[cfg(test)]
 mod tests;
 mod text;
-mod walk;
 mod well_known;
 
 use std::collections::BTreeMap;
@@ -22,11 +22,11 @@ use prost_reflect::{
     MessageDescriptor, prost::encoding::encode_varint, prost_types::DescriptorProto,
 };
 
-use self::{
-    fields::{unzigzag, varint},
-    walk::shortened,
-};
-use crate::{limits::DEPTH_MAX, schema::Source};
+use self::fields::{unzigzag, varint};
+use crate::{excerpt::excerpt, limits::DEPTH_MAX, schema::Source};
+
+/// The JSON key of the fields that the schema lacks. Its value is their wire format, in base64.
+const UNKNOWN: &str = "@unknown";
 
 /// The messages that an error lists.
 const LISTED_MAX: usize = 30;
@@ -96,7 +96,7 @@ impl ProtobufSchema {
         }
         let names = Vec::from_iter(found.iter().take(LISTED_MAX).map(|it| it.1.full_name()));
         let more = if found.len() > LISTED_MAX { ", ..." } else { "" };
-        Err(format!("the message {} {problem}: {}{more}", shortened(name), names.join(", ")))
+        Err(format!("the message {} {problem}: {}{more}", excerpt(name), names.join(", ")))
     }
 
     pub(crate) fn decode(&self, indexes: &[usize], bytes: &[u8]) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! The primitives of Avro's binary encoding.
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 const TRUNCATED: &str = "the data ends early";
 

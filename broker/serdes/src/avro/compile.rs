@@ -10,13 +10,12 @@ use serde_json::Value;
 use super::{
     AvroSchema,
     decimal::Decimal,
-    failure::too_deep,
     scalar::{Form, Scalar},
     temporal::{Temporal, Unit},
     types::{Field, Kind, Record, Type, TypeId},
     union::Union,
 };
-use crate::{excerpt::excerpt, limits::DEPTH_MAX, schema::Source};
+use crate::{excerpt::excerpt, failure::too_deep, limits::DEPTH_MAX, schema::Source};
 
 /// The size of a type's full name, which repeats its namespace.
 const NAME_BYTES_MAX: usize = 1024;

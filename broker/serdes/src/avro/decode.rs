@@ -6,13 +6,15 @@
 use super::{
     AvroSchema,
     binary::Input,
-    failure::{Failure, Work, check_output, too_deep},
-    json::{Json, put_json},
     scalar::Origin,
     types::{Kind, Record, Type, TypeId},
     union::{Bare, Branch, Union},
 };
-use crate::limits::DEPTH_MAX;
+use crate::{
+    failure::{Failure, Work, check_output, too_deep},
+    json::{Json, put_json},
+    limits::DEPTH_MAX,
+};
 
 /// Each union around a value may read its text again, or move it. Both count as [`Work`].
 const READ_BYTES_PER_UNIT: usize = 2;

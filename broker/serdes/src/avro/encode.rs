@@ -5,13 +5,15 @@ use serde_json::value::RawValue;
 use super::{
     AvroSchema,
     binary::{put_bytes, put_count},
-    failure::{Failure, Work, check_output, too_deep},
-    json::{Entry, Json},
     scalar::Origin,
     types::{Field, Kind, Record, Type, TypeId},
     union::Union,
 };
-use crate::limits::DEPTH_MAX;
+use crate::{
+    failure::{Failure, Work, check_output, too_deep},
+    json::{Entry, Json},
+    limits::DEPTH_MAX,
+};
 
 /// The work of a value in a default, besides its text. Defaults can expand exponentially.
 const DEFAULT_COST: usize = 8;

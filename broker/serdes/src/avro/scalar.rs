@@ -7,13 +7,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use super::{
     binary::{Input, put_bytes, put_count, put_long},
     decimal::Decimal,
-    failure::{Failure, some_of},
-    json::{Json, put_json},
     temporal::Temporal,
 };
 use crate::{
     excerpt::excerpt,
+    failure::{Failure, some_of},
     format::{float_json, hyphenated, parse_uuid},
+    json::{Json, put_json},
 };
 
 #[derive(Debug)]

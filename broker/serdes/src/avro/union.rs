@@ -9,12 +9,14 @@ use std::{
 };
 
 use super::{
-    failure::{Failure, Work, some_of},
-    json::{Entry, Json},
     scalar::Origin,
     types::{Kind, Record, Type, TypeId},
 };
-use crate::excerpt::excerpt;
+use crate::{
+    excerpt::excerpt,
+    failure::{Failure, Work, some_of},
+    json::{Entry, Json},
+};
 
 #[derive(Debug, Default)]
 pub(super) struct Union {

@@ -6,11 +6,16 @@ use base64::{display::Base64Display, prelude::BASE64_STANDARD};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use super::{
+    UNKNOWN,
+    budget::Budget,
     fields::{Field, WireType, numbered, unzigzag, wire_type},
-    walk::{Budget, Fault, UNKNOWN, check_output},
     well_known::{WellKnown, has_null, packed_type},
 };
-use crate::format::float_json;
+use crate::{
+    failure::{Failure, check_output},
+    format::float_json,
+    json::put_json,
+};
 
 /// A message as JSON.
 #[derive(Debug)]
@@ -21,7 +26,7 @@ pub(super) struct Document {
 
 pub(super) fn decode(message: &MessageDescriptor, bytes: &[u8]) -> Result<Document, String> {
     let mut writer = Writer::default();
-    writer.message(message, &[Field::delimited(0, bytes)]).map_err(Fault::into_message)?;
+    writer.message(message, &[Field::delimited(0, bytes)]).map_err(Failure::message)?;
     let json = String::from_utf8(writer.json).expect("only text was written");
     Ok(Document { json, has_unknown_fields: writer.has_unknown_fields })
 }
@@ -35,7 +40,7 @@ struct Writer {
 
 impl Writer {
     /// The occurrences of a singular message field, `parts`, merge into one message.
-    fn message(&mut self, message: &MessageDescriptor, parts: &[Field<'_>]) -> Result<(), Fault> {
+    fn message(&mut self, message: &MessageDescriptor, parts: &[Field<'_>]) -> Result<(), Failure> {
         let fields = self.read_fields(message, parts)?;
         if let Some(form) = WellKnown::of(message)
             && self.well_known(form, message, &fields)?
@@ -52,7 +57,7 @@ impl Writer {
         &mut self,
         message: &MessageDescriptor,
         parts: &[Field<'a>],
-    ) -> Result<Vec<Field<'a>>, Fault> {
+    ) -> Result<Vec<Field<'a>>, Failure> {
         let mut fields = Vec::new();
         for mut input in parts.iter().map(|it| it.bytes) {
             while !input.is_empty() {
@@ -77,19 +82,23 @@ impl Writer {
         Ok(fields)
     }
 
-    fn members(&mut self, message: &MessageDescriptor, fields: &[Field<'_>]) -> Result<(), Fault> {
+    fn members(
+        &mut self,
+        message: &MessageDescriptor,
+        fields: &[Field<'_>],
+    ) -> Result<(), Failure> {
         self.budget.count_message(message)?;
         let mut known = 0;
         for field in message.fields() {
             let values = numbered(fields, field.number());
             known += values.len();
             if values.is_empty() && field.is_required() {
-                return Err(Fault::from("it is required, but absent").within(field.name()));
+                return Err(Failure::from("it is required, but absent").in_field(field.name()));
             }
             // A field with presence would come back as set if its default were shown.
             if !values.is_empty() || !field.supports_presence() {
                 self.key(field.name())?;
-                self.field(&field, values).map_err(|it| it.within(field.name()))?;
+                self.field(&field, values).map_err(|it| it.in_field(field.name()))?;
             }
         }
         if known < fields.len() {
@@ -103,7 +112,7 @@ impl Writer {
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Fault> {
+    fn field(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Failure> {
         match field.kind() {
             Kind::Message(entry) if field.is_map() => {
                 check_wire_types(field, values)?;
@@ -114,7 +123,7 @@ impl Writer {
         }
     }
 
-    fn list(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Fault> {
+    fn list(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Failure> {
         let own_type = wire_type(field);
         let is_number = !matches!(own_type, WireType::LengthDelimited | WireType::StartGroup);
         self.open('[')?;
@@ -134,7 +143,7 @@ impl Writer {
     }
 
     /// Writes the entries in the order of their keys. Of equal keys, the last one wins.
-    fn map(&mut self, entry: &MessageDescriptor, entries: &[Field<'_>]) -> Result<(), Fault> {
+    fn map(&mut self, entry: &MessageDescriptor, entries: &[Field<'_>]) -> Result<(), Failure> {
         let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
         let kind = key_field.kind();
         let mut sorted = BTreeMap::new();
@@ -162,7 +171,7 @@ impl Writer {
     }
 
     /// Writes one value, or without `values` the default of the field's type.
-    fn value(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Fault> {
+    fn value(&mut self, field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Failure> {
         let last = last(field, values)?;
         match field.kind() {
             Kind::Message(message) => self.message(&message, values),
@@ -170,7 +179,7 @@ impl Writer {
         }
     }
 
-    fn scalar(&mut self, kind: &Kind, value: Field<'_>) -> Result<(), Fault> {
+    fn scalar(&mut self, kind: &Kind, value: Field<'_>) -> Result<(), Failure> {
         let (bits, number) = (value.bits(), integer(kind, value.bits()));
         match kind {
             Kind::String => self.string(text(value.bytes)?),
@@ -197,7 +206,7 @@ impl Writer {
         form: WellKnown,
         message: &MessageDescriptor,
         fields: &[Field<'_>],
-    ) -> Result<bool, Fault> {
+    ) -> Result<bool, Failure> {
         let has_unknown = fields.iter().any(|it| message.get_field(it.number).is_none());
         let field = |number| message.get_field(number).expect("it is built in, or was checked");
         match form {
@@ -236,7 +245,7 @@ impl Writer {
         url: &str,
         packed: &MessageDescriptor,
         value: Field<'_>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Failure> {
         self.open('{')?;
         self.key("@type")?;
         self.string(url)?;
@@ -250,12 +259,12 @@ impl Writer {
         self.close('}')
     }
 
-    fn open(&mut self, bracket: char) -> Result<(), Fault> {
+    fn open(&mut self, bracket: char) -> Result<(), Failure> {
         self.budget.enter()?;
         self.write(bracket)
     }
 
-    fn close(&mut self, bracket: char) -> Result<(), Fault> {
+    fn close(&mut self, bracket: char) -> Result<(), Failure> {
         self.budget.leave();
         self.write(bracket)
     }
@@ -266,28 +275,28 @@ impl Writer {
         }
     }
 
-    fn key(&mut self, name: &str) -> Result<(), Fault> {
+    fn key(&mut self, name: &str) -> Result<(), Failure> {
         self.separate();
         self.write(format_args!("\"{name}\":"))
     }
 
-    fn string(&mut self, text: &str) -> Result<(), Fault> {
-        serde_json::to_writer(&mut self.json, text).expect("writing to a vector cannot fail");
-        check_output(&self.json)
+    fn string(&mut self, text: &str) -> Result<(), Failure> {
+        put_json(text, &mut self.json);
+        check_output(self.json.len())
     }
 
     /// Writes a string that needs no escapes.
-    fn quoted(&mut self, text: impl Display) -> Result<(), Fault> {
+    fn quoted(&mut self, text: impl Display) -> Result<(), Failure> {
         self.write(format_args!("\"{text}\""))
     }
 
-    fn write(&mut self, json: impl Display) -> Result<(), Fault> {
+    fn write(&mut self, json: impl Display) -> Result<(), Failure> {
         write!(self.json, "{json}").expect("writing to a vector cannot fail");
-        check_output(&self.json)
+        check_output(self.json.len())
     }
 }
 
-fn check_wire_types(field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Fault> {
+fn check_wire_types(field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(), Failure> {
     let expected = wire_type(field);
     let Some(found) = values.iter().map(|it| it.wire_type).find(|it| *it != expected) else {
         return Ok(());
@@ -296,7 +305,7 @@ fn check_wire_types(field: &FieldDescriptor, values: &[Field<'_>]) -> Result<(),
 }
 
 /// The occurrence that counts. An absent field is empty, and has no bits set.
-fn last<'a>(field: &FieldDescriptor, values: &[Field<'a>]) -> Result<Field<'a>, Fault> {
+fn last<'a>(field: &FieldDescriptor, values: &[Field<'a>]) -> Result<Field<'a>, Failure> {
     check_wire_types(field, values)?;
     Ok(values.last().copied().unwrap_or_else(|| Field::delimited(field.number(), &[])))
 }

@@ -1,33 +1,28 @@
 //! Encodes JSON as a message. As in Protobuf's own libraries, the fields are in the order of their
 //! numbers and defaults are left out, so that an equal key has equal bytes, and the same partition.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
-use serde::{
-    Deserializer,
-    de::{MapAccess, Visitor},
-};
 use serde_json::value::RawValue;
 
 use super::{
+    UNKNOWN,
+    budget::Budget,
     fields::{Field, WireType, wire_type},
     scalar::{self, expected},
-    walk::{Budget, Fault, UNKNOWN, check_output, shortened},
     well_known::{WellKnown, has_null, packed_type},
 };
-
-/// The members of an object, in order and with duplicates. A value stays text until its type is
-/// known, which keeps the digits of a number.
-type Members<'a> = Vec<(String, &'a str)>;
+use crate::{
+    excerpt::excerpt,
+    failure::{Failure, check_output},
+    json::{Entry, Json},
+};
 
 pub(super) fn encode(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, String> {
     let json: &RawValue =
         serde_json::from_str(json).map_err(|it| format!("it is not JSON: {it}"))?;
-    Encoder::default().message(message, json.get()).map_err(Fault::into_message)
+    Encoder::default().message(message, json.get()).map_err(Failure::message)
 }
 
 #[derive(Default)]
@@ -36,7 +31,7 @@ struct Encoder {
 }
 
 impl Encoder {
-    fn message(&mut self, message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Fault> {
+    fn message(&mut self, message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Failure> {
         let form = WellKnown::of(message);
         let is_object = json.starts_with('{');
         let number = match form {
@@ -61,12 +56,12 @@ impl Encoder {
         Ok(out)
     }
 
-    fn object(&mut self, message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Fault> {
+    fn object(&mut self, message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Failure> {
         self.budget.enter()?;
         let mut members = members(json)?;
         let is_any = WellKnown::of(message) == Some(WellKnown::Any);
         let out = match members.iter().position(|it| is_any && it.0 == "@type") {
-            Some(index) => self.any(message, members.remove(index).1, &members)?,
+            Some(index) => self.any(message, members.remove(index).1.get(), &members)?,
             None => self.fields(message, &members)?,
         };
         self.budget.leave();
@@ -77,14 +72,14 @@ impl Encoder {
         &mut self,
         any: &MessageDescriptor,
         url: &str,
-        members: &Members<'_>,
-    ) -> Result<Vec<u8>, Fault> {
-        let unknown = || expected("the URL of a message of the schema", url).within("@type");
+        members: &[Entry<'_>],
+    ) -> Result<Vec<u8>, Failure> {
+        let unknown = || expected("the URL of a message of the schema", url).in_field("@type");
         let url = scalar::string(url).ok_or_else(unknown)?;
         let packed = packed_type(any, &url).ok_or_else(unknown)?;
-        let value = match (WellKnown::of(&packed), &members[..]) {
+        let value = match (WellKnown::of(&packed), members) {
             (None, _) => self.fields(&packed, members)?,
-            (_, [(key, json)]) if key == "value" => self.message(&packed, json)?,
+            (_, [(key, json)]) if key == "value" => self.message(&packed, json.get())?,
             _ => return Err("an Any of a well-known type has only \"@type\" and \"value\"".into()),
         };
         let mut out = Vec::new();
@@ -98,20 +93,21 @@ impl Encoder {
     fn fields(
         &mut self,
         message: &MessageDescriptor,
-        members: &Members<'_>,
-    ) -> Result<Vec<u8>, Fault> {
+        members: &[Entry<'_>],
+    ) -> Result<Vec<u8>, Failure> {
         self.budget.count_message(message)?;
         let (mut given, mut unknown) = (BTreeMap::new(), Vec::new());
         for (key, json) in members {
+            let json = json.get();
             if key == UNKNOWN {
-                unknown.extend(unknown_fields(message, json).map_err(|it| it.within(UNKNOWN))?);
+                unknown.extend(unknown_fields(message, json).map_err(|it| it.in_field(UNKNOWN))?);
                 continue;
             }
             let field =
                 message.get_field_by_name(key).or_else(|| message.get_field_by_json_name(key));
             let field = field.ok_or_else(|| no_such_field(message, key))?;
-            if given.insert(field.number(), *json).is_some() {
-                return Err(Fault::from("it is given twice").within(field.name()));
+            if given.insert(field.number(), json).is_some() {
+                return Err(Failure::from("it is given twice").in_field(field.name()));
             }
         }
         let (mut out, mut oneofs) = (Vec::new(), BTreeMap::new());
@@ -120,7 +116,7 @@ impl Encoder {
                 |json: &&str| *json != "null" || !field.is_list() && has_null(&field.kind());
             let Some(json) = given.remove(&field.number()).filter(is_set) else {
                 if field.is_required() {
-                    return Err(Fault::from("it is required, but absent").within(field.name()));
+                    return Err(Failure::from("it is required, but absent").in_field(field.name()));
                 }
                 continue;
             };
@@ -128,9 +124,9 @@ impl Encoder {
                 && let Some(other) = oneofs.insert(oneof, field.clone())
             {
                 let reason = format!("{} is also set, and in the same oneof", other.name());
-                return Err(Fault::from(reason).within(field.name()));
+                return Err(Failure::from(reason).in_field(field.name()));
             }
-            self.field(&field, json, &mut out).map_err(|it| it.within(field.name()))?;
+            self.field(&field, json, &mut out).map_err(|it| it.in_field(field.name()))?;
         }
         out.extend(unknown);
         Ok(out)
@@ -141,7 +137,7 @@ impl Encoder {
         field: &FieldDescriptor,
         json: &str,
         out: &mut Vec<u8>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Failure> {
         match field.kind() {
             Kind::Message(entry) if field.is_map() => self.map(field, &entry, json, out)?,
             _ if field.is_list() => self.list(field, json, out)?,
@@ -156,7 +152,7 @@ impl Encoder {
                 }
             }
         }
-        check_output(out)
+        check_output(out.len())
     }
 
     fn list(
@@ -164,14 +160,14 @@ impl Encoder {
         field: &FieldDescriptor,
         json: &str,
         out: &mut Vec<u8>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Failure> {
         self.budget.enter()?;
         let items: Vec<&RawValue> =
             serde_json::from_str(json).map_err(|_| expected("an array", json))?;
         let mut packed = Vec::new();
         for (index, item) in items.into_iter().enumerate() {
             let bytes = self.value(field, item.get());
-            let bytes = bytes.map_err(|it| it.within(&format!("[{index}]")))?;
+            let bytes = bytes.map_err(|it| it.in_item(index))?;
             if field.is_packed() {
                 packed.extend(bytes);
             } else {
@@ -191,15 +187,16 @@ impl Encoder {
         entry: &MessageDescriptor,
         json: &str,
         out: &mut Vec<u8>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Failure> {
         self.budget.enter()?;
         let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
         let mut keys = BTreeSet::new();
         for (key, json) in members(json)? {
-            let key = serde_json::Value::String(key).to_string();
-            let within = |fault: Fault| fault.within(&format!("[{key}]"));
-            let key = self.value(&key_field, &key).map_err(within)?;
-            let value = self.value(&value_field, json).map_err(within)?;
+            let within = |failure: Failure| failure.in_field(&key);
+            let key = self
+                .value(&key_field, &serde_json::Value::from(&*key).to_string())
+                .map_err(within)?;
+            let value = self.value(&value_field, json.get()).map_err(within)?;
             let mut bytes = Vec::new();
             self.write(&key_field, &key, &mut bytes)?;
             self.write(&value_field, &value, &mut bytes)?;
@@ -213,7 +210,7 @@ impl Encoder {
     }
 
     /// The bytes of one value, without a tag or a length.
-    fn value(&mut self, field: &FieldDescriptor, json: &str) -> Result<Vec<u8>, Fault> {
+    fn value(&mut self, field: &FieldDescriptor, json: &str) -> Result<Vec<u8>, Failure> {
         match field.kind() {
             Kind::Message(message) => self.message(&message, json),
             kind => scalar::encode(&kind, json),
@@ -225,7 +222,7 @@ impl Encoder {
         field: &FieldDescriptor,
         bytes: &[u8],
         out: &mut Vec<u8>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), Failure> {
         Field { number: field.number(), wire_type: wire_type(field), bytes }.write(out);
         self.budget.count_field()
     }
@@ -233,12 +230,12 @@ impl Encoder {
 
 fn no_such_field(message: &MessageDescriptor, key: &str) -> String {
     let names = Vec::from_iter(message.fields().map(|it| it.name().to_owned())).join(", ");
-    let (message, key) = (message.full_name(), shortened(key));
-    format!("{message} has no field {key:?}; its fields are: {}", shortened(&names))
+    let (message, key) = (message.full_name(), excerpt(key));
+    format!("{message} has no field \"{key}\"; its fields are: {}", excerpt(&names))
 }
 
 /// The fields must be well formed and unknown, or they would bypass the checks of their types.
-fn unknown_fields(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Fault> {
+fn unknown_fields(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Failure> {
     let bytes = scalar::encode(&Kind::Bytes, json)?;
     let mut input = &bytes[..];
     while !input.is_empty() {
@@ -249,25 +246,9 @@ fn unknown_fields(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, Fa
     Ok(bytes)
 }
 
-fn members(json: &str) -> Result<Members<'_>, Fault> {
-    struct Collector;
-
-    impl<'a> Visitor<'a> for Collector {
-        type Value = Members<'a>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("an object")
-        }
-
-        fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-            let mut members = Vec::new();
-            while let Some((key, value)) = map.next_entry::<String, &RawValue>()? {
-                members.push((key, value.get()));
-            }
-            Ok(members)
-        }
+fn members(json: &str) -> Result<Vec<Entry<'_>>, Failure> {
+    match Json::parse(json)? {
+        Json::Object(members) => Ok(members),
+        _ => Err(expected("an object", json)),
     }
-
-    let members = serde_json::Deserializer::from_str(json).deserialize_map(Collector);
-    members.map_err(|_| expected("an object", json))
 }

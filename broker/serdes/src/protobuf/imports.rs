@@ -9,7 +9,7 @@ use prost_reflect::{
 use protox::file::{FileResolver, GoogleFileResolver};
 
 use super::{built_in, prune::Pruner, text};
-use crate::limits::REFERENCES_MAX;
+use crate::{excerpt::excerpt, limits::REFERENCES_MAX};
 
 /// The name of the schema's own file.
 pub(super) const ROOT: &str = "schema";
@@ -80,7 +80,9 @@ impl Linker<'_> {
         match (self.references.iter().find(|it| it.0 == name), built_in::text(name)) {
             (Some((_, text)), _) => parse(name, text),
             (None, Some(text)) => parse(name, &text),
-            (None, None) => Err(format!("it imports {name:?}, which is not among its references")),
+            (None, None) => {
+                Err(format!("it imports \"{}\", which is not among its references", excerpt(name)))
+            }
         }
     }
 
@@ -98,6 +100,8 @@ impl Linker<'_> {
 
         let mut file = self.pruner.file(file).map_err(|reason| format!("{name}: {reason}"))?;
         (file.name, file.dependency) = (Some(name.to_owned()), Vec::from_iter(visible));
-        self.pool.add_file_descriptor_proto(file).map_err(|error| format!("{name}: {error}"))
+        self.pool
+            .add_file_descriptor_proto(file)
+            .map_err(|error| format!("{name}: {}", excerpt(&error.to_string())))
     }
 }

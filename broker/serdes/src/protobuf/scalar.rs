@@ -6,17 +6,14 @@ use prost_reflect::{
     prost::encoding::{WireType, encode_varint},
 };
 
-use super::{
-    fields::zigzag,
-    walk::{Fault, shortened},
-    well_known::has_null,
-};
+use super::{fields::zigzag, well_known::has_null};
+use crate::{excerpt::excerpt, failure::Failure};
 
 /// A double holds every integer below this.
 const EXACT_INTEGER_MAX: f64 = (1_u64 << 53) as f64;
 
 /// The bytes of the value, without a tag or a length.
-pub(super) fn encode(kind: &Kind, json: &str) -> Result<Vec<u8>, Fault> {
+pub(super) fn encode(kind: &Kind, json: &str) -> Result<Vec<u8>, Failure> {
     let string = string(json);
     let bytes = match kind {
         Kind::String => string.map(String::into_bytes),
@@ -39,8 +36,8 @@ pub(super) fn encode(kind: &Kind, json: &str) -> Result<Vec<u8>, Fault> {
     })
 }
 
-pub(super) fn expected(kind: &str, json: &str) -> Fault {
-    format!("expected {kind}, but found {}", shortened(json)).into()
+pub(super) fn expected(kind: &str, json: &str) -> Failure {
+    format!("expected {kind}, but found {}", excerpt(json)).into()
 }
 
 pub(super) fn string(json: &str) -> Option<String> {

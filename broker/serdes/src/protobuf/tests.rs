@@ -86,20 +86,20 @@ fn json_has_declared_names_defaults_and_sorted_maps() {
 #[test]
 fn wrong_json_is_refused_with_its_field() {
     for (json, error) in [
-        (r#"{"child":{"nope":1}}"#, "field child: shop.All has no field \"nope\"; its fields are"),
-        (r#"{"children":[{},{"u32":-1}]}"#, "field children[1].u32: expected uint32, but found -1"),
+        (r#"{"child":{"nope":1}}"#, "child: shop.All has no field \"nope\"; its fields are"),
+        (r#"{"children":[{},{"u32":-1}]}"#, "children[1].u32: expected uint32, but found -1"),
         (r#"{"item_count":2147483648}"#, "expected int32"),
         (r#"{"long":1.5}"#, "expected int64"),
         (r#"{"single":1e39}"#, "expected float"),
         (r#"{"text":1}"#, "expected string"),
         (r#"{"blob":"!"}"#, "base64"),
         (r#"{"state":"LOST"}"#, "a value of shop.All.State"),
-        (r#"{"numbers":[null]}"#, "field numbers[0]"),
+        (r#"{"numbers":[null]}"#, "numbers[0]"),
         (r#"{"item_count":1,"itemCount":2}"#, "given twice"),
-        (r#"{"by_id":{"1":true,"01":true}}"#, "field by_id[\"01\"]: it is given twice"),
+        (r#"{"by_id":{"1":true,"01":true}}"#, "by_id.01: it is given twice"),
         (r#"{"left":"","right":{}}"#, "same oneof"),
         (r#"{"at":"yesterday"}"#, "a time such as"),
-        (r#"{"any":{"@type":"x/Nope"}}"#, "field any.@type"),
+        (r#"{"any":{"@type":"x/Nope"}}"#, "any.@type"),
         (r#"{"@unknown":"CAE="}"#, "the number of the field item_count"),
         ("[]", "expected an object"),
         ("{} x", "not JSON"),
@@ -134,8 +134,8 @@ fn data_without_a_json_form_is_shown_and_encodes_back() {
 fn malformed_data_is_refused_with_its_field() {
     for (bytes, error) in [
         (&b"\x72\x05ab"[..], "ends within a field"),
-        (b"\x72\x01\xff", "field text: it is not UTF-8"),
-        (b"\x92\x01\x02\x0a\x00", "field child.item_count: its wire type"),
+        (b"\x72\x01\xff", "text: it is not UTF-8"),
+        (b"\x92\x01\x02\x0a\x00", "child.item_count: its wire type"),
         (b"\x00", "tag is malformed"),
         (b"\x0b\x14", "tag is malformed"),
     ] {
@@ -154,7 +154,7 @@ fn proto2_has_groups_required_fields_and_unknown_extensions() {
     let json = r#"{"id":0,"item":[{"name":"a"}],"n":[1,2],"@unknown":"oAYH"}"#;
     assert_eq!(schema.decode(&[0], bytes).unwrap(), json);
     assert_eq!(encode(&schema, json).unwrap(), bytes);
-    assert_eq!(encode(&schema, "{}").unwrap_err(), "field id: it is required, but absent");
+    assert_eq!(encode(&schema, "{}").unwrap_err(), "id: it is required, but absent");
 }
 
 #[test]

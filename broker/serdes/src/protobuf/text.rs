@@ -11,6 +11,7 @@ use prost_reflect::prost_types::FileDescriptorProto;
 use protox::file::File;
 
 use super::prune::NAME_BYTES_MAX;
+use crate::excerpt::excerpt;
 
 pub(super) fn parse(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
     let mut text = text.trim_start_matches('\u{feff}').as_bytes().to_vec();
@@ -18,7 +19,7 @@ pub(super) fn parse(name: &str, text: &str) -> Result<FileDescriptorProto, Strin
     blank_unused(&mut text, &tokens);
     // Only the debug form of the error has the position.
     let file = File::from_source(name, &String::from_utf8_lossy(&text));
-    Ok(file.map_err(|error| format!("{error:?}"))?.into())
+    Ok(file.map_err(|error| excerpt(&format!("{error:?}")))?.into())
 }
 
 /// The words, strings and other characters. Blanks the comments, and the content of long strings.

@@ -100,6 +100,6 @@ fn many_tiny_messages_are_refused() {
     let schema =
         compile(&proto3(&format!("message M {{ repeated M m = 1; {fields} }}")), &[]).unwrap();
     let error = |count| schema.decode(&[0], &b"\x0a\x00".repeat(count)).unwrap_err();
-    assert_contains(&error(1000), "more than 33554432 bytes of output");
+    assert_contains(&error(1000), "exceeds 33554432 bytes");
     assert_contains(&error(3 << 20), "more than 2097152 fields");
 }

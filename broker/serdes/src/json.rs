@@ -6,9 +6,9 @@ use std::fmt;
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-pub(super) type Entry<'a> = (String, &'a RawValue);
+pub(crate) type Entry<'a> = (String, &'a RawValue);
 
-pub(super) enum Json<'a> {
+pub(crate) enum Json<'a> {
     Null,
     Boolean(bool),
     Number(&'a str),
@@ -19,7 +19,7 @@ pub(super) enum Json<'a> {
 
 impl<'a> Json<'a> {
     /// The text is one well-formed value, without space around it.
-    pub(super) fn parse(text: &'a str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
         let json = match text.as_bytes().first() {
             Some(b'n') => Ok(Self::Null),
             Some(b't') => Ok(Self::Boolean(true)),
@@ -50,6 +50,6 @@ impl<'a> Visitor<'a> for Entries {
 }
 
 /// Appends a string or an integer.
-pub(super) fn put_json(value: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {
+pub(crate) fn put_json(value: &(impl serde::Serialize + ?Sized), out: &mut Vec<u8>) {
     serde_json::to_writer(out, value).expect("writing to a vector cannot fail");
 }

@@ -14,7 +14,7 @@ const PATH_STEPS_MAX: usize = 16;
 const WORK_MAX: usize = 32 << 20;
 
 #[derive(Debug)]
-pub(super) struct Failure(Box<Details>);
+pub(crate) struct Failure(Box<Details>);
 
 #[derive(Debug)]
 struct Details {
@@ -24,23 +24,23 @@ struct Details {
 }
 
 impl Failure {
-    pub(super) fn in_field(mut self, name: &str) -> Self {
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
         self.0.path.push(format!(".{}", excerpt(name)));
         self
     }
 
-    pub(super) fn in_item(mut self, index: usize) -> Self {
+    pub(crate) fn in_item(mut self, index: usize) -> Self {
         self.0.path.push(format!("[{index}]"));
         self
     }
 
-    pub(super) fn in_default(mut self) -> Self {
+    pub(crate) fn in_default(mut self) -> Self {
         self.0.reason.insert_str(0, "it is missing, and the schema's default is unusable: ");
         self
     }
 
     /// Such as `items[2].count: expected an int`.
-    pub(super) fn message(self) -> String {
+    pub(crate) fn message(self) -> String {
         let Details { reason, path } = *self.0;
         let mut text: String = path.iter().rev().take(PATH_STEPS_MAX).map(String::as_str).collect();
         if text.is_empty() {
@@ -66,10 +66,10 @@ impl From<&str> for Failure {
 
 /// The units spent of [`WORK_MAX`].
 #[derive(Default)]
-pub(super) struct Work(usize);
+pub(crate) struct Work(usize);
 
 impl Work {
-    pub(super) fn spend(&mut self, units: usize) -> Result<(), Failure> {
+    pub(crate) fn spend(&mut self, units: usize) -> Result<(), Failure> {
         self.0 += units;
         if self.0 > WORK_MAX {
             return Err("its unions and defaults take too much work".into());
@@ -78,11 +78,11 @@ impl Work {
     }
 }
 
-pub(super) fn too_deep() -> String {
+pub(crate) fn too_deep() -> String {
     format!("it is nested more than {DEPTH_MAX} levels deep")
 }
 
-pub(super) fn check_output(size: usize) -> Result<(), Failure> {
+pub(crate) fn check_output(size: usize) -> Result<(), Failure> {
     if size > OUTPUT_BYTES_MAX {
         return Err(format!("the result exceeds {OUTPUT_BYTES_MAX} bytes").into());
     }
@@ -90,7 +90,7 @@ pub(super) fn check_output(size: usize) -> Result<(), Failure> {
 }
 
 /// The first few of the items, separated by `separator`.
-pub(super) fn some_of(items: impl Iterator<Item = String>, separator: &str) -> String {
+pub(crate) fn some_of(items: impl Iterator<Item = String>, separator: &str) -> String {
     const SHOWN_MAX: usize = 8;
     let mut shown: Vec<_> = items.take(SHOWN_MAX + 1).collect();
     if let Some(last) = shown.get_mut(SHOWN_MAX) {
