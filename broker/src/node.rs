@@ -166,6 +166,12 @@ impl Node {
     ) -> Result<Self, Error> {
         let authenticator = Authenticator::load(&config).await?;
         let peers = PeerNets::load(&config, &env.for_client(), tls).await?;
+        #[cfg(feature = "cli")]
+        let schema_registry = {
+            let console = config.console.clone();
+            let opened = blocking::spawn(move || console.open_registry());
+            opened.await.expect("reading stores doesn't panic")?
+        };
         phase.set(Phase::Starting("opening its directories"));
         let identity = {
             let (config, env) = (config.clone(), env.clone());
@@ -200,6 +206,8 @@ impl Node {
             Arc::clone(audit),
             peers,
             object_store,
+            #[cfg(feature = "cli")]
+            schema_registry,
         );
         let broker = Arc::new(broker);
 

@@ -56,6 +56,9 @@ pub(crate) struct Broker {
     pub(crate) marker_writer: Arc<MarkerWriter>,
     pub(crate) shares: Arc<SharePartitionManager>,
     pub(crate) mirrors: Arc<Mirrors>,
+    /// The client of the console's schema registry, if one is set.
+    #[cfg(feature = "cli")]
+    pub(crate) schema_registry: Option<Arc<serdes::Registry>>,
     /// The controller in this process, if the node has that role.
     pub(crate) controller: Option<Arc<Controller>>,
 }

@@ -18,6 +18,7 @@ mod listeners;
 mod lock;
 mod object_store;
 mod resolver;
+mod schema_registry;
 mod upgrade;
 
 use std::{io, time::Duration};
@@ -125,11 +126,12 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     let last_write = inspected.iter().filter_map(|dir| dir.last_write).max();
 
     let peers = Box::pin(PeerNets::for_command(config, &client::Env::system())).await;
-    let (syncs, listeners, (controllers, skews), store) = tokio::join!(
+    let (syncs, listeners, (controllers, skews), store, registry) = tokio::join!(
         join_all(inspected.iter().map(|dir| fsync::check(dir))),
         listeners::check(config, &node, peers.as_ref().ok()),
         controllers::check(config, &node, peers.as_ref()),
         Box::pin(object_store::check(config, &node)),
+        Box::pin(schema_registry::check(config)),
     );
     let mut findings = check_configuration(loaded);
     findings.extend(limits::check(config, pid));
@@ -139,7 +141,7 @@ async fn check(loaded: &Loaded, environment: &[(String, String)]) -> Vec<Finding
     findings.extend(directories.iter().filter_map(|dir| dir.as_ref().err().cloned()));
     findings.extend(clock::check(last_write, environment, &skews));
     findings.extend(Box::pin(certificates::check(config)).await);
-    findings.extend(listeners.into_iter().chain(controllers).chain(store));
+    findings.extend(listeners.into_iter().chain(controllers).chain(store).chain(registry));
     findings
 }
 

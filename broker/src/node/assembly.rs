@@ -42,6 +42,7 @@ pub(super) fn assemble(
     audit: Arc<Audit>,
     peers: PeerNets,
     object_store: Option<Arc<dyn ObjectStore>>,
+    #[cfg(feature = "cli")] schema_registry: Option<Arc<serdes::Registry>>,
 ) -> Broker {
     // For the components that connect to other brokers.
     let inter_broker_env = Env { net: Arc::clone(&peers.brokers), ..env.clone() };
@@ -143,6 +144,8 @@ pub(super) fn assemble(
         marker_writer,
         shares,
         mirrors,
+        #[cfg(feature = "cli")]
+        schema_registry,
         config,
         dynamic_config,
         env,
