@@ -69,6 +69,7 @@ const STEPS: &[Step] = &[
     Step { name: "client: kafkajs", level: Full, run: clients::kafkajs },
     Step { name: "client: the manual's programs", level: Full, run: clients::manual::programs },
     Step { name: "client: Java", level: Standard, run: clients::java },
+    Step { name: "schemas: confluent-kafka", level: Standard, run: clients::schemas },
     Step { name: "transactions: Java, confluent", level: Standard, run: transactions::check },
     Step { name: "transactions: kafka-python", level: Full, run: transactions::kafka_python },
     Step { name: "transactions: aiokafka", level: Full, run: transactions::aiokafka },

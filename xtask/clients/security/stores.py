@@ -25,10 +25,16 @@ class Stores:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
 
-    def create_authorities(self) -> None:
+    def create_certificate_authority(self) -> None:
+        """Writes ca.key and ca.crt, and needs no JDK."""
         self.directory.mkdir()
         (self.directory / "extensions").write_text(EXTENSIONS)
-        self.run(f"openssl req -x509 {EC_KEY} -nodes -subj /CN=ca -keyout ca.key -out ca.crt")
+        # Python 3.13 refuses an authority without a key usage.
+        subject = "-subj /CN=ca -addext keyUsage=keyCertSign"
+        self.run(f"openssl req -x509 {EC_KEY} -nodes {subject} -keyout ca.key -out ca.crt")
+
+    def create_authorities(self) -> None:
+        self.create_certificate_authority()
         for store, kind in [("trust.jks", "JKS"), ("trust.p12", "PKCS12")]:
             self.keytool(f"-importcert -alias ca -file ca.crt -storetype {kind}", store)
         self.run("openssl genrsa -out issuer.key 2048")
