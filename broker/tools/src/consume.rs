@@ -1,35 +1,45 @@
 //! `ottla consume`: prints records.
 
 mod columns;
+mod decoding;
+mod filter;
 mod format_string;
 mod group;
 mod json;
 mod layout;
+mod printing;
 mod range;
+mod render;
 mod share;
+mod shown;
 
-use std::{
-    io::{self, BufWriter, Write as _},
-    time::Duration,
-};
+use std::{future, mem, time::Duration};
 
 use clap::{Args, ValueEnum, builder::NonEmptyStringValueParser};
 use client::{
-    Admin, Cluster, Consumer, ConsumerOptions, Isolation, OffsetReset, metadata_cache::Topic,
+    Admin, Cluster, Consumer, ConsumerOptions, ConsumerRecord, Isolation, OffsetReset, OffsetSpec,
+    env::{Clock as _, SystemClock},
+    metadata_cache::Topic,
 };
-use protocol::{PartitionIndex, TopicPartition};
+use protocol::{PartitionIndex, Timestamp, TopicName, TopicPartition};
+use serdes::Part;
 use tokio::{select, time::Instant};
 
 use self::{
+    decoding::DecodingFlags,
+    filter::FilterFlags,
     layout::{Layout, Printer},
+    printing::{Polled, Printing},
     range::Range,
+    render::Renderer,
 };
 use crate::{
     Context, Error,
     advice::describe_topic,
-    connect::{Connect, TopicArguments},
-    offset_lookup::OffsetLookup,
+    connect::Connect,
+    offset_lookup::{OffsetLookup, Offsets},
     output::{Output, ignore_broken_pipe},
+    topic_pattern::TopicSelection,
 };
 
 /// The timeout of one poll. The value is arbitrary.
@@ -42,9 +52,6 @@ const RANGE_POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The maximum number of records per poll. The output is flushed after each poll.
 const POLL_RECORDS_MAX: usize = 2000;
 
-/// The size of the output buffer.
-const WRITE_BYTES: usize = 64 << 10;
-
 /// Prints the records of topics as they arrive, until interrupted.
 #[derive(Debug, Args)]
 #[command(override_usage = "ottla consume [OPTIONS] <TOPIC>...", after_help = after_help())]
@@ -53,7 +60,7 @@ const WRITE_BYTES: usize = 64 << 10;
 }))]
 pub struct Consume {
     #[command(flatten)]
-    topics: TopicArguments,
+    topics: TopicSelection,
     /// Read only these partitions [default: all].
     #[arg(long, short, value_delimiter = ',')]
     partition: Vec<i32>,
@@ -76,10 +83,13 @@ pub struct Consume {
         "exit", "rack"
     ])]
     share_group: Option<String>,
-    /// Stop after this many records.
+    /// Stop after printing this many records.
     #[arg(long, short = 'n', visible_alias = "max-messages", short_alias = 'c', value_name = "N")]
     count: Option<u64>,
     /// Stop when no record has arrived for this many milliseconds.
+    ///
+    /// With a filter, new records count only if they match. The search of the stored records is not
+    /// cut short.
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
     /// Read only non-transactional records and records of committed transactions.
@@ -97,6 +107,10 @@ pub struct Consume {
     output: Output,
     #[command(flatten)]
     range: Range,
+    #[command(flatten)]
+    filter: FilterFlags,
+    #[command(flatten)]
+    decoding: DecodingFlags,
     #[command(flatten)]
     layout: Layout,
 }
@@ -116,14 +130,20 @@ fn after_help() -> String {
   ottla consume positions --from-time 2026-01-31 --to-time 2026-02-01 -o json
   ottla consume positions -f '%p/%o %k=%s\n'         partition/offset key=value
   ottla consume positions --group billing            from the committed offsets
-  ottla consume jobs --share-group workers           as one of the workers of a queue";
+  ottla consume jobs --share-group workers           as one of the workers of a queue
+  ottla consume orders --schema-registry http://localhost:8081    Avro or Protobuf as JSON
+  ottla consume orders --from-beginning --exit --search A-1042    find a text
+  ottla consume orders --from-time 2h --exit --match-field 'total>100'
+  ottla consume __consumer_offsets --decode -K ' '   commits, as they happen";
     format!("{}\n\n{EXAMPLES}", format_string::HELP)
 }
 
 impl Consume {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let (stop, output) = (&mut context.stop, &mut context.output);
-        let mut out = BufWriter::with_capacity(WRITE_BYTES, output);
+        let now = SystemClock.now();
+        let renderer = self.renderer(context.output_is_terminal, now)?;
+        let stop = mem::replace(&mut context.stop, Box::pin(future::pending()));
+        let mut printing = Printing::new(renderer, context);
         // Without an end condition, a signal is the normal way to stop, and not an error.
         let is_endless =
             self.count.is_none() && self.timeout_ms.is_none() && self.range.is_endless();
@@ -133,26 +153,25 @@ impl Consume {
             interrupted()
         };
         let result = if let Some(group) = &self.group {
-            Box::pin(self.print_as_member(group, stop, &mut out)).await
+            Box::pin(self.print_as_member(group, stop, &mut printing)).await
         } else if let Some(group) = &self.share_group {
-            Box::pin(self.print_as_share_member(group, stop, &mut out)).await
+            Box::pin(self.print_as_share_member(group, stop, &mut printing)).await
         } else {
-            let reading = Box::pin(self.print_records(&mut out));
+            let reading = Box::pin(self.print_records(&mut printing, now));
             select! {
                 biased;
                 stopped = stop => stopped,
                 result = reading => result,
             }
         };
-        // Flush first, so that the records are printed before any error.
-        ignore_broken_pipe(out.flush().map_err(Error::from).and(result))
+        printing.finish();
+        ignore_broken_pipe(result)
     }
 
-    async fn print_records(&self, out: &mut impl io::Write) -> Result<(), Error> {
-        let printer = self.printer()?;
+    async fn print_records(&self, printing: &mut Printing, now: Timestamp) -> Result<(), Error> {
+        let is_search = printing.is_search();
         let isolation = self.isolation();
         let idle_max = self.timeout_ms.map(Duration::from_millis);
-        let mut remaining = self.count.unwrap_or(u64::MAX);
 
         let setup = async {
             let cluster = self.connect.cluster(false).await?;
@@ -160,40 +179,64 @@ impl Consume {
             let partitions = self.partitions(&lookup.admin).await?;
             let mut consumer = consumer(cluster.clone(), isolation).with_rack(self.rack());
             consumer.assign(partitions.iter().cloned());
-            for (partition, spec) in self.range.start_positions(&lookup, &partitions).await? {
+            for (partition, spec) in self.range.start_positions(&lookup, &partitions, now).await? {
                 consumer.seek(&partition, spec)?;
             }
-            let ends = self.range.ends(&lookup, &partitions).await?;
-            Ok((cluster, lookup, consumer, ends))
+            let ends = self.range.ends(&lookup, &partitions, now, is_search).await?;
+            let stored_ends = match is_search && idle_max.is_some() {
+                true => lookup.offsets(&partitions, OffsetSpec::End).await?,
+                false => Offsets::new(),
+            };
+            Ok((cluster, lookup, consumer, ends, stored_ends))
         };
-        let (cluster, lookup, mut consumer, mut ends) = self.connect.within(setup).await?;
+        let (cluster, lookup, mut consumer, mut ends, stored_ends) =
+            self.connect.within(setup).await?;
+        // A search must pass all stored records, but new ones must not keep it running for ever.
+        let defers_timeout = |record: &ConsumerRecord| {
+            stored_ends.get(&record.partition).is_none_or(|end| record.offset < *end)
+        };
+        if is_search {
+            printing.start_search(self.range.has_start(), !self.range.is_endless());
+        }
 
         let print = async {
             let wait_max = if self.range.is_endless() { POLL_TIMEOUT } else { RANGE_POLL_TIMEOUT };
             let mut last_record_at = Instant::now();
-            while remaining > 0 && !ends.are_reached(&mut consumer, &lookup).await? {
-                let records = consumer.poll(idle_max.unwrap_or(wait_max).min(wait_max)).await?;
-                if !records.is_empty() {
+            while printing.remaining() > 0 && !ends.are_reached(&mut consumer, &lookup).await? {
+                printing.show_progress(ends.offsets_left());
+                let mut records = consumer.poll(idle_max.unwrap_or(wait_max).min(wait_max)).await?;
+                let (is_busy, remaining) =
+                    (records.iter().any(defers_timeout), printing.remaining());
+                records.retain(|record| ends.includes(record));
+                printing.print(&mut Polled::new(records, &[])).await?;
+                if is_busy || printing.remaining() < remaining {
                     last_record_at = Instant::now();
                 } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
-                    break;
-                }
-                for record in records {
-                    if remaining > 0 && ends.includes(&record) {
-                        printer.print(&record, None, out)?;
-                        remaining -= 1;
+                    let Some(behind) = first_behind(&mut consumer, &stored_ends).await? else {
+                        break;
+                    };
+                    if last_record_at.elapsed() >= self.connect.timeout.limit() {
+                        let message = format!("the search is incomplete: {behind} has timed out");
+                        return Err(Error::Cluster(message));
                     }
                 }
-                out.flush()?;
             }
             Ok(())
         };
         self.connect.while_reachable(&cluster, Box::pin(print)).await
     }
 
+    /// The topics to subscribe to, all of which exist.
+    async fn subscription(&self, admin: &Admin) -> Result<Vec<TopicName>, Error> {
+        let mut topics: Vec<_> =
+            self.partitions(admin).await?.into_iter().map(|at| at.topic).collect();
+        topics.dedup();
+        Ok(topics)
+    }
+
     async fn partitions(&self, admin: &Admin) -> Result<Vec<TopicPartition>, Error> {
         let mut partitions = Vec::new();
-        for name in self.topics.names() {
+        for name in self.topics.names(admin).await? {
             let topic = describe_topic(admin, &name).await?;
             let wanted = self.partition.iter().copied().map(PartitionIndex);
             for partition in wanted.clone() {
@@ -206,6 +249,36 @@ impl Consume {
             partitions.extend(wanted.chain(all).map(at));
         }
         Ok(partitions)
+    }
+
+    fn renderer(&self, is_on_terminal: bool, now: Timestamp) -> Result<Renderer, Error> {
+        let printer = self.printer()?;
+        let mut filter = self.filter.filter()?;
+        if !filter.is_empty() {
+            self.refuse_filter_in_group()?;
+            filter.time = self.range.times(now);
+        }
+        let decoding = self.decoding.decoding(&self.connect)?;
+        let is_advised = |part: &Part| {
+            decoding.is_unset(*part)
+                && (is_on_terminal && printer.shows(*part) || self.filter.may_read(*part))
+        };
+        let advised_parts = [Part::Key, Part::Value].into_iter().filter(is_advised).collect();
+        let printed_max = self.count.unwrap_or(u64::MAX);
+        Ok(Renderer { printer, decoding, filter, printed_max, is_on_terminal, advised_parts })
+    }
+
+    fn refuse_filter_in_group(&self) -> Result<(), Error> {
+        let flag = match (&self.group, &self.share_group) {
+            (Some(_), _) => "--group",
+            (_, Some(_)) => "--share-group",
+            _ => return Ok(()),
+        };
+        let message = format!(
+            "a filter cannot be combined with {flag}: the group would lose the records that don't match"
+        );
+        let tip = format!("search without {flag}, for example with --from-beginning --exit");
+        Err(Error::Usage(message).with_tip(tip))
     }
 
     fn printer(&self) -> Result<Printer, Error> {
@@ -227,6 +300,20 @@ impl Consume {
             false => Isolation::ReadUncommitted,
         }
     }
+}
+
+/// An assigned partition whose position is before its offset in `ends`.
+async fn first_behind<'a>(
+    consumer: &mut Consumer,
+    ends: &'a Offsets,
+) -> Result<Option<&'a TopicPartition>, Error> {
+    let assigned: Vec<_> = consumer.assignment().filter_map(|at| ends.get_key_value(at)).collect();
+    for (partition, end) in assigned {
+        if consumer.position(partition).await? < *end {
+            return Ok(Some(partition));
+        }
+    }
+    Ok(None)
 }
 
 /// The error for a missing partition, with the topic's partition count as a tip.

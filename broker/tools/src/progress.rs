@@ -59,6 +59,11 @@ impl Progress {
         self.bar.is_hidden()
     }
 
+    /// Hides the indicator while `print` writes to the terminal.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
+    }
+
     /// Replaces the message.
     pub(crate) fn set_message(&self, message: impl Into<Cow<'static, str>>) {
         self.bar.set_message(message);

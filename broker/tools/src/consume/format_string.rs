@@ -10,7 +10,9 @@ use std::{
 
 use client::ConsumerRecord;
 use protocol::records::TimestampType;
+use serdes::Part;
 
+use super::shown::Shown;
 use crate::escape::{SyntaxError, parse_escape};
 
 /// The syntax reference in `--help`.
@@ -87,15 +89,14 @@ impl Template {
     /// Prints one record.
     pub(super) fn print(
         &self,
-        record: &ConsumerRecord,
-        delivery_count: Option<i16>,
+        shown: &Shown<'_>,
         nulls: Nulls<'_>,
         out: &mut impl Write,
     ) -> io::Result<()> {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(bytes) => out.write_all(bytes)?,
-                Piece::Field(field) => field.print(record, delivery_count, nulls, out)?,
+                Piece::Field(field) => field.print(shown, nulls, out)?,
             }
         }
         Ok(())
@@ -121,14 +122,10 @@ impl Field {
         })
     }
 
-    fn print(
-        self,
-        record: &ConsumerRecord,
-        delivery_count: Option<i16>,
-        nulls: Nulls<'_>,
-        out: &mut impl Write,
-    ) -> io::Result<()> {
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    fn print(self, shown: &Shown<'_>, nulls: Nulls<'_>, out: &mut impl Write) -> io::Result<()> {
+        let Shown { record, delivery_count, .. } = shown;
+        // A length is that of the printed text, so that it can frame a decoded part.
+        let (key, value) = (|| shown.text(Part::Key), || shown.text(Part::Value));
         match self {
             Self::Topic => out.write_all(record.partition.topic.as_str().as_bytes()),
             Self::Partition => write!(out, "{}", record.partition.partition),
@@ -140,11 +137,11 @@ impl Field {
                 TimestampType::CreateTime => b"CreateTime",
                 TimestampType::LogAppendTime => b"LogAppendTime",
             }),
-            Self::Key => out.write_all(key.unwrap_or(nulls.text)),
-            Self::KeyLength => write!(out, "{}", length(key)),
-            Self::Value => out.write_all(value.unwrap_or(nulls.text)),
-            Self::ValueLength => write!(out, "{}", length(value)),
-            Self::ValueLengthInBinary => out.write_all(&length(value).to_be_bytes()),
+            Self::Key => out.write_all(key().as_deref().unwrap_or(nulls.text)),
+            Self::KeyLength => write!(out, "{}", length(key().as_deref())),
+            Self::Value => out.write_all(value().as_deref().unwrap_or(nulls.text)),
+            Self::ValueLength => write!(out, "{}", length(value().as_deref())),
+            Self::ValueLengthInBinary => out.write_all(&length(value().as_deref()).to_be_bytes()),
             Self::Headers(headers) => headers.print(record, nulls, out),
         }
     }

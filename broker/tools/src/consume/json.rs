@@ -2,28 +2,29 @@
 //!
 //! Bytes that are not valid UTF-8 are printed in base64, under a key with the suffix `_base64`. The
 //! output is therefore unambiguous, and can be decoded again.
+//!
+//! A decoded value is a JSON document under `value`, with `value_format` and `value_schema_id`. If it
+//! can't be decoded, `value_error` has the reason. The same goes for the key.
 
 use std::io::{self, Write};
 
-use client::ConsumerRecord;
-use serde::{Serialize, Serializer, ser::SerializeMap};
+use serde::{
+    Serialize, Serializer,
+    ser::{Error as _, SerializeMap},
+};
+use serde_json::value::RawValue;
+use serdes::{Part, SchemaId};
+
+use super::shown::Shown;
+use crate::printable;
 
 /// Prints one record.
-pub(super) fn print(
-    record: &ConsumerRecord,
-    delivery_count: Option<i16>,
-    out: &mut impl Write,
-) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, &Printed { record, delivery_count })?;
+pub(super) fn print(shown: &Shown<'_>, out: &mut impl Write) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, shown)?;
     out.write_all(b"\n")
 }
 
-struct Printed<'a> {
-    record: &'a ConsumerRecord,
-    delivery_count: Option<i16>,
-}
-
-impl Serialize for Printed<'_> {
+impl Serialize for Shown<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let record = self.record;
         let mut map = serializer.serialize_map(None)?;
@@ -31,8 +32,8 @@ impl Serialize for Printed<'_> {
         map.serialize_entry("partition", &record.partition.partition.0)?;
         map.serialize_entry("offset", &record.offset.0)?;
         map.serialize_entry("timestamp", &record.timestamp.0)?;
-        bytes(&mut map, ["key", "key_base64"], record.key.as_deref())?;
-        bytes(&mut map, ["value", "value_base64"], record.value.as_deref())?;
+        part(&mut map, self, Part::Key)?;
+        part(&mut map, self, Part::Value)?;
         let headers = record.headers.iter();
         let headers: Vec<_> =
             headers.map(|(key, value)| PrintedHeader { key, value: value.as_deref() }).collect();
@@ -41,6 +42,31 @@ impl Serialize for Printed<'_> {
             map.serialize_entry("delivery_count", &count)?;
         }
         map.end()
+    }
+}
+
+fn part<M: SerializeMap>(map: &mut M, shown: &Shown<'_>, part: Part) -> Result<(), M::Error> {
+    let [name, base64, format, schema_id, error] = match part {
+        Part::Key => ["key", "key_base64", "key_format", "key_schema_id", "key_error"],
+        Part::Value => ["value", "value_base64", "value_format", "value_schema_id", "value_error"],
+    };
+    match shown.part(part) {
+        (stored, Ok(None)) => bytes(map, [name, base64], stored),
+        (stored, Err(reason)) => {
+            bytes(map, [name, base64], stored)?;
+            map.serialize_entry(error, &printable(&reason.to_string()))
+        }
+        (_, Ok(Some(decoded))) => {
+            let json = shown.escaped(&decoded.json);
+            let document: &RawValue = serde_json::from_str(&json).map_err(M::Error::custom)?;
+            map.serialize_entry(name, document)?;
+            map.serialize_entry(format, decoded.format)?;
+            match decoded.schema_id {
+                None => Ok(()),
+                Some(SchemaId::Number(id)) => map.serialize_entry(schema_id, &id),
+                Some(guid) => map.serialize_entry(schema_id, &guid.to_string()),
+            }
+        }
     }
 }
 
@@ -89,6 +115,7 @@ fn base64(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use client::ConsumerRecord;
     use protocol::{
         LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicPartition, records::TimestampType,
     };
@@ -108,7 +135,7 @@ mod tests {
             headers: vec![("a".into(), Some("1".into())), ("b".into(), None)],
         };
         let mut out = Vec::new();
-        print(&record, None, &mut out).unwrap();
+        print(&Shown::stored(&record), &mut out).unwrap();
         let expected = concat!(
             r#"{"topic":"orders","partition":3,"offset":42,"timestamp":1700000000000,"key":null,"#,
             r#""value":"two\nlines","headers":[{"key":"a","value":"1"},{"key":"b","value":null}]}"#,

@@ -3,12 +3,13 @@
 use std::io::{self, Write};
 
 use clap::Args;
-use client::ConsumerRecord;
+use serdes::Part;
 
 use super::{
     columns::Columns,
     format_string::{Field, Nulls, Template},
     json,
+    shown::Shown,
 };
 use crate::{
     Error,
@@ -149,18 +150,25 @@ impl Printer {
         matches!(self, Self::Text { template, .. } if template.has(Field::DeliveryCount))
     }
 
-    /// Prints one record. Only a share group's records have a delivery count.
-    pub(super) fn print(
-        &self,
-        record: &ConsumerRecord,
-        delivery_count: Option<i16>,
-        out: &mut impl Write,
-    ) -> io::Result<()> {
+    /// Whether the output depends on the content of a part, which must then be decoded.
+    pub(super) fn shows(&self, part: Part) -> bool {
+        let fields: &[Field] = match part {
+            Part::Key => &[Field::Key, Field::KeyLength],
+            Part::Value => &[Field::Value, Field::ValueLength, Field::ValueLengthInBinary],
+        };
         match self {
-            Self::Json => json::print(record, delivery_count, out),
+            Self::Json => true,
+            Self::Text { template, .. } => fields.iter().any(|field| template.has(*field)),
+        }
+    }
+
+    /// Prints one record.
+    pub(super) fn print(&self, shown: &Shown<'_>, out: &mut impl Write) -> io::Result<()> {
+        match self {
+            Self::Json => json::print(shown, out),
             Self::Text { template, null, null_header } => {
                 let nulls = Nulls { text: null, header_text: null_header };
-                template.print(record, delivery_count, nulls, out)
+                template.print(shown, nulls, out)
             }
         }
     }
@@ -178,6 +186,7 @@ fn unescape_text(text: &str) -> Result<Bytes, SyntaxError> {
 mod tests {
     use bytes::Bytes;
     use clap::Parser;
+    use client::ConsumerRecord;
     use protocol::{
         LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicPartition, records::TimestampType,
     };
@@ -207,7 +216,7 @@ mod tests {
             headers: vec![("a".to_owned(), None)],
         };
         let mut out = Vec::new();
-        printer.print(&record, None, &mut out).unwrap();
+        printer.print(&Shown::stored(&record), &mut out).unwrap();
         Ok(String::from_utf8(out).unwrap())
     }
 

@@ -1,6 +1,6 @@
 //! The range of records to read in each partition: start and end offsets.
 
-use std::{collections::BTreeMap, str::FromStr};
+use std::{collections::BTreeMap, ops, str::FromStr};
 
 use clap::Args;
 use client::{
@@ -26,12 +26,17 @@ pub(super) struct Range {
     offset: Option<OffsetOption>,
     /// Start at the first record at or after this time: milliseconds since 1970, a date such as
     /// 2026-01-31 or 2026-01-31T12:30:00Z, or a time ago such as 90s, 10m, 2h or 1d.
+    ///
+    /// Timestamps may be out of order, so older records can follow. With a filter, they are left out.
     #[arg(long, value_name = "TIME")]
     from_time: Option<Time>,
     /// Stop before this offset, in the syntax of --offset.
     #[arg(long, value_name = "OFFSET", conflicts_with = "to_time", allow_hyphen_values = true)]
     to_offset: Option<OffsetOption>,
     /// Stop before the first record at or after this time.
+    ///
+    /// Timestamps may be out of order, so older records can follow. With a filter, each partition is
+    /// read to its end, so that they are found.
     #[arg(long, value_name = "TIME")]
     to_time: Option<Time>,
     /// Stop at the end offsets that the partitions had at the start, without waiting for new
@@ -76,6 +81,17 @@ impl Range {
         self.from_beginning
     }
 
+    /// Whether a flag sets the start, which is otherwise the end of each partition.
+    pub(super) fn has_start(&self) -> bool {
+        self.from_beginning || self.offset.is_some() || self.from_time.is_some()
+    }
+
+    /// The timestamps between `--from-time` and `--to-time`, if either is given.
+    pub(super) fn times(&self, now: Timestamp) -> Option<ops::Range<i64>> {
+        let [from, to] = [self.from_time, self.to_time].map(|time| Some(time?.at(now).0));
+        from.or(to).map(|_| from.unwrap_or(i64::MIN)..to.unwrap_or(i64::MAX))
+    }
+
     /// Whether the range has no end.
     pub(super) fn is_endless(&self) -> bool {
         !self.exit && self.to_offset.is_none() && self.to_time.is_none()
@@ -86,9 +102,10 @@ impl Range {
         &self,
         lookup: &OffsetLookup,
         partitions: &[TopicPartition],
+        now: Timestamp,
     ) -> Result<BTreeMap<TopicPartition, OffsetSpec>, Error> {
         let spec = match (self.from_time, self.offset) {
-            (Some(time), _) => OffsetSpec::Time(time.at(SystemClock.now())),
+            (Some(time), _) => OffsetSpec::Time(time.at(now)),
             (None, Some(OffsetOption::At(offset))) => {
                 // An offset beyond a partition's end is clamped to that end. The last stable
                 // offset is not the end: records before the requested offset would follow it.
@@ -118,6 +135,8 @@ impl Range {
         &self,
         lookup: &OffsetLookup,
         partitions: &[TopicPartition],
+        now: Timestamp,
+        is_search: bool,
     ) -> Result<Ends, Error> {
         let mut ends = match self.to_offset {
             None => Offsets::new(),
@@ -131,23 +150,27 @@ impl Range {
             Some(OffsetOption::BeforeEnd(count)) => lookup.before_end(partitions, count).await?,
         };
         if self.exit {
-            for (partition, now) in lookup.offsets(partitions, OffsetSpec::End).await? {
-                let end = ends.entry(partition).or_insert(now);
-                *end = now.min(*end);
+            for (partition, log_end) in lookup.offsets(partitions, OffsetSpec::End).await? {
+                let end = ends.entry(partition).or_insert(log_end);
+                *end = log_end.min(*end);
             }
         }
         let open = partitions.iter().map(|at| (at.clone(), ends.get(at).copied())).collect();
-        Ok(Ends { open, time: self.to_time.map(|time| time.at(SystemClock.now())) })
+        let time = self.to_time.map(|time| time.at(now));
+        Ok(Ends { open, time, is_search, offsets_left: None })
     }
 }
 
 /// The end offsets of the partitions that are still being read.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Ends {
     /// `None` if a partition has no end offset, or none yet.
     open: BTreeMap<TopicPartition, Option<Offset>>,
     /// The `--to-time` value, until it is resolved to offsets. It may be in the future.
     time: Option<Timestamp>,
+    /// A search reads past records that are too new, because older ones may follow them.
+    is_search: bool,
+    offsets_left: Option<u64>,
 }
 
 impl Ends {
@@ -155,10 +178,15 @@ impl Ends {
     /// becomes that end.
     pub(super) fn includes(&mut self, record: &ConsumerRecord) -> bool {
         let Some(end) = self.open.get_mut(&record.partition) else { return false };
-        if self.time.is_some_and(|time| record.timestamp >= time) {
+        if !self.is_search && self.time.is_some_and(|time| record.timestamp >= time) {
             *end = Some(end.map_or(record.offset, |end| end.min(record.offset)));
         }
         end.is_none_or(|end| record.offset < end)
+    }
+
+    /// The distance to the ends at the last [`Self::are_reached`]. `None` while an end is unknown.
+    pub(super) fn offsets_left(&self) -> Option<u64> {
+        self.offsets_left
     }
 
     /// Whether all partitions have been read to their end. Finished partitions are unassigned.
@@ -171,18 +199,28 @@ impl Ends {
             && time <= SystemClock.now()
         {
             let partitions: Vec<_> = self.open.keys().cloned().collect();
-            for (partition, at) in lookup.offsets_for_time(&partitions, time).await? {
+            let ends = match self.is_search {
+                true => lookup.offsets(&partitions, OffsetSpec::End).await?,
+                false => lookup.offsets_for_time(&partitions, time).await?,
+            };
+            for (partition, at) in ends {
                 let end = self.open.entry(partition).or_default();
                 *end = Some(end.map_or(at, |end| end.min(at)));
             }
             self.time = None;
         }
         let mut reached = Vec::new();
+        self.offsets_left = Some(0);
         for (partition, end) in &self.open {
-            if let Some(end) = end
-                && consumer.position(partition).await? >= *end
-            {
+            let Some(end) = end else {
+                self.offsets_left = None;
+                continue;
+            };
+            let position = consumer.position(partition).await?;
+            if position >= *end {
                 reached.push(partition.clone());
+            } else if let Some(left) = &mut self.offsets_left {
+                *left = left.saturating_add(end.0.abs_diff(position.0));
             }
         }
         if !reached.is_empty() {
@@ -232,16 +270,20 @@ mod tests {
 
     #[test]
     fn records_at_or_after_the_end_are_excluded() {
-        let mut ends = Ends { open: [(partition(), Some(Offset(5)))].into(), time: None };
+        let mut ends = Ends { open: [(partition(), Some(Offset(5)))].into(), ..Ends::default() };
         assert!(ends.includes(&record(4, 0)));
         assert!(!ends.includes(&record(5, 0)));
-        let mut reached = Ends { open: BTreeMap::new(), time: None };
+        let mut reached = Ends::default();
         assert!(!reached.includes(&record(0, 0)));
     }
 
     #[test]
     fn first_record_at_the_end_time_ends_the_range() {
-        let mut ends = Ends { open: [(partition(), None)].into(), time: Some(Timestamp(100)) };
+        let mut ends = Ends {
+            open: [(partition(), None)].into(),
+            time: Some(Timestamp(100)),
+            ..Ends::default()
+        };
         assert!(ends.includes(&record(0, 99)));
         assert!(!ends.includes(&record(1, 100)));
         assert!(

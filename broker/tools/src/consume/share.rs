@@ -1,12 +1,15 @@
 //! `ottla consume --share-group`: consuming as a member of a share group.
 
-use std::{io, time::Duration};
+use std::time::Duration;
 
 use client::{Acknowledgement, AcquireMode, Admin, ShareConsumer, ShareConsumerOptions};
 use protocol::ErrorCode;
 use tokio::{select, time::Instant};
 
-use super::{Consume, POLL_TIMEOUT, layout::Printer};
+use super::{
+    Consume, POLL_TIMEOUT,
+    printing::{Polled, Printing},
+};
 use crate::{Error, advice::explain_share_error};
 
 /// The maximum number of records per poll. All of them must be printed within one lock duration.
@@ -19,23 +22,22 @@ impl Consume {
         &self,
         group: &str,
         stop: impl Future<Output = Result<(), Error>>,
-        out: &mut impl io::Write,
+        printing: &mut Printing,
     ) -> Result<(), Error> {
         self.refuse_group_configs(group)?;
-        let printer = self.printer()?;
         let setup = async {
             let cluster = self.connect.cluster(false).await?;
-            self.partitions(&Admin::new(cluster.clone())).await?;
-            Ok(cluster)
+            let topics = self.subscription(&Admin::new(cluster.clone())).await?;
+            Ok((cluster, topics))
         };
-        let cluster = self.connect.within(setup).await?;
+        let (cluster, topics) = self.connect.within(setup).await?;
         let mut options = ShareConsumerOptions::default();
         if self.count.is_some() {
             // A record that is acquired and not printed loses one of its delivery attempts.
             options.acquire_mode = AcquireMode::RecordLimit;
         }
-        let mut consumer = ShareConsumer::new(cluster.clone(), group, self.topics.names(), options);
-        let print = Box::pin(self.print_acquired(group, &mut consumer, &printer, out));
+        let mut consumer = ShareConsumer::new(cluster.clone(), group, topics, options);
+        let print = Box::pin(self.print_acquired(group, &mut consumer, printing));
         let result = select! {
             biased;
             stopped = stop => stopped,
@@ -73,34 +75,32 @@ impl Consume {
         &self,
         group: &str,
         consumer: &mut ShareConsumer,
-        printer: &Printer,
-        out: &mut impl io::Write,
+        printing: &mut Printing,
     ) -> Result<(), Error> {
         let idle_max = self.timeout_ms.map(Duration::from_millis);
         let wait_max = idle_max.unwrap_or(POLL_TIMEOUT).min(POLL_TIMEOUT);
-        let mut remaining = self.count.and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX);
         let started = Instant::now();
         let mut last_record_at = started;
-        while remaining > 0 {
+        while printing.remaining() > 0 {
+            let remaining = usize::try_from(printing.remaining()).unwrap_or(usize::MAX);
             consumer.set_poll_records_max(remaining.min(POLL_RECORDS_MAX));
             // The wait for the first assignment and its first fetch does not count as idle time.
             let is_joining = consumer.lock_duration().is_none()
                 && started.elapsed() < self.connect.timeout.retry_for();
             let records = consumer.poll(wait_max).await.map_err(|error| explain(group, error))?;
+            let (plain, delivery_counts): (_, Vec<_>) =
+                records.iter().map(|it| (it.record.clone(), it.delivery_count)).unzip();
+            let mut polled = Polled::new(plain, &delivery_counts);
+            while let Some(printed) = printing.print_chunk(&mut polled).await? {
+                for record in &records[printed] {
+                    consumer.acknowledge(record, Acknowledgement::Accept);
+                }
+            }
             if !records.is_empty() || is_joining {
                 last_record_at = Instant::now();
             } else if idle_max.is_some_and(|max| last_record_at.elapsed() >= max) {
                 break;
             }
-            for record in &records {
-                printer.print(record, Some(record.delivery_count), out)?;
-            }
-            // After a write error, no record of this poll is known to be printed.
-            out.flush()?;
-            for record in &records {
-                consumer.acknowledge(record, Acknowledgement::Accept);
-            }
-            remaining -= records.len();
             for result in consumer.take_results() {
                 if let Some(error) = result.outcome.error() {
                     let records = result.acknowledgements.len();

@@ -22,7 +22,7 @@ fn record(key: Option<&'static [u8]>, value: Option<&'static [u8]>) -> ConsumerR
 
 fn printed(format: &str, record: &ConsumerRecord) -> Vec<u8> {
     let mut out = Vec::new();
-    format.parse::<Template>().unwrap().print(record, None, NULLS, &mut out).unwrap();
+    format.parse::<Template>().unwrap().print(&Shown::stored(record), NULLS, &mut out).unwrap();
     out
 }
 
@@ -46,7 +46,7 @@ fn null_prints_empty_with_length_minus_one() {
 fn null_markers_are_printed() {
     let template: Template = "%k=%s %h".parse().unwrap();
     let (mut out, nulls) = (Vec::new(), Nulls { text: b"-", header_text: b"?" });
-    template.print(&record(None, None), None, nulls, &mut out).unwrap();
+    template.print(&Shown::stored(&record(None, None)), nulls, &mut out).unwrap();
     assert_eq!(out, b"-=- a=1,b=?");
 }
 
@@ -55,7 +55,7 @@ fn headers_match_the_console_consumer() {
     let template = Template::new([Piece::Field(Field::Headers(Headers::Colon))]);
     let print = |record: &ConsumerRecord| {
         let mut out = Vec::new();
-        template.print(record, None, NULLS, &mut out).unwrap();
+        template.print(&Shown::stored(record), NULLS, &mut out).unwrap();
         String::from_utf8(out).unwrap()
     };
     let mut record = record(None, None);
@@ -84,7 +84,7 @@ proptest! {
         match text.parse::<Template>() {
             Ok(template) => {
                 let record = record(Some(b"key"), None);
-                template.print(&record, None, NULLS, &mut Vec::new()).unwrap();
+                template.print(&Shown::stored(&record), NULLS, &mut Vec::new()).unwrap();
             }
             Err(error) => prop_assert!(error.to_string().ends_with('^')),
         }
