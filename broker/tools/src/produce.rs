@@ -1,5 +1,7 @@
 //! `ottla produce`: sends records.
 
+mod destination;
+mod encoding;
 mod input;
 mod pace;
 mod record_builder;
@@ -9,7 +11,7 @@ mod sink;
 use std::{future, mem, path::PathBuf, time::Duration};
 
 use clap::Args;
-use client::{Admin, Cluster, producer::DeliveryFuture};
+use client::{ProducerRecord, producer::DeliveryFuture};
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, try_join},
@@ -22,15 +24,16 @@ use tokio::{
 };
 
 use self::{
+    encoding::EncodingFlags,
     input::{Block, Framing, Input},
     pace::{Pace, Rate},
-    record_builder::{RecordBuilder, RecordOptions, parse_separator},
+    record_builder::{RecordOptions, parse_separator},
     report::Report,
     sink::{Sink, TransactionFlags},
 };
 use crate::{
-    Context, Error, advice::explain_unknown_topic, connect::Connect, consume::no_such_partition,
-    output::Output, producer_flags::ProducerFlags, progress::Progress,
+    Context, Error, connect::Connect, consume::no_such_partition, output::Output,
+    producer_flags::ProducerFlags, progress::Progress,
 };
 
 /// Sending pauses while this many records await their acknowledgement.
@@ -74,6 +77,8 @@ pub struct Produce {
     #[command(flatten)]
     recipe: RecordOptions,
     #[command(flatten)]
+    encoding: EncodingFlags,
+    #[command(flatten)]
     sending: ProducerFlags,
     #[command(flatten)]
     transactions: TransactionFlags,
@@ -85,7 +90,9 @@ const EXAMPLES: &str = r"Examples:
   ottla produce positions trucks.csv -z lz4 --rate 100/s
   ottla produce photos --whole-file -H type=jpeg a.jpg b.jpg
   ottla produce orders day.csv --transactional-id import    all of the file or none
-  echo truck-7: | ottla produce positions -K : -Z    delete a key of a compacted topic";
+  echo truck-7: | ottla produce positions -K : -Z    delete a key of a compacted topic
+  ottla produce orders day.jsonl --value-schema --schema-registry http://localhost:8081
+  echo 7:shipped | ottla produce states -K : --key-format int64";
 
 impl Produce {
     pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
@@ -103,48 +110,69 @@ impl Produce {
         Err(Error::Interrupted)
     }
 
-    async fn send(&self, context: &mut Context, stop: BoxFuture<'static, ()>) -> Result<(), Error> {
+    async fn send(
+        &self,
+        context: &mut Context,
+        mut stop: BoxFuture<'static, ()>,
+    ) -> Result<(), Error> {
         let options = self.sending.options(self.connect.timeout.explicit())?;
         self.transactions.check(&options)?;
-        let (topic, files) = self.topic_and_files();
-        let input = Input::new(&files, self.framing(), options.request_bytes_max);
-        let size = input.size_in_bytes()?;
-        let builder = self.recipe.builder(topic.clone());
+        let (name, files) = self.topic_and_files();
+        let framing = self.framing();
+        let input = Input::new(&files, framing.clone(), options.request_bytes_max);
+        let size = input.size_in_bytes().map_err(|error| self.explain_missing_file(error))?;
+        let builder = self.recipe.builder(name.clone());
+        if self.encoding.encodes_keys() && !builder.has_keys() {
+            let error = Error::Usage("the records have no keys to encode".to_owned());
+            return Err(
+                error.with_tip("-K SEPARATOR takes them from the lines, and -k KEY sets one")
+            );
+        }
+        // The schemas come first, so that a wrong subject creates no topic and fences no producer.
+        let encoders = self.encoding.encoders(&self.connect, &name);
+        let encoders = unless_stopped(&mut stop, encoders).await?;
+        let start = async {
+            let cluster = self.connect.cluster(true).await?;
+            let topic = destination::find_or_create(&cluster, &name, context).await?;
+            let partition = self.recipe.partition.map(PartitionIndex);
+            if let Some(missing) = partition.filter(|it| !topic.partitions.contains_key(it)) {
+                return Err(no_such_partition(&topic, missing));
+            }
+            Ok((topic, self.transactions.open(cluster, options).await?))
+        };
+        let start = Box::pin(self.connect.within(start));
+        let (topic, mut sink) = unless_stopped(&mut stop, start).await?;
+        let explain = |error| destination::explain_refusal(&topic, error);
+        let build = |line, source: &str, number| {
+            let mut record = builder.record(line);
+            encoders.encode(&mut record, || framing.place(source, number)).map(|()| record)
+        };
         let mut report = Report::new(context, &self.output, self.verbose);
         // No progress bar for input of unknown size, which may be typed at the terminal.
         let progress = size.filter(|_| report.allows_progress_bar());
         let progress = progress.map(|size| Progress::of_bytes(Some(size), "sending"));
 
         let (sent, unacknowledged) = mpsc::channel(UNACKNOWLEDGED_MAX);
-        let mut sink = None;
-        let sending = async {
-            let start = async {
-                let cluster = self.connect.cluster(true).await?;
-                self.check_topic(&cluster, &topic).await?;
-                self.transactions.open(cluster, options).await
-            };
-            let sink = sink.insert(self.connect.within(start).await?);
-            let pace = Pace::new(self.rate, Instant::now());
-            send_all(sink, input.read(), &builder, pace, sent, progress).await
-        };
+        let pace = Pace::new(self.rate, Instant::now());
+        let sending = send_all(&mut sink, input.read(), build, pace, sent, progress);
         // Records that were read before an error are still sent and awaited.
-        let sending = async { Ok(unless_stopped(stop, sending).await) };
+        let sending = async { Ok(unless_stopped(&mut stop, sending).await) };
         let awaiting = await_deliveries(unacknowledged, &mut report);
         let delivered = Box::pin(try_join(sending, awaiting)).await.map(|(sent, ())| sent);
-        let Some(Sink::Transactional(transactions)) = sink else {
-            let sent = delivered?;
+        let Sink::Transactional(transactions) = sink else {
+            let sent = delivered.map_err(explain)?;
             if matches!(sent, Ok(()) | Err(Error::Interrupted)) || !report.is_empty() {
-                report.finish(&topic)?;
+                report.finish(&name)?;
             }
-            return sent;
+            return sent.map_err(explain);
         };
         match transactions.finish(delivered.flatten()).await {
-            Ok(()) => report.finish(&topic),
+            Ok(()) => report.finish(&name),
             Err((error, note)) => {
                 // The summary would count aborted records.
                 drop(report);
                 context.note(note);
-                Err(error)
+                Err(explain(error))
             }
         }
     }
@@ -169,40 +197,33 @@ impl Produce {
         }
     }
 
-    /// Reports a missing topic or partition up front. The producer would keep waiting for it to
-    /// appear.
-    async fn check_topic(&self, cluster: &Cluster, name: &TopicName) -> Result<(), Error> {
-        let topic = match cluster.wait_for_topic(name).await {
-            Ok(topic) => topic,
-            Err(error) => {
-                let admin = Admin::new(cluster.clone());
-                return Err(explain_unknown_topic(&admin, name, error).await);
-            }
-        };
-        let partition = self.recipe.partition.map(PartitionIndex);
-        match partition.filter(|partition| !topic.partitions.contains_key(partition)) {
-            Some(missing) => Err(no_such_partition(&topic, missing)),
-            None => Ok(()),
+    /// In `--value-schema SUBJECT`, the subject is taken for a file.
+    fn explain_missing_file(&self, error: Error) -> Error {
+        match self.encoding.has_default_subject() {
+            true => error
+                .with_tip("if that is a subject, write it with =, as in --value-schema=SUBJECT"),
+            false => error,
         }
     }
 }
 
 /// Runs a future until the stop signal.
-async fn unless_stopped(
-    mut stop: BoxFuture<'static, ()>,
-    work: impl Future<Output = Result<(), Error>>,
-) -> Result<(), Error> {
+async fn unless_stopped<T>(
+    stop: &mut BoxFuture<'static, ()>,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
     select! {
         biased;
-        () = &mut stop => Err(Error::Interrupted),
+        () = stop => Err(Error::Interrupted),
         result = work => result,
     }
 }
 
+/// `build` gets each record's bytes, with their source and their number in it.
 async fn send_all(
     sink: &mut Sink,
     mut input: Receiver<Result<Block, Error>>,
-    builder: &RecordBuilder,
+    build: impl Fn(bytes::Bytes, &str, usize) -> Result<ProducerRecord, Error>,
     mut pace: Pace,
     sent: Sender<DeliveryFuture>,
     progress: Option<Progress>,
@@ -214,13 +235,14 @@ async fn send_all(
             return Ok(());
         };
         pace.was_idle(idle_since, Instant::now());
-        let Block { records, bytes } = block?;
-        for record in records {
+        let Block { records, bytes, source, records_before } = block?;
+        for (number, line) in (records_before + 1..).zip(records) {
+            let record = build(line, &source, number)?;
             pace.next().await;
             // Reserve the slot first, so that every queued record is awaited. The channel is closed
             // only if an earlier delivery failed, and the caller reports that error.
             let Ok(permit) = sent.reserve().await else { return Ok(()) };
-            permit.send(sink.queue(builder.record(record)).await?);
+            permit.send(sink.queue(record).await?);
         }
         if let Some(progress) = &progress {
             progress.advance(bytes);

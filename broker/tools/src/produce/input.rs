@@ -53,11 +53,25 @@ pub(super) enum Framing {
     Whole,
 }
 
+impl Framing {
+    /// Names a record of a source in an error. `number` counts from 1.
+    pub(super) fn place(&self, source: &str, number: usize) -> String {
+        match self {
+            Self::Line => format!("line {number} of {source}"),
+            Self::Delimited(_) => format!("record {number} of {source}"),
+            Self::Whole => source.to_owned(),
+        }
+    }
+}
+
 /// The records completed by one read, and the number of bytes read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Block {
     pub(super) records: Vec<Bytes>,
     pub(super) bytes: u64,
+    /// The source's name, and the number of its records before this block.
+    pub(super) source: String,
+    pub(super) records_before: usize,
 }
 
 impl Input {
@@ -171,6 +185,8 @@ struct Splitter<'a> {
     is_at_first_line: bool,
     /// Whether a line had a CR inside, which is reported once.
     saw_lone_cr: bool,
+    /// The number of records so far.
+    records: usize,
 }
 
 impl<'a> Splitter<'a> {
@@ -184,6 +200,7 @@ impl<'a> Splitter<'a> {
             searched: 0,
             saw_lone_cr: false,
             is_at_first_line,
+            records: 0,
         }
     }
 
@@ -229,7 +246,9 @@ impl<'a> Splitter<'a> {
             return Err(Error::Usage(format!("a record has more than {max} bytes")).with_tip(tip));
         }
         let bytes = u64::try_from(read).unwrap_or(u64::MAX);
-        Ok((Block { records, bytes }, is_end))
+        let records_before = self.records;
+        self.records += records.len();
+        Ok((Block { records, bytes, source: self.name.to_owned(), records_before }, is_end))
     }
 
     /// Checks the first line once it is complete or too long, before any record of the source is

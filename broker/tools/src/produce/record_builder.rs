@@ -111,6 +111,11 @@ impl RecordBuilder {
         record
     }
 
+    /// Whether any record can have a key.
+    pub(super) fn has_keys(&self) -> bool {
+        self.key_separator.is_some() || self.common.key.is_some()
+    }
+
     fn unless_null(&self, bytes: Bytes) -> Option<Bytes> {
         Some(bytes).filter(|bytes| self.null_marker.as_ref() != Some(bytes))
     }

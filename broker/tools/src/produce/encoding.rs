@@ -1,0 +1,156 @@
+//! Encodes keys and values: JSON by a schema of the registry, numbers and UUIDs.
+
+use std::{convert::Infallible, str::FromStr};
+
+use clap::Args;
+use client::ProducerRecord;
+use controller::blocking;
+use protocol::TopicName;
+use serdes::{Encoder, Format, Part, Registry};
+
+use crate::{
+    Error,
+    connect::Connect,
+    printable,
+    registry::{RegistryFlags, explain, formats},
+};
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Encoding")]
+pub(super) struct EncodingFlags {
+    #[command(flatten)]
+    registry: RegistryFlags,
+    /// Encode each value, given as JSON, by a schema of the registry [default: the latest version
+    /// of TOPIC-value].
+    #[arg(long, value_name = "SUBJECT[:VERSION]", conflicts_with = "value_format")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    value_schema: Option<SchemaName>,
+    /// Encode each key likewise [default: the latest version of TOPIC-key].
+    #[arg(long, value_name = "SUBJECT[:VERSION]", conflicts_with = "key_format")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    key_schema: Option<SchemaName>,
+    /// The Protobuf message of the values [default: the schema's first].
+    #[arg(long, value_name = "NAME", requires = "value_schema", conflicts_with = "value_format")]
+    value_message: Option<String>,
+    /// The Protobuf message of the keys.
+    #[arg(long, value_name = "NAME", requires = "key_schema", conflicts_with = "key_format")]
+    key_message: Option<String>,
+    /// Encode each value as a big-endian number, or as the 16 bytes of a UUID.
+    #[arg(long, value_name = "FORMAT", value_parser = formats(|it| *it != Format::Auto))]
+    value_format: Option<Format>,
+    /// Encode each key likewise.
+    #[arg(long, value_name = "FORMAT", value_parser = formats(|it| *it != Format::Auto))]
+    #[arg(hide_possible_values = true)]
+    key_format: Option<Format>,
+}
+
+/// `SUBJECT[:VERSION]`. An empty subject is the topic's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct SchemaName {
+    subject: String,
+    version: Option<i32>,
+}
+
+impl FromStr for SchemaName {
+    type Err = Infallible;
+
+    /// A subject may have colons, as in `:.context:orders-value`.
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        let versioned = text.rsplit_once(':').and_then(|(subject, version)| match version {
+            "latest" => Some((subject, None)),
+            _ => Some((subject, Some(version.parse().ok()?))),
+        });
+        let (subject, version) = versioned.unwrap_or((text, None));
+        Ok(Self { subject: subject.to_owned(), version })
+    }
+}
+
+/// The encoder of each part that has one.
+#[derive(Debug)]
+pub(super) struct Encoders(Vec<(Part, Encoder)>);
+
+impl EncodingFlags {
+    /// Whether a schema flag has no subject, which may have been taken for a file.
+    pub(super) fn has_default_subject(&self) -> bool {
+        [&self.key_schema, &self.value_schema].into_iter().flatten().any(|it| it.subject.is_empty())
+    }
+
+    pub(super) fn encodes_keys(&self) -> bool {
+        self.key_schema.is_some() || self.key_format.is_some_and(|it| it != Format::Raw)
+    }
+
+    /// Reads the schemas from the registry.
+    pub(super) async fn encoders(
+        &self,
+        connect: &Connect,
+        topic: &TopicName,
+    ) -> Result<Encoders, Error> {
+        let mut encoders = Vec::new();
+        for (part, schema, message, format) in [
+            (Part::Key, &self.key_schema, &self.key_message, self.key_format),
+            (Part::Value, &self.value_schema, &self.value_message, self.value_format),
+        ] {
+            let Some(SchemaName { mut subject, version }) = schema.clone() else {
+                let format = format.filter(|format| *format != Format::Raw);
+                encoders.extend(format.map(|format| (part, Encoder::for_format(format))));
+                continue;
+            };
+            if subject.is_empty() {
+                subject = part.subject(topic.as_str());
+            }
+            let (registry, message) = (self.required_registry(connect, part)?, message.clone());
+            let read =
+                move || Encoder::for_subject(&registry, &subject, version, message.as_deref());
+            let encoder = blocking::spawn(read).await.expect("reading a schema does not panic");
+            encoders.push((part, encoder.map_err(|error| explain(&error))?));
+        }
+        Ok(Encoders(encoders))
+    }
+
+    fn required_registry(&self, connect: &Connect, part: Part) -> Result<Registry, Error> {
+        self.registry.registry(connect)?.ok_or_else(|| {
+            Error::Usage(format!("--{}-schema needs a schema registry", part.name())).with_tip(
+                "give --schema-registry URL, or schema.registry.url in --command-config or the profile",
+            )
+        })
+    }
+}
+
+impl Encoders {
+    /// Encodes the parts that are not null. `place` names the record's place in the input.
+    pub(super) fn encode(
+        &self,
+        record: &mut ProducerRecord,
+        place: impl Fn() -> String,
+    ) -> Result<(), Error> {
+        for (part, encoder) in &self.0 {
+            let slot = if *part == Part::Key { &mut record.key } else { &mut record.value };
+            let Some(text) = slot else { continue };
+            let encoded = encoder.encode(text).map_err(|reason| {
+                let message = format!("{}: can't encode the {}: {reason}", place(), part.name());
+                let error = Error::Usage(printable(&message));
+                if text.is_empty() { error.with_tip("it is empty: -Z sends null") } else { error }
+            })?;
+            *text = encoded.into();
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_number_or_latest_after_the_last_colon_is_a_version() {
+        for (text, subject, version) in [
+            ("", "", None),
+            (":3", "", Some(3)),
+            ("orders-value:latest", "orders-value", None),
+            (":.eu:orders-value", ":.eu:orders-value", None),
+            (":.eu:orders-value:12", ":.eu:orders-value", Some(12)),
+        ] {
+            assert_eq!(text.parse(), Ok(SchemaName { subject: subject.to_owned(), version }));
+        }
+    }
+}
