@@ -1,12 +1,15 @@
 //! `ottla consume`.
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader},
+    net::TcpListener,
     process::{Child, Stdio},
 };
 
 use crate::{
     node::{Node, interrupt, ottla},
+    registry,
     session::{Session, assert_golden},
 };
 
@@ -108,7 +111,7 @@ fn non_utf8_json_output_is_base64() {
     let mut session = Session::with(&node);
     session.run("topic create orders --partitions 1 --config retention.ms=-1");
     let path = node.directory().join("bytes");
-    std::fs::write(&path, b"\x00\xff\xfe:\xc3\x28").unwrap();
+    fs::write(&path, b"\x00\xff\xfe:\xc3\x28").unwrap();
     session
         .run(&format!(
             "produce orders --whole-file -K : --timestamp 1700000000000 {}",
@@ -142,6 +145,88 @@ fn several_topics_and_partitions_are_read_together() {
     let mut lines: Vec<_> = all.lines().collect();
     lines.sort_unstable();
     assert_eq!(lines, ["orders-0 one", "orders-2 two", "returns-2 three"]);
+}
+
+#[test]
+fn filters_select_records_and_take_times_exactly() {
+    let node = node_with_orders();
+    let mut session = Session::with(&node);
+    // Older than the three records before it.
+    let late = "{\"total\": 5}\n{\"total\": 50, \"tags\": [\"x\"]}\n";
+    session.run_with_input("produce orders --timestamp 1700000001000", late);
+    for options in [
+        "--from-beginning --exit --search O",
+        "--from-beginning --exit --match-key b",
+        "--from-beginning --exit --match-header source=gps --match-header none",
+        "--from-beginning --exit --match-field total>1 --match-field tags=x",
+        "--from-beginning --match-field total --count 1",
+        "--from-beginning --to-offset 6 --search absent",
+        "--from-beginning --timeout-ms 1 --search 50",
+        "--from-time 1700000003000 --exit",
+        "--from-time 1700000003000 --exit --search o",
+        "--from-time 1700000001000 --to-time 1700000002000",
+        "--from-time 1700000001000 --to-time 1700000002000 --search o",
+        "--group billing --search o",
+        "--share-group workers --match-key a",
+        "--match-field a..b",
+    ] {
+        session.run(&format!(r"consume orders {options} -f '%o %s\n'"));
+    }
+    assert_golden!(session, "filters_select_records_and_take_times_exactly");
+}
+
+#[test]
+fn records_are_encoded_and_decoded_by_a_registry() {
+    let (node, url) = (Node::start(), registry::start());
+    let mut session = Session::with(&node);
+    session.replace(&url, "http://registry");
+    let file = node.directory().join("client.properties");
+    fs::write(&file, format!("schema.registry.url={url}\n{}", registry::LOGIN)).unwrap();
+    let config = format!("--command-config {}", file.display());
+    let produce = "produce orders --timestamp 1700000000000";
+    let encode = format!("{produce} {config} -K | -Z --key-format int32 --value-schema");
+    let order = |item: &str, count: &str| format!(r#"{{"item": "{item}", "count": {count}}}"#);
+    let lines = format!("1|{}\n2|\n|{}\n", order("tea", "2"), order("rice", "30"));
+    let all = "consume orders --from-beginning --exit";
+    session
+        .run("topic create orders --partitions 1 --config retention.ms=-1")
+        .run_with_input(&encode, &lines)
+        .run_with_input(
+            &format!("{encode}=orders-value:1"),
+            &format!("3|{}\n4|{}\n5|\n", order("salt", "1"), order("oil", "true")),
+        )
+        .run(&format!("produce typo --value-schema {config}"))
+        .run("produce typo --value-schema")
+        .run(&format!("produce typo --value-schema orders-value {config}"))
+        .run("produce typo --key-format uuid")
+        .run("topic list")
+        .run_with_input(produce, &format!("plain\n{}", "\0\0\0\0\x08?\n".repeat(6)))
+        .run("consume orders --from-beginning -n 1 -o json")
+        .run(&format!(r"{all} {config} --key-format int32 -Z -n 5 -f '%k %S %s\n'"))
+        .run(&format!("{all} {config} --key-format int32 -n 6 -o json"))
+        .run(&format!(r"{all} {config} --value-format raw -n 1 -f '%S\n'"))
+        .run(&format!("{all} {config} --match-field count>=30"))
+        .run(&format!("{all} --match-field count>=30"))
+        .run(&format!("{all} --schema-registry {url} --search tea"));
+    assert_golden!(session, "records_are_encoded_and_decoded_by_a_registry");
+}
+
+#[test]
+fn interrupted_wait_for_the_registry_commits_nothing_unprinted() {
+    let node = Node::start();
+    Session::with(&node).run_with_input("produce orders -p 0", "\0\0\0\0\x07?\n");
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", silent.local_addr().unwrap());
+    let group = ["--group", "billing", "--group-protocol", "consumer"];
+    let waiting = [&group[..], &["--schema-registry", &url, "--timeout", "3600"]].concat();
+    let (child, _lines) = consume(&node, &waiting);
+    let _request = silent.accept().unwrap();
+    assert_eq!(interrupt(child), Some(0));
+
+    let again = [&group[..], &["-n", "1", "--timeout-ms", "60000", "-f", "%o"]].concat();
+    let (mut child, lines) = consume(&node, &again);
+    assert_eq!(lines.lines().next().unwrap().unwrap(), "0");
+    assert!(child.wait().unwrap().success());
 }
 
 #[test]

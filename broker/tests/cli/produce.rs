@@ -75,6 +75,20 @@ fn delivery_reports() {
 }
 
 #[test]
+fn created_topic_is_announced_and_keys_are_partitioned_as_encoded() {
+    let node = Node::start_with(&["num.partitions=7"]);
+    let mut session = Session::with(&node);
+    let json = "-o json --timestamp 1700000000000";
+    session
+        .run_with_input(&format!("produce orders -K : --key-format int16 {json}"), "24930:x\n")
+        // The same two bytes.
+        .run_with_input(&format!("produce orders -K : {json}"), "ab:x\n")
+        .run_with_input("produce ordres -D , --value-format int16 --transactional-id a", "1,x,3")
+        .run("consume ordres --from-beginning --exit --read-committed");
+    assert_golden!(session, "created_topic_is_announced_and_keys_are_partitioned_as_encoded");
+}
+
+#[test]
 fn files_are_sent_by_lines_or_whole() {
     let node = Node::start();
     let mut session = Session::with(&node);
