@@ -16,11 +16,17 @@ pub(super) struct Configuration {
     #[arg(long, short, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
     /// Set a key, overriding the file and the environment. May be repeated.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = without_units)]
     pub(super) sets: Vec<String>,
     /// Fail on unknown keys instead of warning about them.
     #[arg(long)]
     pub(super) strict: bool,
+}
+
+/// Converts the value of a `--set` such as `log.retention.ms=7d` into a plain number.
+pub(super) fn without_units(setting: &str) -> Result<String, String> {
+    let Some((key, value)) = setting.split_once('=') else { return Ok(setting.to_owned()) };
+    Ok(format!("{key}={}", tools::expand_units(key.trim(), value)?))
 }
 
 impl Configuration {

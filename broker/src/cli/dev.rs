@@ -69,7 +69,7 @@ pub(super) struct Dev {
     #[arg(long)]
     tiered: bool,
     /// Set a key on all nodes. May be repeated.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = crate::cli::configuration::without_units)]
     sets: Vec<String>,
     /// A cluster for one test: free ports, a temporary directory, loaded coordinators, and
     /// --faults. It is removed at a signal, or when the parent process ends.

@@ -15,6 +15,7 @@ Exit codes:
 
 Environment:
   OTTLA_BOOTSTRAP  bootstrap brokers, unless --bootstrap is given
+  OTTLA_PROFILE    the connection profile, unless a flag or variable names the cluster
   NO_COLOR         disables colours, even on a terminal";
 
 /// The verdicts of `verify`. They are no variants of [`Exit`], which users match exhaustively.

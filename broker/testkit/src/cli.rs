@@ -31,9 +31,13 @@ impl Cli {
         Self { ottla: ottla.to_owned(), bootstrap: bootstrap.to_string(), command_config: None }
     }
 
-    /// The binary, without the inherited variables that would configure it.
+    /// The binary, without the inherited variables that would configure it, and without the user's
+    /// profiles.
     pub fn binary(ottla: &Path) -> Command {
-        unconfigured(&[ottla.into()])
+        let mut command = unconfigured(&[ottla.into()]);
+        // Nothing can be read or created below this path.
+        command.env("XDG_CONFIG_HOME", "/dev/null");
+        command
     }
 
     pub fn command(&self, line: &str) -> Command {

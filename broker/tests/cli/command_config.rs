@@ -89,10 +89,17 @@ fn user_with_few_rights_gets_a_partial_view_but_no_verdict() {
         assert!(stdout.contains(shown) && !stdout.contains("problem"), "{stdout}");
         assert!(stderr.contains(warning), "{stderr}");
     }
+    let described = secured.run("alice", "topic describe orders -o json", 0).0;
+    assert!(
+        described.contains(r#""end_offset": 0,"#) && described.contains(r#""size_bytes": null"#)
+    );
     for line in ["cluster status --check", "cluster can-stop 1 --wait"] {
         assert!(secured.run("alice", line, 1).1.contains("a permission on the cluster"));
     }
     // Hidden topics would make any stop look safe.
     secured.run("admin", "acl add --allow alice --operation describe --cluster", 0);
     assert!(secured.run("alice", "cluster can-stop 1", 1).1.contains("Describe on the topic *"));
+    // That permission lists every group, but not its offsets.
+    secured.run("admin", "group reset-offsets billing -t orders --to-latest --execute", 0);
+    assert!(secured.run("alice", "group list -o json", 0).0.contains(r#""lag": null"#));
 }

@@ -129,6 +129,9 @@ fn printed_unclean_election_loses_the_printed_number_of_records() {
         election(report)["winner"] == 4 && !election(report)["replicas"][2]["loss"].is_null()
     });
     assert_eq!(causes(&report["problems"][0]), ["2 down", "3 down", "4 not-eligible"]);
+    assert!(cluster.json("topic describe orders")[0]["partitions"][0]["end_offset"].is_null());
+    let listed = &cluster.json("group list")[0];
+    assert_eq!([&listed["members"], &listed["lag"]], [&json!(0), &Value::Null]);
     assert_eq!(report["problems"][0]["partitions"][0]["elr"], json!([2, 3]));
     let bound = json!({"records": 30, "exact": false, "committed_records": 30});
     assert_eq!(election(&report)["replicas"][2]["loss"], bound);

@@ -1,4 +1,4 @@
-//! `ottla group`, and `ottla consume --group`.
+//! `ottla group`, `ottla consume --group`, and the deletion of records and offsets.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -94,6 +94,42 @@ fn reset_offsets_commits_only_with_execute() {
 }
 
 #[test]
+fn records_and_offsets_are_deleted() {
+    let node = node_with_orders();
+    let file =
+        r#"{"partitions": [{"topic": "orders", "partition": 1, "offset": -1}], "version": 1}"#;
+    std::fs::write(node.directory().join("offsets.json"), file).unwrap();
+    let in_file = format!("--offset-json-file {}/offsets.json", node.directory().display());
+    let mut session = Session::with(&node);
+    session
+        .run("group reset-offsets billing --pattern 'ord.*' --to-offset 1 --execute")
+        .run("group list")
+        .run("group delete-offsets billing --pattern '.*'")
+        .run("group delete-offsets billing --topic orders:0,7")
+        .run("group delete-offsets billing --topic ordres")
+        .run("group delete-offsets biling --topic orders")
+        .run("group delete-offsets --group billing --topic orders:1 -o json")
+        .run("group list")
+        .run("topic create latest --config cleanup.policy=compact");
+    for flags in [
+        "orders",
+        "orders --all",
+        "orders --before-time 0s --dry-run",
+        "orders --before-offset 3 --execute",
+        "orders latest --all --execute",
+        "__consumer_offsets --all --execute",
+        "orders --partition 2 --all",
+        "orders --before-time 2023-11-14T22:13:22Z --execute",
+        "--pattern 'o.*' --partition 0 --before-offset 1 --execute",
+        &format!("{in_file} --execute -o json"),
+    ] {
+        session.run(&format!("topic delete-records {flags}"));
+    }
+    session.run("topic describe orders").run("consume --pattern 'ord.*' --from-beginning --exit");
+    assert_golden!(session, "records_and_offsets_are_deleted");
+}
+
+#[test]
 fn kafka_consumer_groups_flags_are_accepted() {
     let node = node_with_orders();
     let mut session = Session::with(&node);
@@ -152,6 +188,13 @@ fn active_member_is_listed_and_blocks_delete_and_reset() {
         2,
         "the member should own both partitions: {described}"
     );
+    let listed = run(&node, &["group", "list"]).1;
+    assert!(listed.contains("billing  Stable  classic   1  "), "{listed}");
+    let has_committed = || Ok(run(&node, &["group", "list"]).1.ends_with("  0\n"));
+    testkit::wait::until("the member has committed", WAIT_MAX, has_committed).unwrap();
+    let refused = Session::with(&node).output("group delete-offsets billing -t orders", "");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("is subscribed to topic orders"));
+    assert_eq!(refused.status.code(), Some(1));
     for refused in [
         &["group", "delete", "billing"][..],
         &["group", "reset-offsets", "billing", "--all-topics", "--to-earliest", "--execute"],

@@ -66,7 +66,7 @@ fn wait_until_copied(cli: &Cli, end: i64) -> Value {
 fn assert_read_only(cli: &Cli) {
     let output = cli.output("produce orders", "refused\n").unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && error.contains("read-only"), "{error}");
+    assert!(output.status.code() == Some(1) && error.contains("read-only"), "{error}");
 }
 
 #[test]
@@ -85,6 +85,7 @@ fn topic_and_group_move_with_a_promotion() {
     assert_eq!(to.run("consume orders --from-beginning --exit").unwrap(), "a\nb\nc\n");
     assert_read_only(&to);
     assert!(run(&to, "topic describe orders", 0).contains("orders is read-only"));
+    assert!(run(&to, "topic delete-records orders --all", 1).contains("mirror m copies it"));
     assert!(run(&to, "mirror delete m", 1).contains("read-only"));
     run(&to, "mirror status other", 3);
 

@@ -17,6 +17,8 @@ const ID: &str = "<--------- id ------->";
 /// The transcript of the commands run so far.
 pub(crate) struct Session {
     bootstrap: String,
+    /// Changes to the environment, in order. `None` removes a variable.
+    variables: Vec<(&'static str, Option<String>)>,
     /// Texts that vary between runs, each with its placeholder.
     replaced: Vec<(String, String)>,
     transcript: String,
@@ -35,6 +37,7 @@ impl Session {
     pub(crate) fn alone() -> Self {
         let mut session = Self {
             bootstrap: "127.0.0.1:9092".to_owned(),
+            variables: Vec::new(),
             replaced: Vec::new(),
             transcript: String::new(),
         };
@@ -54,6 +57,14 @@ impl Session {
     /// Registers a text that varies between runs, and its placeholder.
     pub(crate) fn replace(&mut self, actual: &str, placeholder: &str) {
         self.replaced.push((actual.to_owned(), placeholder.to_owned()));
+    }
+
+    /// Sets or removes an environment variable for the following commands.
+    pub(crate) fn set_variable(&mut self, name: &'static str, value: Option<&str>) -> &mut Self {
+        let line = value.map_or(format!("unset {name}"), |value| format!("export {name}={value}"));
+        self.transcript.push_str(&format!("$ {line}\n\n"));
+        self.variables.push((name, value.map(str::to_owned)));
+        self
     }
 
     /// Registers placeholders for the version and the commit of the binary.
@@ -87,10 +98,17 @@ impl Session {
         self
     }
 
-    fn output(&self, line: &str, input: &str) -> Output {
-        let mut child = ottla()
-            .args(words(line))
-            .env("OTTLA_BOOTSTRAP", &self.bootstrap)
+    /// Runs a command without recording it.
+    pub(crate) fn output(&self, line: &str, input: &str) -> Output {
+        let mut command = ottla();
+        command.args(words(line)).env("OTTLA_BOOTSTRAP", &self.bootstrap);
+        for (name, value) in &self.variables {
+            match value {
+                Some(value) => command.env(name, value),
+                None => command.env_remove(name),
+            };
+        }
+        let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

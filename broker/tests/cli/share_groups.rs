@@ -85,6 +85,7 @@ fn share_group_is_consumed_described_reset_and_deleted() {
 
     let listed = &json_of(&node, "group list")[0];
     assert_eq!([&listed["group"], &listed["protocol"]], ["workers", "share"]);
+    assert_eq!([&listed["members"], &listed["lag"]], [0, 1]);
     let described = output(&node, "group describe");
     assert!(
         described.starts_with("workers: Empty, 0 members, lag 1 (share group)\n"),
@@ -100,6 +101,9 @@ fn share_group_is_consumed_described_reset_and_deleted() {
     let record = json_of(&node, "consume jobs --share-group workers -n 1");
     assert_eq!((&record["value"], &record["delivery_count"]), (&json!("two"), &json!(1)));
 
+    assert_fails(&node, "group delete-offsets workers --topic jobs:0", 2, "whole topics");
+    assert_eq!(json_of(&node, "group delete-offsets workers --topic jobs")[0]["offset"], 2);
+    assert_eq!(json_of(&node, "group describe workers")[0]["partitions"], json!([]));
     output(&node, "group delete workers");
     assert_fails(&node, "group describe workers", 3, "group workers does not exist");
 
@@ -119,13 +123,18 @@ fn share_member_is_described_and_blocks_delete_and_reset() {
     let mut lines = BufReader::new(member.stdout.take().unwrap()).lines();
     let printed: Vec<_> = lines.by_ref().take(4).map(Result::unwrap).collect();
     let described = json_of(&node, "group describe workers");
-    let refusals =
-        ["group delete workers", "group reset-offsets workers --all-topics --to-latest --execute"]
-            .map(|line| run(&node, line).2);
+    let listed = json_of(&node, "group list");
+    let refusals = [
+        "group delete workers",
+        "group delete-offsets workers --topic jobs",
+        "group reset-offsets workers --all-topics --to-latest --execute",
+    ]
+    .map(|line| run(&node, line).2);
     assert_eq!(interrupt(member), Some(0));
 
     assert_eq!(printed, ["one", "two", "three", "four"]);
     assert_eq!([&described[0]["state"], &described[0]["purpose"]], ["Stable", "share"]);
+    assert_eq!(listed[0]["members"], 1);
     let member = &described[0]["members"][0]["member"];
     assert_eq!(described[0]["partitions"][0]["members"], json!([member]));
     assert!(refusals.iter().all(|it| it.contains("stop its members first")), "{refusals:?}");
@@ -273,6 +282,7 @@ async fn streams_group_is_described_reset_and_deleted() {
     assert_eq!(described["members"][0]["tasks"], tasks);
     let reset = "group reset-offsets counter --topic jobs --to-offset 1 --execute";
     assert_fails(&node, reset, 1, "stop its members first");
+    assert_eq!(json_of(&node, "group list")[0]["members"], 1);
 
     let leave = StreamsGroupHeartbeatRequest { member_epoch: protocol::MemberEpoch(-1), ..member };
     assert_eq!(connection.call(&leave).await.unwrap().error_code, ErrorCode::None);
@@ -282,6 +292,9 @@ async fn streams_group_is_described_reset_and_deleted() {
         described.starts_with("counter: Empty, 0 members, lag 3 (Streams group)\n"),
         "{described}"
     );
+    assert_eq!(json_of(&node, "group list")[0]["lag"], 3);
+    output(&node, "group delete-offsets counter --topic jobs");
+    assert_eq!(json_of(&node, "group describe counter")[0]["partitions"], json!([]));
     output(&node, "group delete counter");
     assert_eq!(json_of(&node, "group list"), json!([]));
 }

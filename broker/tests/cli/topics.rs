@@ -11,7 +11,7 @@ fn topic_create_list_describe_delete() {
     let mut session = Session::with(&node);
     session
         .run("topic list")
-        .run("topic create orders --partitions 3 --config retention.ms=60000")
+        .run("topic create orders --partitions 3 --config retention.ms=1m")
         .run("topic create returns refunds")
         .run("topic list")
         .run("topic list -o json")
@@ -74,7 +74,8 @@ fn topic_errors_have_tips() {
         .run("topic create returns --partitions 0")
         .run("topic create returns --config retntion.ms=1")
         .run("topic create returns --config log.retention.ms=1")
-        .run("topic create returns --config retention.ms=1h")
+        .run("topic create returns --config retention.ms=soon")
+        .run("topic create returns --config segment.bytes=1G")
         .run("topic create returns --config cleanup.policy=burn")
         .run("topic create returns --config compression.type=rar")
         .run("topic create returns --config retention.ms")
@@ -123,4 +124,35 @@ fn explicit_replica_assignment() {
         .run("topic create returns --replica-assignment 1:a")
         .run("topic create returns --replica-assignment 1 --partitions 1");
     assert_golden!(session, "explicit_replica_assignment");
+}
+
+#[test]
+fn patterns_select_topics_and_change_them_only_with_execute() {
+    let node = Node::start_with(&["log.retention.ms=2d"]);
+    let mut session = Session::with(&node);
+    session
+        .run("topic create logs.a logs-b my-logs __logs")
+        .run("topic list --pattern '.*logs.*'")
+        .run("topic list --pattern '_.*'")
+        .run("topic list --pattern '_.*' --include-internal")
+        .run("topic describe --pattern logs")
+        .run("topic delete 'logs.*'")
+        .run("topic delete my-logs --pattern 'logs.*'")
+        .run("topic delete --pattern '*'")
+        .run("topic alter logs.a --partitions 3")
+        .run("topic alter --pattern 'logs.*' --partitions 2 --config segment.ms=1h --execute")
+        .run("topic alter --pattern 'logs.*' --config retention.ms=1")
+        .run(
+            "topic alter --pattern 'logs.*' --partitions 3 --config segment.bytes=1.5MiB --execute",
+        )
+        .run("config set topic --pattern 'logs-.*' retention.ms=1.5h --execute")
+        .run("config set broker --pattern 1 log.retention.ms=1h")
+        .run("config describe topic --pattern 'logs.*' retention.ms")
+        .run("topic describe --pattern 'logs.*'")
+        .run("topic delete --pattern 'logs.*'")
+        .run("topic delete --pattern 'logs.*' --execute")
+        .run("topic delete --pattern 'logs.*' --execute")
+        .run("topic delete --pattern 'logs.*' --execute --if-exists")
+        .run("topic list");
+    assert_golden!(session, "patterns_select_topics_and_change_them_only_with_execute");
 }

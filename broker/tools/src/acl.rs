@@ -35,13 +35,16 @@ enum Action {
 }
 
 impl Acl {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::List(list) => list.connect.clone(),
             Action::Add(add) => add.connect.clone(),
             Action::Remove(remove) => remove.connect.clone(),
             Action::Why(why) => why.connect.clone(),
         };
+        if matches!(self.action, Action::Add(_) | Action::Remove(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
                 Action::List(list) => list.run(context).await,

@@ -5,8 +5,8 @@ use std::{future, mem};
 use clap::Subcommand;
 
 use crate::{
-    Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, quota,
-    token, topic, txn, user, verify,
+    Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, profile,
+    quota, token, topic, txn, user, verify,
 };
 
 /// A parsed client command.
@@ -39,6 +39,8 @@ pub enum Command {
     Cluster(cluster::Cluster),
     /// Copy topics from another cluster with identical offsets, and switch over to them.
     Mirror(Box<mirror::Mirror>),
+    /// Save the addresses and credentials of clusters under names, and choose the current one.
+    Profile(profile::Profile),
     /// Check on its admin port that a node is alive, is ready, or can be stopped.
     Probe(probe::Probe),
     /// Test a cluster for lost, duplicated and reordered writes, or check a Jepsen history.
@@ -72,6 +74,7 @@ impl Command {
                 }
             }
             Self::Mirror(mirror) => cancel_on_stop(context, |context| mirror.run(context)).await,
+            Self::Profile(profile) => cancel_on_stop(context, |context| profile.run(context)).await,
             Self::Probe(probe) => cancel_on_stop(context, |context| probe.run(context)).await,
             Self::Produce(produce) => Box::pin(produce.run(context)).await,
             Self::Consume(consume) => Box::pin(consume.run(context)).await,

@@ -12,9 +12,11 @@ use protocol::Secret;
 
 use crate::Error;
 
+const FLAG: &str = "--command-config";
+
 /// Keys of producers and consumers whose silent loss would change the data that a command writes or
 /// reads.
-const KEYS_OF_FLAGS: [&str; 8] = [
+pub(crate) const KEYS_OF_FLAGS: [&str; 8] = [
     "acks",
     "auto.offset.reset",
     "compression.type",
@@ -30,7 +32,7 @@ pub(crate) struct CommandConfig {
     /// A file of Kafka's client properties, with the TLS and SASL settings.
     ///
     /// It takes the keys of the Java client and of librdkafka. Of the keys that are not about security, it reads
-    /// bootstrap.servers and client.id.
+    /// bootstrap.servers, client.id and those of the schema registry.
     #[arg(
         id = "command_config",
         long = "command-config",
@@ -62,26 +64,26 @@ impl CommandConfig {
     }
 
     pub(crate) fn settings(&self) -> Result<&ClientSettings, Error> {
-        let loaded = self.loaded.get_or_init(|| ClientSettings::read(self.path()));
+        let loaded = self.loaded.get_or_init(|| ClientSettings::read(self.path(), FLAG));
         loaded.as_ref().map_err(|reason| Error::Usage(reason.clone()))
     }
 }
 
 impl ClientSettings {
-    /// Without a file, connections are plaintext. The error is a message for the user.
-    fn read(path: Option<&Path>) -> Result<Self, String> {
+    /// Without a file, connections are plaintext. The error is a message for the user, which starts
+    /// with `source`.
+    pub(crate) fn read(path: Option<&Path>, source: &str) -> Result<Self, String> {
         let Some(path) = path else {
             let properties = Secret::new(BTreeMap::new());
             return Ok(Self { env: Env::system(), bootstrap: None, client_id: None, properties });
         };
-        let properties =
-            read_properties(path).map_err(|error| format!("--command-config {error}"))?;
+        let properties = read_properties(path).map_err(|error| format!("{source} {error}"))?;
         let properties = BTreeMap::from_iter(properties);
         let get = |key: &str| properties.get(key).filter(|value| !value.is_empty()).cloned();
         let security = Security::from_properties(&properties)
-            .map_err(|error| format!("--command-config {}: {error}", path.display()))?;
+            .map_err(|error| format!("{source} {}: {error}", path.display()))?;
         for key in KEYS_OF_FLAGS.into_iter().filter(|key| properties.contains_key(*key)) {
-            tracing::warn!("{key} in --command-config is ignored; the command's flags decide");
+            tracing::warn!("{key} in {source} is ignored; the command's flags decide");
         }
         Ok(Self {
             env: Env::system().with_security(security),
@@ -112,7 +114,7 @@ mod tests {
     fn read(text: &str) -> Result<ClientSettings, String> {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
-        ClientSettings::read(Some(file.path()))
+        ClientSettings::read(Some(file.path()), FLAG)
     }
 
     #[test]
@@ -135,7 +137,7 @@ mod tests {
         assert!(
             message.starts_with("--command-config /") && message.contains(": sasl.mechanism: ")
         );
-        let message = ClientSettings::read(Some(Path::new("/nonexistent"))).unwrap_err();
+        let message = ClientSettings::read(Some(Path::new("/nonexistent")), FLAG).unwrap_err();
         assert!(message.starts_with("--command-config /nonexistent: "), "{message}");
     }
 }

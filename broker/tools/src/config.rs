@@ -5,6 +5,7 @@ pub(crate) mod change;
 mod describe;
 mod list;
 mod loggers;
+mod matching;
 mod resource;
 mod set;
 
@@ -33,19 +34,22 @@ enum Action {
 }
 
 impl Config {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::Describe(describe) => describe.connect.clone(),
             Action::List(list) => list.connect.clone(),
             Action::Set(set) => set.how.connect.clone(),
             Action::Unset(unset) => unset.how.connect.clone(),
         };
+        if matches!(self.action, Action::Set(_) | Action::Unset(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
-                Action::Describe(describe) => describe.run(context).await,
+                Action::Describe(describe) => Box::pin(describe.run(context)).await,
                 Action::List(list) => list.run(context).await,
-                Action::Set(set) => set.run(context).await,
-                Action::Unset(unset) => unset.run(context).await,
+                Action::Set(set) => Box::pin(set.run(context)).await,
+                Action::Unset(unset) => Box::pin(unset.run(context)).await,
             }
         };
         ignore_broken_pipe(connect.within(command).await)

@@ -1,6 +1,11 @@
 //! The flags that name a cluster and its topics, and the connection to that cluster.
 
-use std::{io, path::Path, time::Duration};
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use clap::Args;
 use client::{Cluster, ClusterOptions, Connection, ConnectionOptions, Endpoint, Env};
@@ -9,7 +14,12 @@ use protocol::{ApiKey, TopicName};
 use tokio::time::sleep;
 
 use crate::{
-    Error, command_config::CommandConfig, diagnosis::is_dns_failure, progress::Progress,
+    Context, Error, access,
+    command_config::{ClientSettings, CommandConfig},
+    diagnosis::is_dns_failure,
+    printable,
+    profile::selection::{Selected, Sources},
+    progress::Progress,
     timeout::Timeout,
 };
 
@@ -27,6 +37,8 @@ const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
+    #[command(flatten)]
+    sources: Sources,
     /// Bootstrap brokers, separated by commas [default: 127.0.0.1:9092].
     #[arg(
         long,
@@ -40,8 +52,17 @@ pub(crate) struct Connect {
     bootstrap: Option<String>,
     #[command(flatten)]
     config: CommandConfig,
+    /// Connect as saved by `ottla profile create`.
+    ///
+    /// Without any of --profile, --bootstrap, --command-config and their variables, the profile of
+    /// `ottla profile use` applies.
+    #[arg(long, value_name = "NAME", env = "OTTLA_PROFILE", hide_env_values = true)]
+    profile: Option<String>,
     #[command(flatten)]
     pub(crate) timeout: Timeout,
+    /// Read once, so that a command keeps its cluster when the current profile changes.
+    #[arg(skip)]
+    selected: Arc<OnceLock<Result<Option<Selected>, Error>>>,
 }
 
 impl Connect {
@@ -72,7 +93,7 @@ impl Connect {
             allow_auto_topic_creation,
             ..Default::default()
         };
-        let settings = self.config.settings()?;
+        let settings = self.settings()?;
         if settings.client_id.is_some() {
             options.connection.client_id.clone_from(&settings.client_id);
         }
@@ -90,8 +111,8 @@ impl Connect {
         };
         tokio::select! {
             biased;
-            connected = connecting => connected.map_err(|error| self.explain(error)),
-            error = Box::pin(self.no_broker_there(&settings.env, &bootstrap)) => Err(self.explain(error)),
+            connected = connecting => connected.map_err(|error| self.name_profile(self.explain(error))),
+            error = Box::pin(self.no_broker_there(&settings.env, &bootstrap)) => Err(self.name_profile(self.explain(error))),
             never = waiting => never,
         }
     }
@@ -122,7 +143,8 @@ impl Connect {
         &self,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        self.timeout.bound(self.env()?, &self.endpoints()?, work).await
+        let result = self.timeout.bound(self.env()?, &self.endpoints()?, work).await;
+        result.map_err(|error| self.name_profile_after_timeout(error))
     }
 
     /// Runs the endless part of a consumer: see [`Timeout::while_reachable`].
@@ -131,33 +153,93 @@ impl Connect {
         cluster: &Cluster,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        self.timeout.while_reachable(&self.endpoints()?, cluster, work).await
+        let result = self.timeout.while_reachable(&self.endpoints()?, cluster, work).await;
+        result.map_err(|error| self.name_profile_after_timeout(error))
     }
 
     /// The addresses as given, for the commands that a message suggests.
     pub(crate) fn bootstrap(&self) -> &str {
-        let in_file = || self.config.settings().ok()?.bootstrap.as_deref();
-        self.bootstrap.as_deref().or_else(in_file).unwrap_or(DEFAULT_BOOTSTRAP)
+        let given = self.bootstrap.as_deref().filter(|_| matches!(self.profile(), Ok(None)));
+        let in_file = || self.settings().ok()?.bootstrap.as_deref();
+        given.or_else(in_file).unwrap_or(DEFAULT_BOOTSTRAP)
     }
 
-    /// The file of `--command-config`, likewise.
+    /// The file of `--command-config` or of the profile, likewise.
     pub(crate) fn command_config(&self) -> Option<&Path> {
-        self.config.path()
+        match self.profile() {
+            Ok(Some(profile)) => Some(&profile.path),
+            _ => self.config.path(),
+        }
+    }
+
+    /// Names the profile in use before a command changes or deletes something, since the command line
+    /// may not show the cluster.
+    pub(crate) fn announce(&self, context: &mut Context) {
+        if let Ok(Some(Selected { name, .. })) = self.profile() {
+            context.note(format_args!("using profile {name} ({})", printable(self.bootstrap())));
+        }
+    }
+
+    pub(crate) fn uses_profile(&self) -> bool {
+        matches!(self.profile(), Ok(Some(_)))
+    }
+
+    fn profile(&self) -> Result<Option<&Selected>, Error> {
+        let has_other = self.bootstrap.is_some() || self.config.path().is_some();
+        match self.selected.get_or_init(|| self.sources.select(self.profile.as_deref(), has_other))
+        {
+            Ok(selected) => Ok(selected.as_ref()),
+            // Never `NotFound`, whose exit code would claim that the topic or group is missing.
+            Err(error) => Err(match error.tip() {
+                Some(tip) => Error::Usage(error.to_string()).with_tip(tip),
+                None => Error::Usage(error.to_string()),
+            }),
+        }
+    }
+
+    fn settings(&self) -> Result<&ClientSettings, Error> {
+        match self.profile()? {
+            Some(profile) => Ok(&profile.settings),
+            None => self.config.settings(),
+        }
+    }
+
+    /// Starts the tip of a connection error with the profile in use.
+    fn name_profile(&self, error: Error) -> Error {
+        let Ok(Some(Selected { name, .. })) = self.profile() else { return error };
+        let prefix = format!("profile {name} is in use; ");
+        match access::explain(error) {
+            Error::Advised { error, tip } if !tip.starts_with(&prefix) => {
+                let flags = ["--command-config FILE", "--command-config", "in --bootstrap"];
+                let pairs = flags.into_iter().zip(["the profile", "the profile", "in the profile"]);
+                let tip = pairs.fold(tip, |tip, (flag, text)| tip.replace(flag, text));
+                Error::Advised { error, tip: prefix + &tip }
+            }
+            error => error,
+        }
+    }
+
+    fn name_profile_after_timeout(&self, error: Error) -> Error {
+        let is_timeout = error.tip().is_some_and(|tip| tip.starts_with("--timeout"));
+        if is_timeout { self.name_profile(error) } else { error }
     }
 
     /// A key of the `--command-config` file or of the profile, unless its value is empty.
     pub(crate) fn property(&self, key: &str) -> Result<Option<String>, Error> {
-        Ok(self.config.settings()?.property(key).map(str::to_owned))
+        Ok(self.settings()?.property(key).map(str::to_owned))
     }
 
     /// The environment of every connection, with the TLS and SASL settings.
     pub(crate) fn env(&self) -> Result<&Env, Error> {
-        Ok(&self.config.settings()?.env)
+        Ok(&self.settings()?.env)
     }
 
     fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
-        Endpoint::parse_list(self.bootstrap())
-            .map_err(|error| Error::Usage(format!("--bootstrap: {error}")))
+        let profile = self.profile()?;
+        Endpoint::parse_list(self.bootstrap()).map_err(|error| match profile {
+            Some(Selected { name, .. }) => Error::Usage(format!("profile {name}: {error}")),
+            None => Error::Usage(format!("--bootstrap: {error}")),
+        })
     }
 
     /// Adds a tip to a connection error.

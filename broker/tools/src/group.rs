@@ -1,10 +1,13 @@
-//! `ottla group`: lists, describes and deletes groups of every type, and resets their offsets.
+//! `ottla group`: lists, describes and deletes groups of every type, and resets or deletes their offsets.
 
 mod delete;
+mod delete_offsets;
 mod describe;
 mod list;
 mod lookup;
 mod reset_offsets;
+mod scope;
+mod summary;
 
 use clap::{Args, Subcommand};
 use client::Admin;
@@ -21,29 +24,54 @@ pub struct Group {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// List the groups: classic, consumer, share and streams.
+    /// List the groups with their members and lag: classic, consumer, share and streams.
     List(list::List),
     /// Show groups: offsets, lag, members and assignments.
     Describe(describe::Describe),
     /// Reset a group's committed offsets, or a share group's start offsets.
     ResetOffsets(reset_offsets::ResetOffsets),
+    /// Delete a group's offsets for some topics.
+    DeleteOffsets(delete_offsets::DeleteOffsets),
     /// Delete groups and their offsets.
     Delete(delete::Delete),
 }
 
+/// One group, as an argument or, as in Kafka's tools, as a flag.
+#[derive(Debug, Args)]
+struct GroupArgument {
+    /// The group.
+    #[arg(value_name = "GROUP", required_unless_present = "named")]
+    group: Option<String>,
+    /// The group, as a flag.
+    #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "group")]
+    named: Option<String>,
+}
+
+impl GroupArgument {
+    fn id(&self) -> GroupId {
+        let id = self.group.as_ref().or(self.named.as_ref());
+        id.expect("clap requires one of the two").as_str().into()
+    }
+}
+
 impl Group {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::List(list) => list.connect.clone(),
             Action::Describe(describe) => describe.connect.clone(),
             Action::ResetOffsets(reset) => reset.connect.clone(),
+            Action::DeleteOffsets(delete) => delete.connect.clone(),
             Action::Delete(delete) => delete.connect.clone(),
         };
+        if !matches!(self.action, Action::List(_) | Action::Describe(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
-                Action::List(list) => list.run(context).await,
+                Action::List(list) => Box::pin(list.run(context)).await,
                 Action::Describe(describe) => describe.run(context).await,
                 Action::ResetOffsets(reset) => reset.run(context).await,
+                Action::DeleteOffsets(delete) => Box::pin(delete.run(context)).await,
                 Action::Delete(delete) => delete.run(context).await,
             }
         };

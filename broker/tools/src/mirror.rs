@@ -113,6 +113,7 @@ impl Mirror {
             Action::Delete { target, delete_topics: false } => (target, action::DELETE, Vec::new()),
             Action::Delete { target, .. } => (target, action::DELETE_WITH_TOPICS, Vec::new()),
         };
+        target.connect.announce(&mut context);
         let request = ManageMirrorRequest {
             name: target.name.clone(),
             action,

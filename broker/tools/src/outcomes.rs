@@ -17,6 +17,7 @@ pub(crate) struct Outcomes {
     lines: String,
     outcomes: Vec<Outcome>,
     failures: Vec<Error>,
+    note: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -31,7 +32,7 @@ struct Outcome {
 
 impl Outcomes {
     pub(crate) fn new(kind: &'static str) -> Self {
-        Self { kind, lines: String::new(), outcomes: Vec::new(), failures: Vec::new() }
+        Self { kind, lines: String::new(), outcomes: Vec::new(), failures: Vec::new(), note: None }
     }
 
     /// Records a success: `line` for text output, and `outcome` for JSON.
@@ -52,6 +53,11 @@ impl Outcomes {
         self.failures.push(error);
     }
 
+    /// Sets a note that follows the results.
+    pub(crate) fn note(&mut self, note: &'static str) {
+        self.note = Some(note);
+    }
+
     fn push(&mut self, name: &impl fmt::Display, outcome: &'static str, error: Option<String>) {
         let name = BTreeMap::from([(self.kind, name.to_string())]);
         self.outcomes.push(Outcome { name, outcome, error });
@@ -61,6 +67,9 @@ impl Outcomes {
     pub(crate) fn finish(self, mut context: Context, output: &Output) -> Result<(), Error> {
         let printed = output.print_text(&mut *context.output, &self.outcomes, |_| self.lines);
         ignore_broken_pipe(printed)?;
+        if let Some(note) = self.note {
+            context.note(note);
+        }
         context.report_failures(self.failures)
     }
 }

@@ -29,13 +29,16 @@ enum Action {
 }
 
 impl Quota {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::List(list) => list.connect.clone(),
             Action::Set(set) => set.how.connect.clone(),
             Action::Delete(delete) => delete.how.connect.clone(),
             Action::Explain(explain) => explain.connect.clone(),
         };
+        if matches!(self.action, Action::Set(_) | Action::Delete(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
                 Action::List(list) => list.run(context).await,

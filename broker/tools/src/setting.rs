@@ -1,5 +1,7 @@
 //! Parses `key=value` arguments.
 
+use crate::units::expand_units;
+
 /// A key and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
@@ -17,14 +19,14 @@ impl Setting {
     }
 }
 
-/// Parses one setting.
+/// Parses one setting, and converts a value with a unit into a plain number.
 pub(crate) fn setting(text: &str) -> Result<Setting, String> {
     let (key, value) = text.split_once('=').ok_or("expected key=value")?;
     let key = key.trim();
     if key.is_empty() {
         return Err("expected a key before the equals sign".to_owned());
     }
-    Ok(Setting { key: key.to_owned(), value: value.to_owned() })
+    Ok(Setting { key: key.to_owned(), value: expand_units(key, value)? })
 }
 
 /// Parses the syntax of `kafka-configs.sh`: comma-separated settings, with brackets around a value

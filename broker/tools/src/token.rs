@@ -30,13 +30,16 @@ enum Action {
 }
 
 impl Token {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::Create(create) => create.connect.clone(),
             Action::List(list) => list.connect.clone(),
             Action::Renew(renew) => renew.tokens.connect.clone(),
             Action::Expire(expire) => expire.tokens.connect.clone(),
         };
+        if matches!(self.action, Action::Expire(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
                 Action::Create(create) => create.run(context).await,

@@ -29,13 +29,16 @@ enum Action {
 }
 
 impl Txn {
-    pub(crate) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(crate) async fn run(self, mut context: Context) -> Result<(), Error> {
         let connect = match &self.action {
             Action::List(list) => list.connect.clone(),
             Action::Describe(describe) => describe.connect.clone(),
             Action::FindHanging(find) => find.connect.clone(),
             Action::Abort(abort) => abort.connect.clone(),
         };
+        if matches!(self.action, Action::Abort(_)) {
+            connect.announce(&mut context);
+        }
         let command = async {
             match self.action {
                 Action::List(list) => list.run(context).await,

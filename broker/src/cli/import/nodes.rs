@@ -24,7 +24,7 @@ pub(super) struct Nodes {
     #[arg(long, short, value_name = "FILE")]
     config: Vec<PathBuf>,
     /// Set a key on all nodes, overriding the files and the environment. May be repeated.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = crate::cli::configuration::without_units)]
     sets: Vec<String>,
     /// Write only this node's directories. May be repeated. Run the same command for the other
     /// nodes on their machines.

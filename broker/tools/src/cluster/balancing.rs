@@ -68,6 +68,7 @@ pub(super) struct MoveFlags {
 impl MoveFlags {
     /// Connects, and reads the cluster.
     pub(super) async fn survey(&self, context: &mut Context) -> Result<Survey, Error> {
+        self.connect.announce(context);
         let survey = self.connect.within(async {
             let cluster = self.connect.cluster(false).await?;
             if !self.dry_run {

@@ -140,6 +140,7 @@ impl Recovery {
                 common
             }
         };
+        connect.announce(&mut context);
         let sent = async { send(&connect.cluster(false).await?, &request).await };
         let view = RecoveryView::of(&connect.within(sent).await?);
         ignore_broken_pipe(output.print_text(&mut *context.output, &view, RecoveryView::text))

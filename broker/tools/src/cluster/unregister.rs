@@ -25,7 +25,8 @@ pub(super) struct Unregister {
 }
 
 impl Unregister {
-    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        self.connect.announce(&mut context);
         let admin = Admin::new(self.connect.cluster(false).await?);
         let mut outcomes = Outcomes::new("broker");
         for id in self.ids {

@@ -48,6 +48,7 @@ struct BrokerFeatures {
 
 impl Upgrade {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        self.connect.announce(&mut context);
         let cluster = self.connect.cluster(false).await?;
         let pool = Pool::new(cluster.clone());
         let brokers = broker_features(&cluster, &pool).await?;

@@ -1,16 +1,22 @@
 //! Applies configuration changes with IncrementalAlterConfigs, and adds tips to rejections.
 
+use std::collections::BTreeMap;
+
 use client::{
     Admin,
-    admin::{ConfigChange, Operation, ResourceId, ResourceKind},
+    admin::{ConfigChange, ConfigResource, Operation, ResourceId, ResourceKind},
 };
-use protocol::{ErrorCode, api::describe_configs::DescribeConfigsResourceResult};
+use protocol::{ErrorCode, TopicName, api::describe_configs::DescribeConfigsResourceResult};
 use serde::Serialize;
 
 use crate::{
     Error,
     advice::{Keys, explain_config_error},
 };
+
+/// The maximum number of topics in one request. Topics are batched because each request takes seconds
+/// while no controller is active.
+pub(crate) const TOPICS_PER_REQUEST: usize = 500;
 
 /// A short description of a change.
 pub(crate) fn describe_change(ConfigChange { key, operation }: &ConfigChange) -> String {
@@ -82,6 +88,25 @@ pub(super) async fn describe(
 ) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
     let described = admin.describe_resource_configs(resource).await;
     described.map_err(|error| explain(resource, keys, &[], error))
+}
+
+/// Describes all keys of each topic, without their documentation.
+pub(crate) async fn describe_topics(
+    admin: &Admin,
+    topics: &[TopicName],
+) -> Result<BTreeMap<TopicName, Result<Vec<DescribeConfigsResourceResult>, client::Error>>, Error> {
+    let mut described = BTreeMap::new();
+    for topics in topics.chunks(TOPICS_PER_REQUEST) {
+        let resources: Vec<_> = topics.iter().cloned().map(ConfigResource::Topic).collect();
+        for (resource, mut configs) in admin.describe_resources(&resources).await? {
+            if let ConfigResource::Topic(name) = resource {
+                // Most of the response, and the same for every topic.
+                configs.iter_mut().flatten().for_each(|config| config.documentation = None);
+                described.insert(name, configs);
+            }
+        }
+    }
+    Ok(described)
 }
 
 fn explain(

@@ -20,11 +20,13 @@ use crate::{
     advice::Keys,
     connect::Connect,
     output::{Output, Table, optional_cell},
+    topic_pattern::TopicPattern,
 };
 
 use super::{
     change,
     loggers::Loggers,
+    matching,
     resource::{self, Target},
     set::require_topic_exists,
 };
@@ -34,6 +36,7 @@ Examples:
   ottla config describe topic orders
   ottla config describe topic orders --all
   ottla config describe topic orders retention.ms -o json
+  ottla config describe topic --pattern 'logs-.*' retention.ms
   ottla config describe broker 1
   ottla config describe broker-loggers 1 --all
   ottla config describe group billing --all
@@ -51,14 +54,16 @@ pub(super) struct Describe {
     #[arg(long, short)]
     all: bool,
     #[command(flatten)]
+    pattern: TopicPattern,
+    #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
-    output: Output,
+    pub(super) output: Output,
 }
 
 /// One key, as printed.
 #[derive(Serialize)]
-struct ConfigView {
+pub(super) struct ConfigView {
     key: String,
     /// Null if the key has no value or is sensitive.
     value: Option<String>,
@@ -79,6 +84,12 @@ struct SynonymView {
 
 impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        if self.pattern.is_given() {
+            let keys = self.target.after_pattern()?;
+            let admin = Admin::new(self.connect.cluster(false).await?);
+            let topics = self.pattern.names(&admin).await?.unwrap_or_default();
+            return matching::describe(&self, &admin, &topics, keys, context).await;
+        }
         if let Some((node, names)) = self.target.loggers()? {
             return self.describe_loggers(context, node, names).await;
         }
@@ -95,25 +106,11 @@ impl Describe {
         }
         let known = resource::keys(&resource, &context.broker_keys);
         let described = change::describe(&admin, &resource, known).await?;
-        for key in keys {
-            if !described.iter().any(|config| config.name == *key) {
-                return Err(missing_key_error(&resource, known, key));
-            }
-        }
-        let is_wanted = |config: &DescribeConfigsResourceResult| match keys {
-            [] => self.all || is_set(&resource, config),
-            keys => keys.contains(&config.name),
-        };
-        let view: Vec<_> = described.into_iter().filter(is_wanted).map(ConfigView::from).collect();
+        let view = self.wanted(&resource, known, keys, described)?;
         self.output.print(&mut *context.output, &view, |view| {
             let mut table = Table::new(["KEY", "VALUE", "SOURCE"]);
             for config in view {
-                let value = match &config.value {
-                    Some(value) => value.clone(),
-                    None if config.sensitive => "(hidden)".to_owned(),
-                    None => "-".to_owned(),
-                };
-                table.row([config.key.clone(), value, config.source.to_owned()]);
+                table.row(config.cells());
             }
             table
         })?;
@@ -121,6 +118,26 @@ impl Describe {
             context.note("--all shows the defaults, too");
         }
         Ok(())
+    }
+
+    /// The keys to show: the named ones, or else those that are set.
+    pub(super) fn wanted(
+        &self,
+        resource: &ResourceId,
+        known: Keys<'_>,
+        keys: &[String],
+        described: Vec<DescribeConfigsResourceResult>,
+    ) -> Result<Vec<ConfigView>, Error> {
+        for key in keys {
+            if !described.iter().any(|config| config.name == *key) {
+                return Err(missing_key_error(resource, known, key));
+            }
+        }
+        let is_wanted = |config: &DescribeConfigsResourceResult| match keys {
+            [] => self.all || is_set(resource, config),
+            keys => keys.contains(&config.name),
+        };
+        Ok(described.into_iter().filter(is_wanted).map(ConfigView::from).collect())
     }
 
     async fn describe_loggers(
@@ -165,6 +182,17 @@ fn is_set(resource: &ResourceId, config: &DescribeConfigsResourceResult) -> bool
         ResourceKind::Topic => config.config_source == SOURCE_TOPIC,
         ResourceKind::Group => config.config_source == SOURCE_GROUP,
         _ => config.config_source != SOURCE_DEFAULT,
+    }
+}
+
+impl ConfigView {
+    pub(super) fn cells(&self) -> [String; 3] {
+        let value = match &self.value {
+            Some(value) => value.clone(),
+            None if self.sensitive => "(hidden)".to_owned(),
+            None => "-".to_owned(),
+        };
+        [self.key.clone(), value, self.source.to_owned()]
     }
 }
 

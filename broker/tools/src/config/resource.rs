@@ -58,6 +58,19 @@ impl Target {
         }
     }
 
+    /// The remaining arguments, if `--pattern` takes the place of the topic's name.
+    pub(super) fn after_pattern(&self) -> Result<&[String], Error> {
+        let (kind, rest) = match &self.entity_type {
+            Some(kind) => (kind, &self.words[..]),
+            None => self.words.split_first().expect("clap requires at least one argument"),
+        };
+        if !matches!(kind.as_str(), "topic" | "topics") || self.entity_name.is_some() {
+            return Err(Error::Usage("--pattern selects only topics".to_owned())
+                .with_tip("use `topic --pattern REGEX` in the place of `topic NAME`"));
+        }
+        Ok(rest)
+    }
+
     /// Returns the resource and the remaining arguments.
     pub(super) fn parse(&self) -> Result<(ResourceId, &[String]), Error> {
         if let Some(kind) = &self.entity_type {

@@ -15,6 +15,8 @@ use crate::{
     connect::Connect,
     output::Output,
     setting::{Setting, setting, settings},
+    topic::bulk_alter::BulkAlter,
+    topic_pattern::TopicPattern,
 };
 
 use super::{
@@ -25,13 +27,16 @@ use super::{
 
 const SET_EXAMPLES: &str = "\
 Examples:
-  ottla config set topic orders retention.ms=60000 cleanup.policy=compact,delete
-  ottla config set broker 1 message.max.bytes=2097152
+  ottla config set topic orders retention.ms=7d cleanup.policy=compact,delete
+  ottla config set topic --pattern 'logs-.*' retention.bytes=10GiB --execute
+  ottla config set broker 1 message.max.bytes=2MiB
   ottla config set broker-loggers 1 broker.network=DEBUG
   ottla config set cluster log.retention.ms=86400000
   ottla config set group billing consumer.session.timeout.ms=60000
   ottla config set client-metrics producers metrics=org.apache.kafka.producer. interval.ms=15000
-  ottla config set --entity-type topics --entity-name orders --add-config retention.ms=60000";
+  ottla config set --entity-type topics --entity-name orders --add-config retention.ms=60000
+
+A time may end in ms, s, m, h or d, and a size in kB, MB, GB, TB, KiB, MiB, GiB or TiB.";
 
 const UNSET_EXAMPLES: &str = "\
 Examples:
@@ -78,6 +83,11 @@ pub(super) struct ChangeOptions {
     #[arg(long)]
     validate_only: bool,
     #[command(flatten)]
+    pattern: TopicPattern,
+    /// Change the topics that --pattern selects, instead of only showing them.
+    #[arg(long, conflicts_with = "validate_only")]
+    execute: bool,
+    #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
     output: Output,
@@ -87,10 +97,15 @@ pub(super) struct ChangeOptions {
 enum Resource {
     Config(ResourceId),
     Loggers(BrokerId),
+    /// The topics of `--pattern`.
+    Matching,
 }
 
 impl Resource {
-    fn parse(target: &Target) -> Result<(Self, &[String]), Error> {
+    fn parse<'a>(target: &'a Target, how: &ChangeOptions) -> Result<(Self, &'a [String]), Error> {
+        if how.pattern.is_given() {
+            return Ok((Self::Matching, target.after_pattern()?));
+        }
         match target.loggers()? {
             Some((node, words)) => Ok((Self::Loggers(node), words)),
             None => target.parse().map(|(resource, words)| (Self::Config(resource), words)),
@@ -103,13 +118,14 @@ impl fmt::Display for Resource {
         match self {
             Self::Config(resource) => resource.fmt(f),
             Self::Loggers(node) => write!(f, "broker-loggers {node}"),
+            Self::Matching => f.write_str("the matching topics"),
         }
     }
 }
 
 impl Set {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = Resource::parse(&self.target)?;
+        let (resource, words) = Resource::parse(&self.target, &self.how)?;
         let usage = |word: &str, error: String| Error::Usage(format!("{word}: {error}"));
         let mut set: Vec<Setting> = Vec::new();
         for word in words {
@@ -127,7 +143,7 @@ impl Set {
 
 impl Unset {
     pub(super) async fn run(self, context: Context) -> Result<(), Error> {
-        let (resource, words) = Resource::parse(&self.target)?;
+        let (resource, words) = Resource::parse(&self.target, &self.how)?;
         let keys = words.iter().chain(&self.delete_config);
         let changes: Vec<_> = keys.map(ConfigChange::delete).collect();
         self.how.change(context, &resource, &changes, "KEY").await
@@ -156,6 +172,13 @@ impl ChangeOptions {
                     context.warn(warning);
                 }
                 changes.to_vec()
+            }
+            Resource::Matching => {
+                let admin = Admin::new(self.connect.cluster(false).await?);
+                let topics = self.pattern.topics(&admin).await?.unwrap_or_default();
+                let (validate_only, execute) = (self.validate_only, self.execute);
+                let bulk = BulkAlter { changes, partitions: None, validate_only, execute };
+                return bulk.run(&admin, &topics, context, &self.output).await;
             }
             Resource::Loggers(node) => {
                 Loggers::of(&self.connect, *node).await?.alter(changes, self.validate_only).await?

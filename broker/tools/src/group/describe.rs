@@ -126,7 +126,11 @@ impl Describe {
     }
 }
 
-async fn progress(admin: &Admin, group: &GroupId, kind: &Kind) -> Result<Progress, Error> {
+pub(super) async fn progress(
+    admin: &Admin,
+    group: &GroupId,
+    kind: &Kind,
+) -> Result<Progress, Error> {
     Ok(if matches!(kind, Kind::Share) {
         let offsets = admin.list_share_group_offsets(group).await?.into_iter();
         offsets.map(|(at, it)| (at, (it.start_offset, it.lag))).collect()

@@ -1,19 +1,20 @@
 //! `ottla group reset-offsets`: computes new offsets for a group, and commits them with
 //! `--execute`.
 
-use std::{str::FromStr, time::Duration};
+use std::time::Duration;
 
 use clap::Args;
 use client::{
     Admin, Isolation, OffsetAndMetadata, OffsetSpec, Offsets,
     env::{Clock as _, SystemClock},
 };
-use protocol::{ErrorCode, GroupId, Offset, PartitionIndex, TopicName, TopicPartition};
+use protocol::{ErrorCode, GroupId, Offset, TopicPartition};
 use serde::Serialize;
 
 use super::{
-    explain,
+    GroupArgument, explain,
     lookup::{self, Kind},
+    scope::Scope,
 };
 use crate::{
     Context, Error,
@@ -22,6 +23,7 @@ use crate::{
     offset_lookup::{self, OffsetLookup},
     output::{Output, Table, optional_cell},
     time::{Time, span},
+    topic_pattern::{TopicPattern, or_pattern},
 };
 
 const EXAMPLES: &str = "\
@@ -31,26 +33,25 @@ Examples:
   ottla group reset-offsets billing --topic orders:0,3 --shift-by -100
   ottla group reset-offsets billing --all-topics --to-time 2026-01-31T12:30:00Z
   ottla group reset-offsets billing --all-topics --by-duration 2h
+  ottla group reset-offsets billing --pattern 'orders-.*' --to-latest
 
 The group must have no active members, whose commits would overwrite the new offsets.
 A share group also forgets which records it has accepted, and their delivery counts.";
 
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("topics", or_pattern))]
 pub(super) struct ResetOffsets {
-    /// The group.
-    #[arg(value_name = "GROUP", required_unless_present = "named")]
-    group: Option<String>,
-    /// The group, as a flag.
-    #[arg(short = 'g', long = "group", value_name = "GROUP", conflicts_with = "group")]
-    named: Option<String>,
+    #[command(flatten)]
+    group: GroupArgument,
     /// A topic, or some of its partitions, such as orders:0,3. May be repeated.
     #[arg(long = "topic", short = 't', value_name = "TOPIC[:PARTITIONS]")]
     #[arg(required_unless_present = "all_topics")]
     topics: Vec<Scope>,
     /// All partitions for which the group has committed offsets.
-    #[arg(long, conflicts_with = "topics")]
+    #[arg(long, conflicts_with_all = ["topics", "pattern"])]
     all_topics: bool,
+    #[command(flatten)]
+    pattern: TopicPattern,
     #[command(flatten)]
     target: Target,
     /// Create the group as a share group, if it does not exist.
@@ -93,28 +94,6 @@ struct Target {
     by_duration: Option<Duration>,
 }
 
-/// A topic, or some of its partitions.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Scope {
-    topic: TopicName,
-    /// Empty for all partitions.
-    partitions: Vec<PartitionIndex>,
-}
-
-impl FromStr for Scope {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, &'static str> {
-        // Topic names cannot contain a colon.
-        let (topic, listed) = text.split_once(':').map_or((text, None), |(t, l)| (t, Some(l)));
-        let partition = |index: &str| index.parse().map(PartitionIndex);
-        match listed.into_iter().flat_map(|listed| listed.split(',')).map(partition).collect() {
-            Ok(partitions) => Ok(Self { topic: topic.into(), partitions }),
-            Err(_) => Err("expected a topic, or a topic and partitions such as orders:0,3"),
-        }
-    }
-}
-
 /// The old and the new offset of one partition.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Reset {
@@ -127,9 +106,7 @@ struct Reset {
 
 impl ResetOffsets {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
-        let group = self.group.as_ref().or(self.named.as_ref());
-        let group = group.expect("clap requires one of the two");
-        let group = &GroupId::from(group.as_str());
+        let group = &self.group.id();
         let admin = Admin::new(self.connect.cluster(false).await?);
         let is_share = self.is_share_group(&admin, group).await?;
         let (known, committed): (Vec<_>, Offsets) = if is_share {
@@ -198,6 +175,10 @@ impl ResetOffsets {
             return Ok(known.iter().filter(exists).cloned().collect());
         }
         let mut partitions = Vec::new();
+        for topic in self.pattern.topics(admin).await?.unwrap_or_default() {
+            let at = |&partition| TopicPartition { topic: topic.name.clone(), partition };
+            partitions.extend(topic.partitions.keys().map(at));
+        }
         for Scope { topic: name, partitions: wanted } in &self.topics {
             let topic = describe_topic(admin, name).await?;
             if let Some(missing_index) =
@@ -277,21 +258,4 @@ fn table(resets: &[Reset]) -> Table {
         table.row([reset.topic.clone(), partition, offset, new]);
     }
     table
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_topic_with_optional_partitions() {
-        let scope =
-            |text: &str| text.parse::<Scope>().map(|it| (it.topic.to_string(), it.partitions));
-        let some = vec![PartitionIndex(0), PartitionIndex(3)];
-        assert_eq!(scope("orders"), Ok(("orders".to_owned(), Vec::new())));
-        assert_eq!(scope("orders:0,3"), Ok(("orders".to_owned(), some)));
-        for text in ["orders:", "orders:a", "orders:0,", "orders:0:1"] {
-            assert!(scope(text).is_err(), "{text}");
-        }
-    }
 }

@@ -74,6 +74,7 @@ struct Loss {
 impl Failover {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let Target { name, connect, output } = &self.target;
+        connect.announce(&mut context);
         let deadline = Instant::now() + connect.timeout.explicit().unwrap_or(LEADER_WAIT);
         let start = async {
             let admin = self.target.admin().await?;

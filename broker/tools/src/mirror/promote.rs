@@ -81,6 +81,7 @@ struct Promotion<'a> {
 impl Promote {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let Target { name, connect, output } = &self.target;
+        connect.announce(&mut context);
         let report = if self.dry_run {
             connect.within(self.plan()).await?
         } else {

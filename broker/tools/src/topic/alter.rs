@@ -10,6 +10,7 @@ use client::{
 use protocol::{ErrorCode, TopicName};
 use serde::Serialize;
 
+use super::bulk_alter::BulkAlter;
 use crate::{
     Context, Error,
     advice::{Keys, describe_topic},
@@ -17,22 +18,26 @@ use crate::{
     connect::{Connect, TopicArgument},
     output::Output,
     setting::{Setting, setting},
+    topic_pattern::{TopicPattern, not_with_pattern, or_pattern},
 };
 
 const EXAMPLES: &str = "\
 Examples:
   ottla topic alter orders --partitions 20
-  ottla topic alter orders --config retention.ms=60000 --delete-config segment.bytes";
+  ottla topic alter orders --config retention.ms=12h --delete-config segment.bytes
+  ottla topic alter --pattern 'logs-.*' --config retention.bytes=10GiB --execute";
 
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("topic", or_pattern), mut_arg("named", not_with_pattern))]
 pub(super) struct Alter {
     #[command(flatten)]
     topic: TopicArgument,
+    #[command(flatten)]
+    pattern: TopicPattern,
     /// The new, larger number of partitions. This changes which partition a key maps to.
     #[arg(long, short, value_name = "N")]
     partitions: Option<i32>,
-    /// Set a configuration key. May be repeated.
+    /// Set a configuration key. A time or a size may have a unit. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<Setting>,
     /// Reset a key to the cluster's default. May be repeated.
@@ -41,6 +46,9 @@ pub(super) struct Alter {
     /// Only validate the changes, without applying them.
     #[arg(long)]
     validate_only: bool,
+    /// Alter the topics that --pattern selects, instead of only showing them.
+    #[arg(long, conflicts_with = "validate_only")]
+    execute: bool,
     #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
@@ -65,6 +73,11 @@ impl Alter {
                 .with_tip("use --partitions, --config or --delete-config"));
         }
         let admin = Admin::new(self.connect.cluster(false).await?);
+        if let Some(topics) = self.pattern.topics(&admin).await? {
+            let Self { partitions, validate_only, execute, .. } = self;
+            let bulk = BulkAlter { changes: &changes, partitions, validate_only, execute };
+            return bulk.run(&admin, &topics, context, &self.output).await;
+        }
         let name = self.topic.name();
         let topic = describe_topic(&admin, &name).await?;
         // Validate both changes before applying either, so that an invalid one does not leave the

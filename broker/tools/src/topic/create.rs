@@ -18,7 +18,7 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   ottla topic create orders --partitions 10
-  ottla topic create orders --if-not-exists --config retention.ms=604800000
+  ottla topic create orders --if-not-exists --config retention.ms=7d --config segment.bytes=256MiB
   ottla topic create orders --replica-assignment 1:2,2:3,3:1
   ottla topic create --bootstrap-server host:9092 --topic orders --replication-factor 3";
 
@@ -42,7 +42,7 @@ pub(super) struct Create {
         conflicts_with_all = ["partitions", "replication_factor"]
     )]
     replica_assignment: Vec<Replicas>,
-    /// Set a configuration key. May be repeated.
+    /// Set a configuration key. A time or a size may have a unit. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     config: Vec<Setting>,
     /// Skip topics that already exist.

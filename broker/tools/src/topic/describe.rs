@@ -4,13 +4,20 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use clap::Args;
 use client::{
-    Admin,
+    Admin, Cluster,
     admin::{ConfigResource, PartitionReassignment},
     cluster::Pool,
     metadata_cache::{Partition, Topic as Described},
 };
 use futures_util::future::join;
-use protocol::{PartitionIndex, TopicName, api::describe_configs::SOURCE_TOPIC};
+use indicatif::BinaryBytes;
+use protocol::{
+    PartitionIndex, TopicName, TopicPartition,
+    api::{
+        describe_configs::SOURCE_TOPIC,
+        list_offsets::{EARLIEST, LATEST},
+    },
+};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -18,27 +25,30 @@ use super::tiering::{self, Tiering};
 use crate::{
     Context, Error,
     advice::describe_topic,
+    best_effort::{BestEffort, Leaders},
+    config::change::TOPICS_PER_REQUEST,
     connect::Connect,
     mirror,
-    output::{Output, Table, ids_cell},
+    output::{Output, Table, ids_cell, optional_cell},
     printable,
     reassignments::{Reassignments, numbers},
+    topic_pattern::TopicPattern,
 };
-
-/// The maximum number of topics in one DescribeConfigs request. Topics are batched because each
-/// request takes seconds while no controller is active.
-const TOPICS_PER_REQUEST: usize = 500;
 
 const EXAMPLES: &str = "\
 Examples:
   ottla topic describe orders
-  ottla topic describe -o json";
+  ottla topic describe --pattern 'orders-.*'
+  ottla topic describe -o json
+
+START and END are offsets, and SIZE is that of the leader's replica on its disk. A dash stands for
+an unknown value: the leader did not respond or, for SIZE, the user lacks Describe on the cluster.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Describe {
     /// The topics [default: all].
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", conflicts_with = "pattern")]
     topics: Vec<String>,
     /// The topics, as a comma-separated flag.
     #[arg(
@@ -46,9 +56,11 @@ pub(super) struct Describe {
         long = "topic",
         value_name = "TOPIC",
         value_delimiter = ',',
-        conflicts_with = "topics"
+        conflicts_with_all = ["topics", "pattern"]
     )]
     named: Vec<String>,
+    #[command(flatten)]
+    pattern: TopicPattern,
     #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
@@ -76,6 +88,11 @@ struct PartitionView {
     replicas: Vec<i32>,
     isr: Vec<i32>,
     offline_replicas: Vec<i32>,
+    start_offset: Option<i64>,
+    /// The high watermark.
+    end_offset: Option<i64>,
+    /// The size of the leader's replica on its disk.
+    size_bytes: Option<u64>,
     /// Only during a reassignment.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     adding_replicas: Vec<i32>,
@@ -89,10 +106,41 @@ struct PartitionView {
 impl Describe {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let cluster = self.connect.cluster(false).await?;
+        let described = self.describe_topics(&Admin::new(cluster.clone())).await?;
+        let brokers = BestEffort::new(cluster.clone(), self.connect.timeout.limit());
+        let leaders = Leaders::of(&described);
+        let logs = async {
+            let (ends, sizes) =
+                (brokers.offsets(&leaders, LATEST).await, brokers.sizes(&leaders).await);
+            // Last, because a tiered partition's start offset may wait for the object store.
+            (brokers.offsets(&leaders, EARLIEST).await, ends, sizes)
+        };
+        let (view, (starts, ends, sizes)) =
+            join(self.view(cluster, &described, &mut context), logs).await;
+        let mut view = view?;
+        for topic in &mut view {
+            let name = TopicName::from(topic.topic.as_str());
+            for it in &mut topic.partitions {
+                let at =
+                    TopicPartition { topic: name.clone(), partition: PartitionIndex(it.partition) };
+                (it.start_offset, it.end_offset) =
+                    (starts.get(&at).copied(), ends.get(&at).copied());
+                it.size_bytes = sizes.get(&at).map(|size| size.cast_unsigned());
+            }
+        }
+        self.output.print_text(&mut *context.output, view.as_slice(), text)
+    }
+
+    /// The topics, without their offsets and sizes.
+    async fn view(
+        &self,
+        cluster: Cluster,
+        described: &[Arc<Described>],
+        context: &mut Context,
+    ) -> Result<Vec<TopicView>, Error> {
         let (admin, leaders) = (Admin::new(cluster.clone()), Pool::new(cluster));
         let resource = |topic: &Arc<Described>| ConfigResource::Topic(topic.name.clone());
         let mut view = Vec::new();
-        let described = self.describe_topics(&admin).await?;
         let mut overrides_by_topic: Vec<BTreeMap<String, Option<String>>> = Vec::new();
         let mut denied_count = 0_usize;
         for topics in described.chunks(TOPICS_PER_REQUEST) {
@@ -120,7 +168,7 @@ impl Describe {
         }
         // Last, because without an active controller these requests occupy the connection.
         let limit = self.connect.timeout.limit();
-        let moving = Reassignments::of(&admin, &described, limit / 8);
+        let moving = Reassignments::of(&admin, described, limit / 8);
         let (moving, mirrors) = join(moving, mirror::try_describe(&admin, limit / 4)).await;
         let mut mirror_by_topic = BTreeMap::new();
         for mirror in &mirrors {
@@ -147,13 +195,13 @@ impl Describe {
                 mirror: mirror_by_topic.get(&topic.name).copied().cloned(),
             });
         }
-        self.output.print_text(&mut *context.output, view.as_slice(), text)
+        Ok(view)
     }
 
     async fn describe_topics(&self, admin: &Admin) -> Result<Vec<Arc<Described>>, Error> {
         let names = if self.topics.is_empty() { &self.named } else { &self.topics };
         if names.is_empty() {
-            return Ok(admin.list_topics().await?);
+            return self.pattern.select(admin.list_topics().await?);
         }
         let mut described = Vec::new();
         for name in names {
@@ -180,8 +228,19 @@ fn text(topics: &[TopicView]) -> String {
 }
 
 fn table(topics: &[TopicView]) -> Table {
-    let headings =
-        ["TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "OFFLINE", "CONFIGS"];
+    let headings = [
+        "TOPIC",
+        "PARTITION",
+        "LEADER",
+        "EPOCH",
+        "REPLICAS",
+        "ISR",
+        "OFFLINE",
+        "START",
+        "END",
+        "SIZE",
+        "CONFIGS",
+    ];
     let mut table = Table::new(headings);
     for topic in topics {
         for (index, partition) in topic.partitions.iter().enumerate() {
@@ -215,6 +274,9 @@ impl PartitionView {
             replicas: numbers(&partition.replicas),
             isr: numbers(&partition.isr),
             offline_replicas: numbers(&partition.offline_replicas),
+            start_offset: None,
+            end_offset: None,
+            size_bytes: None,
             adding_replicas: moving.map(|it| numbers(&it.adding_replicas)).unwrap_or_default(),
             removing_replicas: moving.map(|it| numbers(&it.removing_replicas)).unwrap_or_default(),
             tiering,
@@ -231,7 +293,7 @@ impl PartitionView {
         marked.collect::<Vec<_>>().join(",")
     }
 
-    fn cells(&self, topic: &str, configs: String) -> [String; 8] {
+    fn cells(&self, topic: &str, configs: String) -> [String; 11] {
         [
             topic.to_owned(),
             self.partition.to_string(),
@@ -240,6 +302,9 @@ impl PartitionView {
             self.replicas_cell(),
             ids_cell(&self.isr),
             ids_cell(&self.offline_replicas),
+            optional_cell(self.start_offset),
+            optional_cell(self.end_offset),
+            optional_cell(self.size_bytes.map(BinaryBytes)),
             configs,
         ]
     }

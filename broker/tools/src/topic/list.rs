@@ -8,16 +8,20 @@ use crate::{
     Context, Error,
     connect::Connect,
     output::{Output, Table},
+    topic_pattern::TopicPattern,
 };
 
 const EXAMPLES: &str = "\
 Examples:
   ottla topic list
+  ottla topic list --pattern 'orders-.*'
   ottla topic list -o json | jq -r '.[].topic'";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct List {
+    #[command(flatten)]
+    pattern: TopicPattern,
     #[command(flatten)]
     pub(super) connect: Connect,
     #[command(flatten)]
@@ -36,7 +40,10 @@ struct Listed {
 impl List {
     pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let admin = Admin::new(self.connect.cluster(false).await?);
-        let topics = admin.list_topics().await?;
+        let topics = self.pattern.select(admin.list_topics().await?).unwrap_or_else(|no_match| {
+            context.note(format_args!("{no_match}; {}", no_match.tip().unwrap_or_default()));
+            Vec::new()
+        });
         let topics: Vec<_> = topics.iter().map(|topic| Listed::from(&**topic)).collect();
         self.output.print(&mut *context.output, &topics, |topics| {
             let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICATION"]);

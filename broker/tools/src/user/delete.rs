@@ -30,7 +30,8 @@ pub(super) struct Delete {
 }
 
 impl Delete {
-    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        self.connect.announce(&mut context);
         let admin = Admin::new(self.connect.cluster(false).await?);
         let mut outcomes = Outcomes::new("user");
         for user in &self.users {

@@ -42,7 +42,8 @@ pub(super) struct Set {
 }
 
 impl Set {
-    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
+        self.connect.announce(&mut context);
         let prompt = format!("Password for {}: ", printable(&self.user));
         let password = password::read(self.password_file.clone(), prompt).await?;
         self.connect.within(self.set(&password, context)).await

@@ -78,8 +78,9 @@ impl Change {
         target
     }
 
-    pub(super) async fn run(self, context: Context) -> Result<(), Error> {
+    pub(super) async fn run(self, mut context: Context) -> Result<(), Error> {
         let Target { id, connect, output } = self.target();
+        connect.announce(&mut context);
         let mut outcomes = Outcomes::new("controller");
         match connect.within(Box::pin(self.apply())).await {
             Ok((line, outcome)) => outcomes.success(id, format!("controller {id} {line}"), outcome),
