@@ -94,6 +94,9 @@ fn partition_of(event: &ClusterEvent) -> Option<TopicPartition> {
 /// Describes an event without naming its partition.
 fn text(event: &ClusterEvent) -> String {
     let ClusterEvent { broker, previous_leader, leader, .. } = event;
+    if let Some(text) = mirror_text(event) {
+        return text;
+    }
     let subject = match event.kind.as_str() {
         "broker-registered" => format!("Broker {broker} registered"),
         "broker-unfenced" => format!("Broker {broker} was unfenced"),
@@ -121,11 +124,37 @@ fn text(event: &ClusterEvent) -> String {
     }
 }
 
+/// Describes a change to a mirror, whose reason has the mirror's name and then any details.
+fn mirror_text(event: &ClusterEvent) -> Option<String> {
+    let change = match event.kind.strip_prefix("mirror-")? {
+        "created" => "was created",
+        "altered" => "was reconfigured",
+        "paused" => "was paused",
+        "resumed" => "was resumed",
+        "promotion-started" => "began a promotion",
+        "promotion-cancelled" => "had its promotion cancelled",
+        "promoted" => "was promoted",
+        "failed-over" => "was failed over",
+        "deleted" => "was deleted",
+        _ => return None,
+    };
+    let reason = event.reason.as_deref()?;
+    let (name, details) = reason.split_at(reason.find(':').unwrap_or(reason.len()));
+    Some(format!("Mirror {name} {change}{details}"))
+}
+
 #[cfg(test)]
 mod tests {
     use protocol::PartitionIndex;
 
     use super::*;
+
+    #[test]
+    fn mirror_event_names_its_mirror() {
+        let (kind, reason) = ("mirror-failed-over".to_owned(), Some("eu: all topics".to_owned()));
+        let event = ClusterEvent { kind, reason, ..ClusterEvent::default() };
+        assert_eq!(text(&event), "Mirror eu was failed over: all topics");
+    }
 
     #[test]
     fn leader_changes_of_one_entry_are_folded_by_new_leader() {

@@ -198,6 +198,9 @@ impl EventView {
     }
 
     fn description(&self) -> String {
+        if let Some(description) = self.mirror_description() {
+            return description;
+        }
         let broker = self.broker.unwrap_or(-1);
         let reason = self.reason.as_deref().map(|reason| format!(": {reason}"));
         let reason = reason.unwrap_or_default();
@@ -221,6 +224,25 @@ impl EventView {
                 None => format!("{other}{reason}"),
             },
         }
+    }
+
+    /// The reason of a change to a mirror has the mirror's name, and then any details.
+    fn mirror_description(&self) -> Option<String> {
+        let change = match self.event.strip_prefix("mirror-")? {
+            "created" => "is created",
+            "altered" => "is reconfigured",
+            "paused" => "is paused",
+            "resumed" => "is resumed",
+            "promotion-started" => "is being promoted",
+            "promotion-cancelled" => "is no longer being promoted",
+            "promoted" => "is promoted",
+            "failed-over" => "is failed over",
+            "deleted" => "is deleted",
+            _ => return None,
+        };
+        let reason = self.reason.as_deref()?;
+        let (name, details) = reason.split_at(reason.find(':').unwrap_or(reason.len()));
+        Some(format!("mirror {name} {change}{details}"))
     }
 
     fn leader_description(&self, topic: &str) -> String {
@@ -294,6 +316,16 @@ mod tests {
                 "orders-3 is back online with leader 1 (eligible), because broker 1 is unfenced",
             ]
         );
+    }
+
+    #[test]
+    fn mirror_events_name_their_mirror() {
+        let events = [
+            broker_event(1, "mirror-paused", -1, Some("eu")),
+            broker_event(2, "mirror-promoted", -1, Some("eu: all topics")),
+        ];
+        let expected = ["mirror eu is paused", "mirror eu is promoted: all topics"];
+        assert_eq!(descriptions(&events), expected);
     }
 
     #[test]
