@@ -37,6 +37,7 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_delegation_token;
 mod describe_groups;
+mod describe_history;
 mod describe_log_dirs;
 mod describe_metadata;
 mod describe_mirrors;

@@ -1,6 +1,8 @@
 //! Metric instruments: counters that are updated as events happen. The `admin` layer collects them,
 //! together with gauges that it computes at scrape time.
 
+#[cfg(feature = "cli")]
+pub(crate) mod history;
 mod listeners;
 mod quotas;
 mod remote_storage;
@@ -34,6 +36,9 @@ pub(crate) struct Metrics {
     /// ISR expansions of the partitions that this broker leads.
     pub(crate) isr_expands: Counter,
     pub(crate) traffic: Traffic,
+    /// The samples for the console's charts.
+    #[cfg(feature = "cli")]
+    pub(crate) history: history::History,
     /// The bytes of batches that responses left in their files, for `sendfile`.
     pub(crate) zero_copy_bytes: Counter,
     pub(crate) requests: Requests,
@@ -65,9 +70,21 @@ pub(crate) struct Traffic {
     pub(crate) bytes_out: Counter,
     pub(crate) replication_bytes_in: Counter,
     pub(crate) replication_bytes_out: Counter,
+    /// The counts at the last [`Self::take_growth`].
+    #[cfg(feature = "cli")]
+    sampled: [AtomicU64; 3],
 }
 
 impl Traffic {
+    /// The bytes in, bytes out and records in since the last call. Only the history's sampler calls it.
+    #[cfg(feature = "cli")]
+    pub(crate) fn take_growth(&self) -> [u64; 3] {
+        let counts = [&self.bytes_in, &self.bytes_out, &self.messages_in].map(Counter::get);
+        std::array::from_fn(|it| {
+            counts[it].saturating_sub(self.sampled[it].swap(counts[it], Ordering::Relaxed))
+        })
+    }
+
     /// Counts a batch appended from a producer.
     pub(crate) fn record_produced(&self, bytes: usize, records: i32) {
         self.bytes_in.add(count(bytes));

@@ -5,7 +5,7 @@
 mod balancer;
 mod certificates;
 mod controllers;
-mod groups;
+pub(super) mod groups;
 mod logins;
 mod logs;
 mod mirrors;
@@ -15,7 +15,7 @@ mod remote_storage;
 mod replicas;
 mod requests;
 mod security;
-mod shares;
+pub(super) mod shares;
 mod telemetry;
 mod transactions;
 

@@ -112,7 +112,7 @@ static APIS: &[Api] = &[
     api!(describe_quorum::handle, Both).forwardable(),
     api!(alter_partition::handle, Controllers),
     api!(update_features::handle, Both).forwardable(),
-    api!(envelope::handle, Controllers),
+    api!(envelope::handle, Both),
     api!(describe_cluster::handle, Both),
     api!(describe_producers::handle, Brokers).listing().waiting_locally(),
     api!(broker_registration::handle, Controllers),
@@ -170,6 +170,7 @@ static APIS: &[Api] = &[
     api!(describe_mirrors::handle, Brokers).listing(),
     api!(update_mirror::handle, Controllers),
     api!(copy_mirror_offsets::handle, Brokers),
+    api!(describe_history::handle, Brokers).listing(),
 ];
 
 impl Api {

@@ -38,14 +38,7 @@ impl SharePartitionManager {
         limit: Duration,
     ) -> BTreeMap<PartitionKey, Range<Offset>> {
         let image = self.cluster.metadata.owned_image();
-        let mut by_leader = BTreeMap::<BrokerId, PartitionsByTopic>::new();
-        for &(id, index) in keys {
-            if let Some(leader) =
-                image.topics().by_id(id).and_then(|it| it.partition(index)?.leader)
-            {
-                by_leader.entry(leader).or_default().entry(id).or_default().insert(index);
-            }
-        }
+        let by_leader = by_leader(&image, keys);
         let lookups = by_leader.iter().map(|(leader, topics)| {
             let list = |timestamp| self.list_offsets(&image, *leader, topics, timestamp, limit);
             join(list(EARLIEST), list(LATEST))
@@ -57,6 +50,21 @@ impl SharePartitionManager {
             );
         }
         bounds
+    }
+
+    /// The high watermark of each partition whose leader responds within `limit`.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn high_watermarks(
+        &self,
+        keys: &[PartitionKey],
+        limit: Duration,
+    ) -> BTreeMap<PartitionKey, Offset> {
+        let image = self.cluster.metadata.owned_image();
+        let by_leader = by_leader(&image, keys);
+        let lookups = by_leader
+            .iter()
+            .map(|(leader, topics)| self.list_offsets(&image, *leader, topics, LATEST, limit));
+        join_all(lookups).await.into_iter().flatten().collect()
     }
 
     async fn list_offsets(
@@ -91,4 +99,15 @@ impl SharePartitionManager {
         }
         offsets
     }
+}
+
+/// The partitions that have a leader.
+fn by_leader(image: &ClusterImage, keys: &[PartitionKey]) -> BTreeMap<BrokerId, PartitionsByTopic> {
+    let mut by_leader = BTreeMap::<_, PartitionsByTopic>::new();
+    for &(id, index) in keys {
+        if let Some(leader) = image.topics().by_id(id).and_then(|it| it.partition(index)?.leader) {
+            by_leader.entry(leader).or_default().entry(id).or_default().insert(index);
+        }
+    }
+    by_leader
 }

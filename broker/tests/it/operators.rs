@@ -161,6 +161,31 @@ async fn coordinator_exports_consumer_group_lag() {
     assert_eq!([0, 1, 2].map(|index| metrics.get(&lag(index))), [1, 1, 0]);
     let groups = "kafka_coordinator_group_groupmetadatamanager_numgroups";
     assert_eq!((metrics.get(groups), metrics.get(&format!("{groups}empty"))), (1, 1));
+
+    if cfg!(feature = "cli") {
+        // Only node 2 has this topic.
+        let remote = create_on(&nodes[0], "remote", &[&[2]], &[]).await;
+        wait_for("node 1 charts the traffic of node 2", async || {
+            produce_until_acknowledged(&nodes[1], &remote, 0, "a").await;
+            let traffic = console_api(ports[0], "traffic?topic=remote").await;
+            let is_partial = traffic["is_partial"].as_array()?.last()?.as_bool()?;
+            (traffic["records_in"].as_array()?.last()?.as_f64()? > 0.0 && !is_partial).then_some(())
+        })
+        .await;
+        for port in ports {
+            wait_for("each node charts the lag", async || {
+                let chart = console_api(port, "lag?group=billing").await;
+                (*chart["lag"].as_array()?.last()? == 2).then_some(())
+            })
+            .await;
+        }
+    }
+}
+
+/// The JSON of one of the console's routes.
+async fn console_api(port: u16, route: &str) -> serde_json::Value {
+    let request = format!("GET /api/{route} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    serde_json::from_str(http(port, &request).await.split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
 #[tokio::test]

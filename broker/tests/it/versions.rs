@@ -33,6 +33,7 @@ use protocol::{
         describe_configs::DescribeConfigsRequest,
         describe_delegation_token::DescribeDelegationTokenRequest,
         describe_groups::DescribeGroupsRequest,
+        describe_history::DescribeHistoryRequest,
         describe_log_dirs::DescribeLogDirsRequest,
         describe_metadata::DescribeMetadataRequest,
         describe_mirrors::DescribeMirrorsRequest,
@@ -143,6 +144,8 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (51, 0, 0),
     (55, 0, 2),
     (57, 0, 2),
+    // Kafka serves Envelope only on controllers. The console's actions need it on brokers.
+    (58, 0, 0),
     (60, 0, 2),
     (61, 0, 0),
     (64, 0, 0),
@@ -209,7 +212,8 @@ async fn kafkas_ranges_are_advertised_at_every_version() {
                     (10_042, 0, 0),
                     (10_060, 0, 0),
                     (10_061, 0, 0),
-                    (10_063, 0, 0)
+                    (10_063, 0, 0),
+                    (10_064, 0, 0)
                 ]
             ]
             .concat()
@@ -331,6 +335,7 @@ async fn minimal_request_gets_a_response_at_every_version() {
     call_at_every_version(&mut c, ManageMirrorRequest::default()).await;
     call_at_every_version(&mut c, DescribeMirrorsRequest::default()).await;
     call_at_every_version(&mut c, CopyMirrorOffsetsRequest::default()).await;
+    call_at_every_version(&mut c, DescribeHistoryRequest::default()).await;
 }
 
 #[tokio::test]

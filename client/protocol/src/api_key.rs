@@ -176,6 +176,8 @@ api_keys! {
     UpdateMirror = 10_062,
     /// Ottla's extension, between brokers: the last copy of group offsets before a promotion.
     CopyMirrorOffsets = 10_063,
+    /// Ottla's extension, broker listeners only: a broker's samples of traffic and lag.
+    DescribeHistory = 10_064,
 }
 
 impl ApiKey {

@@ -12,7 +12,10 @@ use std::{
 use client::{Admin, Isolation, OffsetSpec};
 use futures_util::future::join_all;
 use metadata::ClusterImage;
-use protocol::{GroupId, Offset, TopicPartition, api::list_groups::ListGroupsRequest};
+use protocol::{
+    GroupId, Offset, TopicPartition,
+    api::list_groups::{ListGroupsRequest, ListedGroup},
+};
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{debug, error};
 
@@ -31,7 +34,7 @@ use crate::{
 };
 
 /// The limit on consumer lag series. Those that sort first by group id are reported.
-const LAG_SERIES_MAX: usize = 10_000;
+pub(in crate::admin) const LAG_SERIES_MAX: usize = 10_000;
 
 /// The timeout for fetching end offsets. After it, the scrape reports no lag rather than a stale one.
 const LIST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -81,10 +84,13 @@ impl GroupMetrics {
     pub(super) async fn collect(broker: &Broker, end_offsets: &EndOffsetClient) -> Self {
         let mut groups = Self::default();
         let shards = broker.groups.shards();
-        let views = join_all(shards.iter().map(|shard| shard.wait_for_view()));
-        let _timed_out = timeout(VIEW_TIMEOUT, views).await;
-        let (found, image) = (groups.count_groups(&shards), broker.cluster.metadata.owned_image());
-        let reading = blocking::spawn(move || read_offsets(found, &image));
+        wait_for_views(&shards).await;
+        let (found, image) = (coordinated_groups(&shards), broker.cluster.metadata.owned_image());
+        for (group, _) in &found {
+            let key = (Arc::clone(&group.group_type), Arc::clone(&group.group_state));
+            *groups.by_type_and_state.entry(key).or_default() += 1;
+        }
+        let reading = blocking::spawn(move || read_offsets(found, |at| has_leader(&image, at)));
         let committed = reading.await.expect("reading offsets does not panic");
         let partitions: BTreeSet<_> =
             committed.iter().map(|(_, topic_partition, _)| topic_partition.clone()).collect();
@@ -103,26 +109,6 @@ impl GroupMetrics {
             Err(_) => debug!("consumer lag omitted: ListOffsets timed out"),
         }
         groups
-    }
-
-    /// Counts the groups, and returns each with the view that holds its offsets.
-    fn count_groups(&mut self, shards: &[Arc<Shard<GroupShard>>]) -> Vec<(GroupId, OffsetsView)> {
-        let mut found = Vec::new();
-        for coordinator in shards {
-            let listed = coordinator.serve(|shard, _| {
-                let all = ListGroupsRequest::default();
-                let groups: Vec<_> = shard.groups().list_groups(&all).collect();
-                (groups, shard.view().clone())
-            });
-            // Skip a shard that another broker coordinates, or that is still loading.
-            let Ok((listed, view)) = listed else { continue };
-            for group in listed {
-                let key = (group.group_type, group.group_state);
-                *self.by_type_and_state.entry(key).or_default() += 1;
-                found.push((group.group_id, view.clone()));
-            }
-        }
-        found
     }
 
     pub(super) fn write(&self, page: &mut Exposition) {
@@ -150,25 +136,49 @@ impl GroupMetrics {
     }
 }
 
-/// The groups' committed offsets for partitions that have a leader. Blocks.
-fn read_offsets(
-    mut groups: Vec<(GroupId, OffsetsView)>,
-    image: &ClusterImage,
+/// Waits a short time for the latest commits to reach the views.
+pub(in crate::admin) async fn wait_for_views(shards: &[Arc<Shard<GroupShard>>]) {
+    let views = join_all(shards.iter().map(|shard| shard.wait_for_view()));
+    let _timed_out = timeout(VIEW_TIMEOUT, views).await;
+}
+
+/// Each group, with the view that holds its offsets.
+pub(in crate::admin) fn coordinated_groups(
+    shards: &[Arc<Shard<GroupShard>>],
+) -> Vec<(ListedGroup, OffsetsView)> {
+    let mut found = Vec::new();
+    for coordinator in shards {
+        let listed = coordinator.serve(|shard, _| {
+            let all = ListGroupsRequest::default();
+            let groups: Vec<_> = shard.groups().list_groups(&all).collect();
+            (groups, shard.view().clone())
+        });
+        // Skip a shard that another broker coordinates, or that is still loading.
+        let Ok((listed, view)) = listed else { continue };
+        found.extend(listed.into_iter().map(|group| (group, view.clone())));
+    }
+    found
+}
+
+fn has_leader(image: &ClusterImage, at: &TopicPartition) -> bool {
+    let partition = image.topics().get(at.topic.as_str()).and_then(|it| it.partition(at.partition));
+    partition.is_some_and(|partition| partition.leader.is_some())
+}
+
+/// The groups' committed offsets for the wanted partitions, in order. Blocks.
+pub(in crate::admin) fn read_offsets(
+    mut groups: Vec<(ListedGroup, OffsetsView)>,
+    is_wanted: impl Fn(&TopicPartition) -> bool,
 ) -> Vec<(GroupId, TopicPartition, Offset)> {
-    let has_leader = |topic_partition: &TopicPartition| {
-        let topic = image.topics().get(topic_partition.topic.as_str());
-        let partition = topic.and_then(|topic| topic.partition(topic_partition.partition));
-        partition.is_some_and(|partition| partition.leader.is_some())
-    };
-    groups.sort_by(|(a, _), (b, _)| a.cmp(b));
+    groups.sort_by(|(a, _), (b, _)| a.group_id.cmp(&b.group_id));
     let mut committed = Vec::new();
-    for (group, view) in groups {
+    for (ListedGroup { group_id: group, .. }, view) in groups {
         if committed.len() >= LAG_SERIES_MAX {
             break;
         }
         for found in view.offsets(&group) {
             match found {
-                Ok((topic_partition, value)) if has_leader(&topic_partition) => {
+                Ok((topic_partition, value)) if is_wanted(&topic_partition) => {
                     committed.push((group.clone(), topic_partition, value.offset));
                 }
                 Ok(_) => {}

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The limit on one metric's series. Those that sort first by group id are reported.
-const SERIES_MAX: usize = 10_000;
+pub(in crate::admin) const SERIES_MAX: usize = 10_000;
 
 /// How long a scrape waits for the share coordinators, and then for the logs' bounds. It omits the
 /// series whose data is late.
@@ -93,7 +93,10 @@ fn with_labels(group: &GroupId, at: &TopicPartition, write: impl FnOnce(&[&str])
 }
 
 /// The partitions of the share groups that this broker coordinates, in topics that exist.
-fn coordinated_partitions(broker: &Broker, image: &ClusterImage) -> Vec<ShareSnapshotKey> {
+pub(in crate::admin) fn coordinated_partitions(
+    broker: &Broker,
+    image: &ClusterImage,
+) -> Vec<ShareSnapshotKey> {
     let request =
         ListGroupsRequest { types_filter: vec!["share".to_owned()], ..Default::default() };
     let mut groups = Vec::new();

@@ -212,6 +212,11 @@ async fn share_group_has_a_lag_and_an_age_with_and_without_consumers() {
         .await;
         assert_eq!([&row["committed"], &row["end"], &row["lag"]], ["3", "4", "1"]);
         assert_eq!(whole_days(row["age_ms"].as_f64().unwrap() / 1000.0), 1.0);
+        wait_for("the chart has the lag", async || {
+            let chart: Value = serde_json::from_str(&get(port, "/api/lag?group=g").await).unwrap();
+            (*chart["lag"].as_array()?.last()? == 1).then_some(())
+        })
+        .await;
         let assignment = json!([["jobs", "0-1"]]);
         wait_for_page(port, "group?id=g&view=members", "/rows/0/assignment/topics", assignment)
             .await;

@@ -9,15 +9,19 @@ use protocol::{
         ResourceType,
     },
     api::{
+        alter_client_quotas::{AlterClientQuotasRequest, EntryData, OpData},
         alter_user_scram_credentials::{
             AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
         },
+        describe_configs::RESOURCE_BROKER,
         manage_mirror::{CREATE, ManageMirrorRequest, MirrorConfigEntry},
     },
+    quota::{EntityName, QuotaEntity},
 };
 use sasl::scram::{Algorithm, salted_password};
 
 use super::{
+    requests::set_config,
     support::{grant, host, on_cluster, on_group, on_topic, succeed},
     world::{CONSUMER_GROUP, GROUP, TOPIC, TRANSACTION, World},
 };
@@ -126,6 +130,18 @@ async fn admin_port_shows_only_the_names_that_its_user_may_see() {
         assert_eq!(get_as(port, path, "bob").await.0, 200, "{path}");
     }
 
+    let (traffic, lag) = (format!("/api/traffic?topic={TOPIC}"), format!("/api/lag?group={GROUP}"));
+    for (path, allowed, denied) in
+        [("/api/traffic", "bob", "carol"), (&traffic, "carol", "bob"), (&lag, "bob", "carol")]
+    {
+        assert_eq!(get_as(port, path, allowed).await.0, 200, "{path}");
+        assert_eq!(get_as(port, path, denied).await.0, 403, "{path}");
+    }
+    // The group's newest lag is 1, in a topic that is hidden from bob.
+    wait_for_parts(port, &lag, &[",1]"]).await;
+    let (_, hidden) = get_as(port, &lag, "bob").await;
+    assert!(hidden.contains(",0") && !hidden.contains(",1"), "{hidden}");
+
     for name in [TOPIC, "missing"] {
         assert_eq!(get_as(port, &format!("/api/topic?name={name}"), "alice").await.0, 403);
     }
@@ -161,6 +177,42 @@ async fn wait_for_parts(port: u16, path: &str, parts: &[&str]) -> String {
         parts.iter().all(|part| page.contains(part)).then_some(page)
     })
     .await
+}
+
+#[tokio::test]
+async fn settings_need_the_rights_of_their_apis_and_show_no_secret() {
+    let (node, port) = start().await;
+    let mut admin = node.connect().await;
+    set_scram_password(&mut admin, "dave", "dave-secret").await;
+    let entries = [EntityName::Default, "<default>".into()].map(|name| EntryData {
+        entity: QuotaEntity::client_id(name).to_wire(),
+        ops: vec![OpData { key: "producer_byte_rate".to_owned(), value: 1e9, remove: false }],
+    });
+    succeed(&mut admin, 0, &new!(AlterClientQuotasRequest { entries: entries.into() })).await;
+    let unknown = ("plugin.password", "plugin-secret");
+    succeed(&mut admin, 1, &set_config(RESOURCE_BROKER, "", unknown)).await;
+    grant(&mut admin, vec![on_cluster("bob", Describe), on_cluster("carol", DescribeConfigs)])
+        .await;
+
+    let jaas = "listener.name.broker.plain.sasl.jaas.config";
+    let dave = r#""rows":[{"iterations":{"SCRAM-SHA-512":4096},"name":"dave"}]"#;
+    for (route, allowed, parts) in [
+        ("broker-configs?show=changed", "carol", &[jaas, "delegation.token.secret.key"][..]),
+        ("broker-configs?broker=default", "carol", &["plugin.password", "no such key"]),
+        ("quotas", "carol", &[r#"{"client-id":null}"#, r#"{"client-id":"<default>"}"#]),
+        ("acls?principal=User:carol", "bob", &[r#""total":1,"#, "DescribeConfigs"]),
+        ("acls?q=BOB&show=deny", "bob", &[r#""total":0,"#, r#""authorizer":null"#]),
+        ("users", "bob", &[dave]),
+        ("reassignments", "bob", &[r#""rows":[]"#, r#""throttles":null"#]),
+    ] {
+        for user in ["alice", "bob", "carol"] {
+            let (status, page) = get_as(port, &format!("/api/{route}"), user).await;
+            assert_eq!(status, if user == allowed { 200 } else { 403 }, "{user}, {route}: {page}");
+            assert!(parts.iter().all(|it| page.contains(it) == (user == allowed)), "{page}");
+            assert!(!page.contains("-secret") && !page.contains(r#""value":"key""#), "{page}");
+        }
+    }
+    wait_for_parts(port, "/api/acls", &[r#""super_users":["User:admin","User:node"]"#]).await;
 }
 
 #[tokio::test]

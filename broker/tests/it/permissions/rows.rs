@@ -164,5 +164,6 @@ fn of(key: ApiKey, world: &World) -> Vec<Row> {
         ApiKey::DescribeMirrors => cluster::describe_mirrors(),
         ApiKey::UpdateMirror => between_nodes::<UpdateMirrorRequest>(),
         ApiKey::CopyMirrorOffsets => between_nodes::<CopyMirrorOffsetsRequest>(),
+        ApiKey::DescribeHistory => topics::describe_history(world),
     }
 }

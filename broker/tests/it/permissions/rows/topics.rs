@@ -23,7 +23,7 @@ use crate::{
     permissions::{
         requests::{self, FIRST},
         row::{Listener, Row, row},
-        world::{DOOMED_TOPIC, TOPIC, World},
+        world::{DOOMED_TOPIC, GROUP, TOPIC, World},
     },
     records::batch,
 };
@@ -185,6 +185,18 @@ pub(super) fn describe_replicas(world: &World) -> Vec<Row> {
     vec![
         row("", request).needs(Describe, Topic),
         row("tiering problems", problems).needs(Describe, Cluster),
+    ]
+}
+
+pub(super) fn describe_history(world: &World) -> Vec<Row> {
+    use api::describe_history::DescribeHistoryRequest;
+    let request = new!(DescribeHistoryRequest { interval_ms: 2000 });
+    let of_topic = new!(DescribeHistoryRequest { interval_ms: 2000, topic_id: world.topic.id });
+    let of_group = new!(DescribeHistoryRequest { interval_ms: 2000, group_id: Some(GROUP.into()) });
+    vec![
+        row("a broker's traffic", request).needs(Describe, Cluster),
+        row("a topic's traffic", of_topic).needs(Describe, Topic),
+        row("a group's lag", of_group).needs(Describe, Group),
     ]
 }
 
