@@ -1,12 +1,16 @@
-// The overview: the cluster's health, this node's charts, the nodes and the quorum.
+// The overview: the cluster's health and traffic, this node's latencies, the nodes and the quorum.
 
 /** @import { Cluster, History, LogDir, NodeStatus, OwnNode, Paged, Partition } from '../responses' */
+/** @import { Series } from '../chart.js' */
 /** @import { Layout } from '../table.js' */
 /** @import { Page, Tone } from '../widgets.js' */
 import { Resource } from '../api.js'
 import { chart } from '../chart.js'
 import { h } from '../dom.js'
-import { NONE, bytes, compact, count, duration, integer } from '../format.js'
+import { NONE, bytes, count, duration, integer } from '../format.js'
+import { growingStart, trafficSection } from '../history.js'
+import { mayOpen } from '../rights.js'
+import { href } from '../route.js'
 import { pagedTable, table, tableParams } from '../table.js'
 import { badge, empty, figures, heading, loaded, muted, notice, section } from '../widgets.js'
 import { DEGRADED } from './topics.js'
@@ -20,12 +24,16 @@ const STATES = {
   unreachable: ['critical', 'Unreachable'],
 }
 
-/** @type {Layout<NodeStatus>} */
-const NODES = {
+/** @param {boolean} linksConfigs @returns {Layout<NodeStatus>} */
+const nodeLayout = (linksConfigs) => ({
   label: 'Nodes',
   key: (node) => node.id,
   columns: [
-    { label: 'Node', cell: (node) => h('b', {}, node.id) },
+    {
+      label: 'Node',
+      cell: ({ id, broker }) => h('b', {},
+        linksConfigs && broker ? h('a', { href: href('configuration', { broker: id }), title: 'Its configuration' }, id) : id),
+    },
     { label: 'State', cell: (node) => stateBadge(node.broker ?? node.voter) },
     { label: 'Roles', cell: (it) => [it.broker && 'broker', it.voter && 'controller'].filter(Boolean).join(', ') },
     {
@@ -43,7 +51,7 @@ const NODES = {
     { label: 'Replicas', kind: 'number', cell: (node) => integer(node.broker?.replicas) },
     { label: 'Disk', cell: ({ broker }) => broker?.log_dirs.length ? broker.log_dirs.map(disk) : muted() },
   ],
-}
+})
 
 /** @type {Layout<NodeStatus>} */
 const VOTERS = {
@@ -72,12 +80,14 @@ export function health({ data, error }) {
 export function overviewPage(node, cluster) {
   /** @type {Resource<History>} */
   const history = new Resource('history')
+  const traffic = trafficSection(null)
   /** @type {Resource<Paged<Partition>>} */
   const degraded = new Resource('degraded')
   return {
     title: 'Overview',
     load() {
-      if (node.data?.sees_cluster === false) return
+      if (!node.data?.sees_cluster) return
+      traffic.load()
       history.load()
       degraded.load({ ...tableParams(), limit: 10 })
     },
@@ -89,11 +99,10 @@ export function overviewPage(node, cluster) {
       loaded(cluster, (data) => [
         problems(data),
         summary(data),
-        node.data?.is_broker === false && notice('info',
-          `Node ${node.data.id} is only a controller. A broker's console charts that broker's traffic.`),
-        node.data?.is_broker && section(`Traffic of node ${node.data.id}`,
-          'Clients of this node only. Each broker charts its own.', loaded(history, charts)),
-        section('Nodes', '', h('div.card', {}, table(NODES, data.nodes))),
+        traffic.view(),
+        node.data?.is_broker && section(`Latency of node ${node.data.id}`,
+          "The last five minutes. Each broker's console has its own.", loaded(history, latencies)),
+        section('Nodes', '', h('div.card', {}, table(nodeLayout(mayOpen('configuration', node.data)), data.nodes))),
         degraded.data?.total ? section('Degraded partitions', '', pagedTable(DEGRADED, degraded.data, null)) : null,
         section('Controller quorum', quorumNote(data),
           h('div.card', {}, table(VOTERS, data.nodes.filter((it) => it.voter)))),
@@ -136,30 +145,15 @@ function summary({ nodes, quorum, topics, partitions }) {
 }
 
 /** @param {History} history */
-function charts(history) {
-  if (history.samples.length === 0) return h('div.card', {}, empty('The first sample is not ready yet'))
+function latencies({ samples, interval_ms }) {
+  if (samples.length === 0) return h('div.card', {}, empty('The first sample is not ready yet'))
+  const timestamps = samples.map((it) => it.timestamp)
+  const timeline = { timestamps, intervalMs: interval_ms, start: growingStart(timestamps) }
+  /** @param {'produce' | 'fetch'} api @returns {Series[]} */
+  const series = (api) => [['p50', samples.map((it) => it[api].p50_ms)], ['p99', samples.map((it) => it[api].p99_ms)]]
   return h('div.charts', {},
-    chart({
-      title: 'Throughput',
-      format: (value) => `${bytes(value)}/s`,
-      series: [['In', (it) => it.bytes_in], ['Out', (it) => it.bytes_out]],
-    }, history),
-    chart({
-      title: 'Produced',
-      format: (value) => `${compact(value)}/s`,
-      series: [['Records', (it) => it.records_in], ['Requests', (it) => it.produce.rate]],
-    }, history),
-    chart({
-      title: 'Produce latency',
-      format: duration,
-      series: [['p50', (it) => it.produce.p50_ms], ['p99', (it) => it.produce.p99_ms]],
-    }, history),
-    chart({
-      title: 'Fetch latency',
-      note: 'without waiting for records',
-      format: duration,
-      series: [['p50', (it) => it.fetch.p50_ms], ['p99', (it) => it.fetch.p99_ms]],
-    }, history),
+    chart({ title: 'Produce latency', format: duration, series: series('produce') }, timeline),
+    chart({ title: 'Fetch latency', note: 'without waiting for records', format: duration, series: series('fetch') }, timeline),
   )
 }
 
