@@ -67,9 +67,10 @@ pub(super) async fn handle(
     // that port, clients send no telemetry requests until someone subscribes.
     let wants_telemetry =
         broker.config.admin_listener.is_some() || broker.metrics.telemetry.has_subscriptions();
-    let is_offered = |api: &&Api| {
-        wants_telemetry
-            || !matches!(api.key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry)
+    let is_offered = |api: &&Api| match api.key {
+        ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry => wants_telemetry,
+        ApiKey::Envelope => super::envelope::is_served(&broker, &context),
+        _ => true,
     };
     // Other clients get no extra tagged fields: one that fails to skip them could not connect.
     let (version, commit) = match request.client_software_name.as_str() {

@@ -1,4 +1,5 @@
-//! Envelope (KIP-590): a request that a broker forwards on behalf of its client.
+//! Envelope (KIP-590): a request that a node sends on behalf of a user. A broker forwards its
+//! client's request to the controller, and the console sends its user's action to a broker.
 
 use std::{
     net::IpAddr,
@@ -10,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use protocol::{
-    ErrorCode, RequestHeader,
+    ApiKey, ErrorCode, RequestHeader,
     api::envelope::{EnvelopeRequest, EnvelopeResponse},
 };
 use tracing::debug;
@@ -19,8 +20,27 @@ use super::shared::active_controller::controller_for_cluster_action;
 use crate::{
     api::{Broker, RequestContext, dispatch::Call, table::Api},
     network::{Frame, ListenerKind, MemoryPermit, Outcome},
-    security::Principal,
+    security::{Operation, Principal, Resource},
 };
+
+/// The APIs that a broker accepts in an Envelope: those of the console's actions.
+const ACTION_APIS: [ApiKey; 8] = [
+    ApiKey::Produce,
+    ApiKey::OffsetCommit,
+    ApiKey::CreateTopics,
+    ApiKey::DeleteTopics,
+    ApiKey::DeleteRecords,
+    ApiKey::CreatePartitions,
+    ApiKey::IncrementalAlterConfigs,
+    ApiKey::AlterShareGroupOffsets,
+];
+
+/// Whether a request's listener serves Envelope. Its sender can name any principal, so the listeners
+/// that are only for clients do not.
+pub(super) fn is_served(broker: &Broker, context: &RequestContext) -> bool {
+    context.connection.kind == ListenerKind::Controller
+        || context.connection.listener == broker.config.inter_broker_listener_name
+}
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -39,27 +59,32 @@ async fn dispatch_inner(
     outer: RequestContext,
     envelope: EnvelopeRequest,
 ) -> Result<Bytes, ErrorCode> {
-    let controller = controller_for_cluster_action(&broker, &outer)?;
-    // A standby's ACLs may be behind, and its denial would be final for the client.
-    if broker.controller_authorizer.is_enabled() && !controller.is_active() {
-        return Err(ErrorCode::NotController);
-    }
+    admit(&broker, &outer)?;
+    let kind = outer.connection.kind;
     let principal = envelope.request_principal.and_then(Principal::from_bytes);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     // ACLs apply to the client's host, and not to the forwarding broker's.
     let client_address = address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let misdirected = Arc::<AtomicBool>::default();
+    let (connection_state, marker) = match kind {
+        ListenerKind::Controller => (outer.connection_state, Some(Arc::clone(&misdirected))),
+        // The user's quota must not mute the node's connection. The console enforces the delay.
+        ListenerKind::Broker => (Arc::default(), None),
+    };
     let context = |header: &RequestHeader| RequestContext {
         principal,
         client_address,
-        misdirected: Some(Arc::clone(&misdirected)),
-        ..RequestContext::new(outer.connection, outer.connection_state, header)
+        misdirected: marker,
+        ..RequestContext::new(outer.connection, connection_state, header)
     };
     // The Envelope's own memory permit covers these bytes.
     let frame = Frame { bytes: envelope.request_data, permit: MemoryPermit::default() };
     let call = Call::new(broker, frame, context).map_err(|_| ErrorCode::InvalidRequest)?;
-    let api = Api::find(ListenerKind::Controller, call.header.api_key);
-    let api = api.filter(|api| api.is_forwardable).ok_or(ErrorCode::InvalidRequest)?;
+    let api = Api::find(kind, call.header.api_key).filter(|api| match kind {
+        ListenerKind::Controller => api.is_forwardable,
+        ListenerKind::Broker => ACTION_APIS.contains(&api.key),
+    });
+    let api = api.ok_or(ErrorCode::InvalidRequest)?;
     if !api.versions.contains(&call.header.api_version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
@@ -73,15 +98,29 @@ async fn dispatch_inner(
         // client.
         Outcome::Response(_) if misdirected.load(Ordering::SeqCst) => Err(ErrorCode::NotController),
         Outcome::Response(response) => Ok(response.into_bytes()),
+        Outcome::Later(response) => Ok(response.await.into_bytes()),
         // The connection stays open: it carries other clients' requests too.
         Outcome::Close(reason) => {
             debug!(reason, "forwarded request refused");
             Err(ErrorCode::InvalidRequest)
         }
-        // No forwardable API defers or omits its response.
-        Outcome::Later(_) | Outcome::Nothing | Outcome::Last(_) => {
-            Err(ErrorCode::UnknownServerError)
-        }
+        // No node encloses a login, or a Produce with acks=0.
+        Outcome::Nothing | Outcome::Last(_) => Err(ErrorCode::UnknownServerError),
+    }
+}
+
+/// Checks that the sender is a node, and that this listener can serve it.
+fn admit(broker: &Broker, outer: &RequestContext) -> Result<(), ErrorCode> {
+    if outer.connection.kind == ListenerKind::Broker {
+        let is_node = outer.allows(broker, Operation::ClusterAction, Resource::Cluster)
+            && is_served(broker, outer);
+        return is_node.then_some(()).ok_or(ErrorCode::ClusterAuthorizationFailed);
+    }
+    let controller = controller_for_cluster_action(broker, outer)?;
+    // A standby's ACLs may be behind, and its denial would be final for the client.
+    match broker.controller_authorizer.is_enabled() && !controller.is_active() {
+        true => Err(ErrorCode::NotController),
+        false => Ok(()),
     }
 }
 

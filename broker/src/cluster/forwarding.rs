@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use bytes::{Bytes, BytesMut};
 use protocol::{
     CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader,
-    api::envelope::EnvelopeRequest,
+    api::envelope::{EnvelopeRequest, EnvelopeResponse},
 };
 use tokio::time::timeout;
 use tracing::debug;
@@ -131,7 +131,7 @@ impl Forwarder {
             let controller = channel.connection().await?;
             let versions = *R::VERSIONS.start()..=version_max;
             let version = controller.connection.version_within::<R>(versions)?;
-            let envelope = envelope(requester, request, version);
+            let envelope = requester.envelope(request, version);
             let result = channel.call_on(&controller, &envelope, |response| response.error_code);
             Ok((version, result.await?))
         };
@@ -147,32 +147,44 @@ impl Forwarder {
                 _ => ErrorCode::NotController,
             }
         })?;
+        requester.enclosed_response::<R>(response, version)
+    }
+}
+
+impl Requester<'_> {
+    /// Encloses a request of this client.
+    pub(crate) fn envelope<R: Request>(self, request: &R, version: i16) -> EnvelopeRequest {
+        let mut data = BytesMut::new();
+        let header = RequestHeader {
+            api_key: R::KEY as i16,
+            api_version: version,
+            correlation_id: self.correlation_id,
+            client_id: self.client_id.map(str::to_owned),
+        };
+        header.write::<R>(&mut data);
+        request.write(version, &mut data);
+        EnvelopeRequest {
+            request_data: data.freeze(),
+            request_principal: Some(self.principal.to_bytes()),
+            client_host_address: address_bytes(self),
+        }
+    }
+
+    /// Decodes the response to the request in [`Self::envelope`].
+    pub(crate) fn enclosed_response<R: Request>(
+        self,
+        response: EnvelopeResponse,
+        version: i16,
+    ) -> Result<R::Response, ErrorCode> {
         if !response.error_code.is_none() {
             return Err(response.error_code);
         }
         let mut inner = Reader::new(response.response_data.unwrap_or_default());
         let header = ResponseHeader::read::<R::Response>(&mut inner, version);
-        if !header.is_ok_and(|header| header.correlation_id == requester.correlation_id) {
+        if !header.is_ok_and(|header| header.correlation_id == self.correlation_id) {
             return Err(ErrorCode::UnknownServerError);
         }
         protocol::Message::read(&mut inner, version).map_err(|_| ErrorCode::UnknownServerError)
-    }
-}
-
-fn envelope<R: Request>(requester: Requester<'_>, request: &R, version: i16) -> EnvelopeRequest {
-    let mut data = BytesMut::new();
-    let header = RequestHeader {
-        api_key: R::KEY as i16,
-        api_version: version,
-        correlation_id: requester.correlation_id,
-        client_id: requester.client_id.map(str::to_owned),
-    };
-    header.write::<R>(&mut data);
-    request.write(version, &mut data);
-    EnvelopeRequest {
-        request_data: data.freeze(),
-        request_principal: Some(requester.principal.to_bytes()),
-        client_host_address: address_bytes(requester),
     }
 }
 

@@ -148,7 +148,6 @@ async fn controller_api_on_a_broker_listener_closes_the_connection() {
     let (node, _, mut good) = setup().await;
     let mut content = encode(0, CorrelationId(1), &MetadataRequest::default());
     let keys = [
-        ApiKey::Envelope,
         ApiKey::BrokerRegistration,
         ApiKey::BrokerHeartbeat,
         ApiKey::AllocateProducerIds,

@@ -146,7 +146,7 @@ impl Meter {
     fn is_exempt(&self, api: ApiKey) -> bool {
         let is_from_node = match api {
             ApiKey::Produce | ApiKey::Fetch | ApiKey::ShareFetch => false,
-            ApiKey::ProbeBroker | ApiKey::QuorumGeneration => true,
+            ApiKey::Envelope | ApiKey::ProbeBroker | ApiKey::QuorumGeneration => true,
             _ => self.context.client_id.as_deref().is_some_and(is_node_client_id),
         };
         is_from_node
