@@ -11,6 +11,8 @@ pub(crate) mod quota;
 mod resource;
 mod scram_users;
 
+#[cfg(feature = "cli")]
+pub(crate) use audit::{ActionOutcome, ConsoleAction};
 pub(crate) use audit::{Audit, FailedLogin};
 pub(crate) use authenticator::{Authenticator, ListenerAuthenticator};
 pub(crate) use authorizer::Authorizer;

@@ -1,18 +1,22 @@
 //! The requests and responses of the admin port, as its routes see them.
 
-use std::net::SocketAddr;
+use std::{
+    net::SocketAddr,
+    sync::{Mutex, PoisonError},
+};
 
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{BodyExt as _, Full};
 use hyper::{
     StatusCode,
+    body::{Body as _, Incoming},
     header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS},
     http::request::Parts,
 };
 
 const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 
-/// A request's method, target and headers. No route reads a body.
+/// A request whose body is not yet read.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) head: Parts,
@@ -21,6 +25,44 @@ pub(super) struct Request {
     /// The principal of the client's certificate, if it presented one.
     pub(super) principal: Option<crate::security::Principal>,
     pub(super) is_tls: bool,
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console's actions read it.
+    pub(super) body: Body,
+}
+
+/// A body that stays on the connection until a route reads it.
+#[derive(Debug, Default)]
+pub(super) struct Body(Mutex<Option<Incoming>>);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BodyError {
+    #[error("the request body exceeds the limit of {0} bytes")]
+    TooLarge(usize),
+    #[error("the request body is incomplete or malformed")]
+    Incomplete,
+}
+
+impl Body {
+    pub(super) fn new(incoming: Incoming) -> Self {
+        Self(Mutex::new(Some(incoming)))
+    }
+
+    /// Reads the whole body, once. One that announces more than the limit is refused unread.
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
+    pub(super) async fn read(&self, bytes_max: usize) -> Result<Vec<u8>, BodyError> {
+        let incoming = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let (mut incoming, mut bytes) = (incoming.ok_or(BodyError::Incomplete)?, Vec::new());
+        if incoming.size_hint().lower() > bytes_max as u64 {
+            return Err(BodyError::TooLarge(bytes_max));
+        }
+        while let Some(frame) = incoming.frame().await {
+            let data = frame.map_err(|_| BodyError::Incomplete)?.into_data().unwrap_or_default();
+            if bytes.len() + data.len() > bytes_max {
+                return Err(BodyError::TooLarge(bytes_max));
+            }
+            bytes.extend_from_slice(&data);
+        }
+        Ok(bytes)
+    }
 }
 
 impl Request {

@@ -266,7 +266,8 @@ mod tests {
     fn passwords_need_tls_or_loopback() {
         let is_private = |peer: &str, is_tls| {
             let head = hyper::Request::new(()).into_parts().0;
-            is_private(&Request { head, peer: peer.parse().unwrap(), principal: None, is_tls })
+            let (peer, body) = (peer.parse().unwrap(), http::Body::default());
+            is_private(&Request { head, peer, principal: None, is_tls, body })
         };
         assert!(is_private("127.0.0.1:1", false) && is_private("[::ffff:127.0.0.1]:1", false));
         assert!(is_private("192.0.2.7:1", true) && !is_private("192.0.2.7:1", false));

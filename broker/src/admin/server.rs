@@ -26,7 +26,7 @@ use tracing::{debug, error, info, warn};
 
 use super::{
     health::{NodePhase, Probes},
-    http::Request,
+    http::{Body, Request},
 };
 use crate::{api::Broker, runtime::Shutdown, security::ListenerTls};
 
@@ -50,7 +50,7 @@ const CROWDED_REQUEST_TIMEOUT: Duration = Duration::from_millis(50);
 const CROWDED_TLS_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The size limit of the request line and headers, with space for the cookies that a browser
-/// holds for other ports of the host. A request body is never read.
+/// holds for other ports of the host. Only the console's actions read a body.
 const REQUEST_BYTES_MAX: usize = 32 << 10;
 
 /// The limit on the number of request headers.
@@ -189,8 +189,9 @@ async fn serve(
     let (principal, is_tls) = (&principal, tls.is_some());
     let service = service_fn(|request: hyper::Request<Incoming>| async move {
         has_request.store(true, Ordering::Relaxed);
-        let (head, _body) = request.into_parts();
-        let request = Request { head, peer, principal: principal.clone(), is_tls };
+        let (head, body) = request.into_parts();
+        let request =
+            Request { head, peer, principal: principal.clone(), is_tls, body: Body::new(body) };
         Ok::<_, Infallible>(probes.respond(request).await)
     });
     http1::Builder::new()

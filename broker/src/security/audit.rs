@@ -1,6 +1,8 @@
-//! The audit log: one line for each denied operation, each failed login and each changed ACL.
+//! The audit log: one line for each denied operation, each failed login, each changed ACL and each
+//! action in the console.
 //!
 //! Any client can cause the first two, so their lines are rate-limited, and the metrics count them all.
+//! So are the lines of actions that have changed nothing.
 //! This module's path is the logger's documented name.
 
 use std::{
@@ -32,6 +34,10 @@ const LINES_PER_CHANGE_MAX: usize = 100;
 /// The limit on the characters of a text that a client chose.
 const TEXT_CHARS_MAX: usize = 256;
 
+/// The limit on the characters of an action's details, which hold the offsets of 500 partitions or so.
+#[cfg(feature = "cli")]
+const DETAILS_CHARS_MAX: usize = 16 << 10;
+
 /// The node's audit log.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
@@ -39,6 +45,46 @@ pub(crate) struct Audit {
     pub(crate) failed_logins: Counter,
     denial_lines: Mutex<RateLimit<(IpAddr, Principal)>>,
     login_lines: Mutex<RateLimit<IpAddr>>,
+    #[cfg(feature = "cli")]
+    action_lines: Mutex<RateLimit<(IpAddr, Option<Principal>)>>,
+}
+
+/// An action in the console that has ended. No field may contain a secret or a record's content.
+#[cfg(feature = "cli")]
+pub(crate) struct ConsoleAction<'a> {
+    /// `None` if the request was refused before its login.
+    pub(crate) principal: Option<&'a Principal>,
+    pub(crate) host: IpAddr,
+    pub(crate) action: &'a str,
+    pub(crate) resource: Option<(super::ResourceType, &'a str)>,
+    pub(crate) details: &'a str,
+    pub(crate) outcome: ActionOutcome,
+    pub(crate) reason: Option<&'a str>,
+}
+
+#[cfg(feature = "cli")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ActionOutcome {
+    Done,
+    /// Done in some partitions.
+    Partial,
+    /// The request was sent, and may have taken effect.
+    Unknown,
+    Denied,
+    Failed,
+}
+
+#[cfg(feature = "cli")]
+impl ActionOutcome {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Done => "done",
+            Self::Partial => "partial",
+            Self::Unknown => "unknown",
+            Self::Denied => "denied",
+            Self::Failed => "failed",
+        }
+    }
 }
 
 /// A TLS handshake or a SASL exchange that failed. No field may contain a secret.
@@ -88,6 +134,31 @@ impl Audit {
             reason = truncated_to(&login.reason.to_string(), 4 * TEXT_CHARS_MAX),
             suppressed = (suppressed > 0).then_some(suppressed),
             "authentication failed"
+        );
+    }
+
+    #[cfg(feature = "cli")]
+    pub(crate) fn console_action(&self, action: &ConsoleAction<'_>) {
+        let host = action.host.to_canonical();
+        let admitted = match action.outcome {
+            ActionOutcome::Done | ActionOutcome::Partial | ActionOutcome::Unknown => Some(0),
+            ActionOutcome::Denied | ActionOutcome::Failed => {
+                admit(&self.action_lines, (host, action.principal.cloned()))
+            }
+        };
+        let Some(suppressed) = admitted else { return };
+        let details = Some(action.details).filter(|details| !details.is_empty());
+        info!(
+            principal = action.principal.map(|principal| truncated(principal.as_str())),
+            %host,
+            action = truncated(action.action),
+            resource_type = action.resource.map(|(kind, _)| tracing::field::debug(kind)),
+            resource = action.resource.map(|(_, name)| truncated(name)),
+            outcome = %action.outcome.name(),
+            reason = action.reason.map(|reason| truncated_to(reason, 4 * TEXT_CHARS_MAX)),
+            details = details.map(|details| truncated_to(details, DETAILS_CHARS_MAX)),
+            suppressed = (suppressed > 0).then_some(suppressed),
+            "console action"
         );
     }
 

@@ -10,6 +10,7 @@ macro_rules! new {
     };
 }
 
+mod actions;
 mod admin_port;
 mod advisories;
 mod hiding;

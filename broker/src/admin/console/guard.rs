@@ -3,12 +3,13 @@
 //! They protect it from other sites in an operator's browser, which may need no login, or sends a
 //! saved one unasked. The Host rule stops DNS rebinding, in which a foreign name resolves to this
 //! node. The Origin and Sec-Fetch-Site rules stop requests that a foreign page sends to the node's
-//! own address.
+//! own address. An action also needs a content type and a header that a foreign page can send only
+//! after a CORS preflight, which the console never grants.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hyper::{
-    header::{HOST, ORIGIN},
+    header::{CONTENT_TYPE, HOST, ORIGIN},
     http::request::Parts,
 };
 
@@ -17,6 +18,9 @@ use crate::config::{ConsoleSettings, RecordsAccess};
 /// Headers by which a proxy reveals that the peer address is not the client's.
 const PROXY_HEADERS: [&str; 6] =
     ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
+
+/// The header that every action must have, with any value.
+const ACTION_HEADER: &str = "x-ottla-action";
 
 /// The reason that a request is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +46,13 @@ pub(super) enum Refusal {
          tunnel or a port forward, or set ottla.console.records.access=all"
     )]
     RecordsNotLoopback,
+    #[error(
+        "actions are allowed only at localhost or a loopback address, without a proxy; use an SSH \
+         tunnel or a port forward, or set ottla.console.actions.access=all"
+    )]
+    ActionsNotLoopback,
+    #[error("an action needs the headers Content-Type: application/json and X-Ottla-Action")]
+    NotAnAction,
 }
 
 /// Checks a request for a page or one of its files. A link from another site may open a page.
@@ -81,17 +92,44 @@ pub(super) fn check_records(
     access: RecordsAccess,
 ) -> Result<(), Refusal> {
     match access {
-        RecordsAccess::All => Ok(()),
+        _ if admits(access, head, peer) => Ok(()),
         RecordsAccess::None => Err(Refusal::RecordsOff),
+        _ => Err(Refusal::RecordsNotLoopback),
+    }
+}
+
+/// Checks a POST request for an action, on a node that has actions.
+pub(super) fn check_action(
+    head: &Parts,
+    peer: IpAddr,
+    settings: &ConsoleSettings,
+) -> Result<(), Refusal> {
+    check_page(head, settings)?;
+    if !head.headers.get_all("sec-fetch-site").iter().all(|site| site == "same-origin") {
+        return Err(Refusal::CrossSite);
+    }
+    let content_type = head.headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    let media_type = content_type.and_then(|it| it.split(';').next()).unwrap_or_default();
+    if !media_type.trim().eq_ignore_ascii_case("application/json")
+        || !head.headers.contains_key(ACTION_HEADER)
+    {
+        return Err(Refusal::NotAnAction);
+    }
+    admits(settings.actions_access, head, peer).then_some(()).ok_or(Refusal::ActionsNotLoopback)
+}
+
+/// Whether a request's client is among those that `access` names.
+pub(super) fn admits(access: RecordsAccess, head: &Parts, peer: IpAddr) -> bool {
+    match access {
+        RecordsAccess::All => true,
+        RecordsAccess::None => false,
         RecordsAccess::Loopback => {
             // A proxy or sidecar on this machine also connects from loopback. Most either add a
             // header, or pass on the Host that the remote client used.
             let is_proxied = PROXY_HEADERS.iter().any(|name| head.headers.contains_key(*name));
-            let names_loopback = Host::parse(authority(head)?).is_some_and(|it| it.is_loopback());
-            match peer.to_canonical().is_loopback() && names_loopback && !is_proxied {
-                true => Ok(()),
-                false => Err(Refusal::RecordsNotLoopback),
-            }
+            let host = authority(head).ok().and_then(Host::parse);
+            let names_loopback = host.is_some_and(|it| it.is_loopback());
+            peer.to_canonical().is_loopback() && names_loopback && !is_proxied
         }
     }
 }
@@ -166,8 +204,11 @@ mod tests {
         ConsoleSettings {
             is_enabled: true,
             records_access: RecordsAccess::Loopback,
+            actions_access: RecordsAccess::Loopback,
+            search_bytes_per_second_max: 1 << 20,
             allowed_hosts: vec!["proxy.example.com".to_owned(), "*.ops.example.com".to_owned()],
             own_hosts: ["node-1.example.com".to_owned()].into(),
+            schema_registry: None,
         }
     }
 
@@ -261,6 +302,16 @@ mod tests {
         for name in PROXY_HEADERS {
             assert_eq!(read("127.0.0.1", &[local, (name, "127.0.0.1")]), refused, "{name}");
         }
+    }
+
+    #[test]
+    fn actions_from_another_machine_need_access_for_all() {
+        let json = ("content-type", "application/json; charset=utf-8");
+        let head = head(&[("host", "localhost"), json, (ACTION_HEADER, "1")]);
+        let remote = "192.0.2.7".parse().unwrap();
+        assert_eq!(check_action(&head, remote, &settings()), Err(Refusal::ActionsNotLoopback));
+        let open = ConsoleSettings { actions_access: RecordsAccess::All, ..settings() };
+        assert_eq!(check_action(&head, remote, &open), Ok(()));
     }
 
     #[test]

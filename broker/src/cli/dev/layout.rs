@@ -50,7 +50,8 @@ pub(super) fn of(flags: &Dev, dir: &Path) -> Result<(Layout, Option<Credentials>
     layout.is_proxied = flags.has_faults();
     check_ports(&layout, nodes)?;
     let credentials = credentials(flags.secure, dir, existing.is_some())?;
-    layout.settings = Properties::of(["ottla.balancer.enable=true"]);
+    layout.settings =
+        Properties::of(["ottla.balancer.enable=true", "ottla.console.actions.access=loopback"]);
     layout.settings.extend(EPHEMERAL_SETTINGS.iter().filter(|_| flags.ephemeral));
     layout.settings.extend(credentials.iter().flat_map(security_settings));
     layout.settings.extend(tiered::settings(flags.tiered, &absolute));

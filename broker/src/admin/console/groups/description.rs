@@ -18,8 +18,8 @@ use super::{ByCoordinator, streams::Streams};
 use crate::{admin::console::source::Source, coordinators::share::share_version};
 
 /// A group of any type.
-pub(super) struct Group {
-    pub(super) description: GroupDescription,
+pub(in crate::admin::console) struct Group {
+    pub(in crate::admin::console) description: GroupDescription,
     pub(super) kind: Kind,
 }
 
@@ -41,7 +41,7 @@ impl Group {
         }
     }
 
-    pub(super) fn is_share(&self) -> bool {
+    pub(in crate::admin::console) fn is_share(&self) -> bool {
         matches!(self.kind, Kind::Share)
     }
 

@@ -20,8 +20,8 @@ use crate::admin::{
 
 /// One group's offsets, in topics that exist and that the viewer may describe.
 #[derive(Default)]
-pub(super) struct Offsets {
-    pub(super) by_partition: ByPartition,
+pub(in crate::admin::console) struct Offsets {
+    pub(in crate::admin::console) by_partition: ByPartition,
     /// The lags of a share group, which its coordinator computes.
     share_lags: Option<ByPartition>,
 }
@@ -32,7 +32,11 @@ impl Offsets {
         self.by_partition.keys().filter(|_| self.share_lags.is_none())
     }
 
-    pub(super) fn lag(&self, at: &TopicPartition, ends: &ByPartition) -> Option<Long> {
+    pub(in crate::admin::console) fn lag(
+        &self,
+        at: &TopicPartition,
+        ends: &ByPartition,
+    ) -> Option<Long> {
         Some(Long(match &self.share_lags {
             Some(lags) => *lags.get(at)?,
             None => ends.get(at)?.saturating_sub(*self.by_partition.get(at)?).max(0),

@@ -38,6 +38,11 @@ async function get(name, params, signal) {
   } catch {
     throw new ApiError('this node does not respond', 0)
   }
+  return bodyOf(response, text)
+}
+
+/** The JSON of a response. Throws an ApiError for any other. @param {globalThis.Response} response @param {string} text */
+export function bodyOf(response, text) {
   if (response.headers.get('content-type') !== 'application/json') {
     const isPlain = response.headers.get('content-type')?.startsWith('text/plain')
     throw new ApiError(isPlain ? text.trim() : `HTTP status ${response.status}`, response.status)
