@@ -37,6 +37,11 @@ impl Viewer {
         self.may_see(Operation::Describe, Resource::Cluster)
     }
 
+    #[cfg(feature = "cli")]
+    pub(super) fn sees_configs(&self) -> bool {
+        self.may_see(Operation::DescribeConfigs, Resource::Cluster)
+    }
+
     pub(super) fn sees_topic(&self, topic: &TopicName) -> bool {
         self.may_see(Operation::Describe, Resource::Topic(topic))
     }

@@ -46,6 +46,10 @@ pub(crate) const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// The reason why a key that names a Java class has no effect.
 pub(super) const PLUGINS_UNSUPPORTED: &str = "Java classes can't be loaded";
 
+/// The reason why most keys have no effect with the prefix of a listener.
+pub(super) const LISTENER_OVERRIDE_UNSUPPORTED: &str =
+    "per-listener settings are not supported yet";
+
 /// One `key=value` as written, before validation.
 #[derive(Debug, Clone)]
 pub(super) struct Assignment {
@@ -274,7 +278,7 @@ impl Settings {
                 let is_security_key = def.name.starts_with("ssl.") || is_sasl_key(def.name);
                 match def.effect {
                     Effect::Ignored(reason) if is_security_key => reason.to_owned(),
-                    _ => "per-listener settings are not supported yet".to_owned(),
+                    _ => LISTENER_OVERRIDE_UNSUPPORTED.to_owned(),
                 }
             }
             Some(KeyKind::StoreOption) => {
@@ -506,7 +510,7 @@ fn meant_key(key: &str) -> Option<&'static str> {
 }
 
 /// Whether a key of TLS or SASL takes effect, and so also with the prefix of a listener.
-fn is_listener_security_key(def: &ConfigDef) -> bool {
+pub(super) fn is_listener_security_key(def: &ConfigDef) -> bool {
     let is_tls_key = def.name.starts_with("ssl.") || def.name == "principal.builder.class";
     def.effect == Effect::Honoured && (is_tls_key || is_sasl_key(def.name))
 }

@@ -1,11 +1,8 @@
-//! `/api/topics`, `/api/topic`, `/api/configs` and `/api/degraded`: topics and their partitions.
+//! `/api/topics`, `/api/topic` and `/api/degraded`: topics and their partitions.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 
-use metadata::{
-    Partition, Topic,
-    config::{ConfigEntry, ConfigSource, describe_topic},
-};
+use metadata::{Partition, Topic};
 use protocol::{
     BrokerId, PartitionIndex, TopicPartition,
     api::{
@@ -304,48 +301,6 @@ pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value,
         }
     }
     Ok(json!(listing.page(rows, |a, b| a.compare(b, listing.sort))))
-}
-
-pub(super) fn configs(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
-    let listing = Listing::parse(query, &["source", "name"])?;
-    let name = source.topic(query.required("name")?, Operation::DescribeConfigs)?.name.as_str();
-    let mut entries =
-        topic_config::with_layers(&source.broker.config, &source.image, name, describe_topic);
-    entries.retain(|entry| listing.matches(&entry.name));
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
-    let row = |entry: ConfigEntry| {
-        let origin = match entry.source {
-            ConfigSource::Topic | ConfigSource::Group | ConfigSource::ClientMetrics => "topic",
-            ConfigSource::DynamicBroker => "broker",
-            ConfigSource::DynamicDefaultBroker => "cluster",
-            ConfigSource::StaticBroker => "node",
-            ConfigSource::Default => "default",
-        };
-        ConfigRow {
-            precedence: entry.source.id(),
-            name: entry.name,
-            value: entry.value.filter(|_| !entry.is_sensitive),
-            is_sensitive: entry.is_sensitive,
-            source: origin,
-            documentation: entry.documentation,
-        }
-    };
-    let rows = entries.into_iter().map(row).collect();
-    Ok(json!(listing.page(rows, |a: &ConfigRow, b: &ConfigRow| match listing.sort {
-        "name" => a.name.cmp(&b.name),
-        _ => a.precedence.cmp(&b.precedence),
-    })))
-}
-
-#[derive(Serialize)]
-struct ConfigRow {
-    #[serde(skip)]
-    precedence: i8,
-    name: String,
-    value: Option<String>,
-    is_sensitive: bool,
-    source: &'static str,
-    documentation: &'static str,
 }
 
 fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartition> {

@@ -31,6 +31,14 @@ export function bytes(size) {
   return `${ROUNDED.format(size)} ${units[unit]}`
 }
 
+/** A configured size, in binary units if it was evidently chosen in them. @param {number} size */
+export function limitBytes(size) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+  let [count, unit] = [size, 0]
+  for (; count > 0 && count % 1024 === 0 && unit < units.length - 1; unit++) count /= 1024
+  return unit > 0 && count < 1024 ? `${count} ${units[unit]}` : bytes(size)
+}
+
 /** @param {number | null} ms */
 export function duration(ms) {
   if (ms === null) return NONE

@@ -1,0 +1,13 @@
+// The pages that the user may open. No link leads to another, because a denial is audited.
+
+/** @import { OwnNode } from './responses' */
+
+/** @param {string} path @param {OwnNode | null} own */
+export function mayOpen(path, own) {
+  switch (path) {
+    case 'mirrors': return own?.has_mirrors ?? false
+    case 'events': case 'reassignments': case 'acls': case 'users': return own?.sees_cluster ?? false
+    case 'configuration': case 'quotas': return own?.sees_configs ?? false
+  }
+  return true
+}
