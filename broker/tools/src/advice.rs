@@ -80,6 +80,15 @@ impl<'k> Keys<'k> {
         }
     }
 
+    /// The reason why an ottla broker ignores a key of the table, whatever its value.
+    pub(crate) fn no_effect(self, name: &str) -> Option<&'static str> {
+        match self.find(name)?.effect {
+            Effect::Honoured => None,
+            Effect::Ignored(reason) => Some(reason),
+            Effect::Plugin => Some("Java classes can't be loaded"),
+        }
+    }
+
     /// A warning for each setting that the broker accepts but ignores.
     pub(crate) fn no_effect_warnings<'a>(
         self,

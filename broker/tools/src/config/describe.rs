@@ -73,6 +73,9 @@ pub(super) struct ConfigView {
     /// The sources of the value, in order of precedence.
     synonyms: Vec<SynonymView>,
     documentation: Option<String>,
+    /// The reason why an ottla broker ignores the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    no_effect: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -137,7 +140,11 @@ impl Describe {
             [] => self.all || is_set(resource, config),
             keys => keys.contains(&config.name),
         };
-        Ok(described.into_iter().filter(is_wanted).map(ConfigView::from).collect())
+        let view = |config: DescribeConfigsResourceResult| ConfigView {
+            no_effect: known.no_effect(&config.name),
+            ..config.into()
+        };
+        Ok(described.into_iter().filter(is_wanted).map(view).collect())
     }
 
     async fn describe_loggers(
@@ -192,7 +199,11 @@ impl ConfigView {
             None if self.sensitive => "(hidden)".to_owned(),
             None => "-".to_owned(),
         };
-        [self.key.clone(), value, self.source.to_owned()]
+        let source = match self.no_effect {
+            Some(reason) => format!("{} (no effect on an ottla broker: {reason})", self.source),
+            None => self.source.to_owned(),
+        };
+        [self.key.clone(), value, source]
     }
 }
 
@@ -206,6 +217,7 @@ impl From<DescribeConfigsResourceResult> for ConfigView {
             sensitive: config.is_sensitive,
             synonyms: config.synonyms.into_iter().map(SynonymView::from).collect(),
             documentation: config.documentation,
+            no_effect: None,
         }
     }
 }
