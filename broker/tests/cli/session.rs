@@ -61,7 +61,8 @@ impl Session {
 
     /// Sets or removes an environment variable for the following commands.
     pub(crate) fn set_variable(&mut self, name: &'static str, value: Option<&str>) -> &mut Self {
-        let line = value.map_or(format!("unset {name}"), |value| format!("export {name}={value}"));
+        let line =
+            value.map_or_else(|| format!("unset {name}"), |value| format!("export {name}={value}"));
         self.transcript.push_str(&format!("$ {line}\n\n"));
         self.variables.push((name, value.map(str::to_owned)));
         self

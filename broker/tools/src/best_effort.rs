@@ -62,14 +62,35 @@ pub(crate) struct BestEffort {
 }
 
 impl BestEffort {
-    /// `limit` is the command's timeout. One request may take a fifth of it, and all of them half.
+    /// `limit` is the command's timeout. All requests together may take half of it. Connecting may take a
+    /// fifth, and so may a request that can wait for a disk, the object store or another broker.
     pub(crate) fn new(cluster: Cluster, limit: Duration) -> Self {
         let deadline = Instant::now() + limit / 2;
         Self { pool: Pool::new(cluster), wait_max: limit / 5, deadline, failed: Mutex::default() }
     }
 
+    /// Starts over with time for one brief request, so that a slow first step does not lose its results.
+    /// A request that has timed out still occupies its connection.
+    pub(crate) fn restart(&mut self, cluster: &Cluster) {
+        self.deadline = self.deadline.max(Instant::now() + self.wait_max);
+        let failed = std::mem::take(&mut *self.failed());
+        if !failed.is_empty() {
+            self.pool = Pool::new(cluster.clone());
+        }
+    }
+
     pub(crate) async fn call<R: Request>(&self, id: BrokerId, request: &R) -> Option<R::Response> {
         self.call_up_to(id, request, i16::MAX).await
+    }
+
+    /// Like [`Self::call`], for a request that can wait for something that has failed.
+    pub(crate) async fn call_briefly<R: Request>(
+        &self,
+        id: BrokerId,
+        request: &R,
+    ) -> Option<R::Response> {
+        let connection = self.connection(id).await?;
+        self.bounded(id, self.brief_deadline(), connection.call(request)).await
     }
 
     /// Like [`Self::call`], at the highest common version up to `version_max`.
@@ -81,22 +102,26 @@ impl BestEffort {
     ) -> Option<R::Response> {
         let connection = self.connection(id).await?;
         let version = connection.version_of::<R>().ok()?.min(version_max);
-        self.bounded(id, connection.call_at(request, version)).await
+        self.bounded(id, self.deadline, connection.call_at(request, version)).await
     }
 
     pub(crate) async fn connection(&self, id: BrokerId) -> Option<Connection> {
-        self.bounded(id, self.pool.connection(id)).await
+        self.bounded(id, self.brief_deadline(), self.pool.connection(id)).await
+    }
+
+    fn brief_deadline(&self) -> Instant {
+        self.deadline.min(Instant::now() + self.wait_max)
     }
 
     async fn bounded<T>(
         &self,
         id: BrokerId,
+        deadline: Instant,
         exchange: impl Future<Output = Result<T, client::Error>>,
     ) -> Option<T> {
         if self.failed().contains(&id) {
             return None;
         }
-        let deadline = self.deadline.min(Instant::now() + self.wait_max);
         let result = timeout_at(deadline, Box::pin(exchange)).await.ok().and_then(Result::ok);
         if result.is_none() {
             self.failed().insert(id);
@@ -145,7 +170,7 @@ impl BestEffort {
     ) -> Option<ListOffsetsResponse> {
         let retry_until = self.deadline.min(Instant::now() + self.wait_max / 4);
         loop {
-            let response = self.call(id, &request).await?;
+            let response = self.call_briefly(id, &request).await?;
             let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
             let is_opening = partitions
                 .any(|it| matches!(it.error_code, NotLeaderOrFollower | UnknownTopicOrPartition));
@@ -162,7 +187,9 @@ impl BestEffort {
         for (id, led) in &leaders.0 {
             let topic = |(topic, partitions)| DescribableLogDirTopic { topic, partitions };
             let topics = Some(led.iter().cloned().map(topic).collect());
-            calls.push(async move { self.call(*id, &DescribeLogDirsRequest { topics }).await });
+            calls.push(
+                async move { self.call_briefly(*id, &DescribeLogDirsRequest { topics }).await },
+            );
         }
         let directories = join_all(calls).await.into_iter().flatten().flat_map(|it| it.results);
         let mut sizes = Known::new();

@@ -38,6 +38,8 @@ pub(super) struct Summaries {
     pub(super) members: BTreeMap<GroupId, usize>,
     pub(super) lags: BTreeMap<GroupId, i64>,
     committed: Vec<(GroupId, Vec<OffsetFetchResponseTopic>)>,
+    /// The share groups of each coordinator.
+    sharing: BTreeMap<BrokerId, Vec<GroupId>>,
 }
 
 type Topics = BTreeMap<TopicName, Arc<Topic>>;
@@ -45,24 +47,28 @@ type Topics = BTreeMap<TopicName, Arc<Topic>>;
 impl Summaries {
     /// `limit` is the command's timeout.
     pub(super) async fn of(cluster: &Cluster, limit: Duration) -> Self {
-        let brokers = BestEffort::new(cluster.clone(), limit);
+        let mut brokers = BestEffort::new(cluster.clone(), limit);
         let ids = cluster.brokers().into_iter().map(|broker| broker.id);
         let parts = join_all(ids.map(|id| Self::of_coordinator(&brokers, id)));
         let (parts, topics) = join(parts, timeout(limit / 2, cluster.all_topics())).await;
         let mut all = Self::default();
         for part in parts {
             all.members.extend(part.members);
-            all.lags.extend(part.lags);
+            all.sharing.extend(part.sharing);
             all.committed.extend(part.committed);
         }
         let Ok(Ok(topics)) = topics else { return all };
         let topics: Topics = topics.into_iter().map(|it| (it.name.clone(), it)).collect();
         let read = all.committed.iter().flat_map(|(_, committed)| committed);
         let leaders = Leaders::of(read.filter_map(|it| topics.get(&it.name)));
+        brokers.restart(cluster);
         let ends = brokers.offsets(&leaders, LATEST).await;
         for (group, committed) in &all.committed {
             all.lags.extend(lag(committed, &topics, &ends).map(|lag| (group.clone(), lag)));
         }
+        // Last, because a coordinator asks other brokers for these, and may wait for a dead one.
+        let lags = all.sharing.iter().map(|(id, groups)| share_lags(&brokers, *id, groups));
+        all.lags.extend(join_all(lags).await.into_iter().flatten());
         all
     }
 
@@ -92,8 +98,7 @@ impl Summaries {
             }
         }
         part.fetch_offsets(brokers, id, &committing).await;
-        // Last, because the coordinator asks other brokers for these, and may wait for a dead one.
-        part.fetch_share_lags(brokers, id, &sharing).await;
+        part.sharing.insert(id, sharing);
         part
     }
 
@@ -123,18 +128,20 @@ impl Summaries {
             }
         }
     }
+}
 
-    async fn fetch_share_lags(&mut self, brokers: &BestEffort, id: BrokerId, groups: &[GroupId]) {
-        for groups in groups.chunks(GROUPS_PER_REQUEST_MAX) {
-            let all_topics =
-                |group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None };
-            let groups = groups.iter().cloned().map(all_topics).collect();
-            let response = brokers.call(id, &DescribeShareGroupOffsetsRequest { groups }).await;
-            let described = response.into_iter().flat_map(|it| it.groups);
-            let known = described.filter(|it| it.error_code.is_none());
-            self.lags.extend(known.filter_map(|it| Some((it.group_id, share_lag(&it.topics)?))));
-        }
+async fn share_lags(brokers: &BestEffort, id: BrokerId, groups: &[GroupId]) -> Vec<(GroupId, i64)> {
+    let mut lags = Vec::new();
+    for groups in groups.chunks(GROUPS_PER_REQUEST_MAX) {
+        let all_topics =
+            |group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None };
+        let groups = groups.iter().cloned().map(all_topics).collect();
+        let response = brokers.call_briefly(id, &DescribeShareGroupOffsetsRequest { groups }).await;
+        let described = response.into_iter().flat_map(|it| it.groups);
+        let known = described.filter(|it| it.error_code.is_none());
+        lags.extend(known.filter_map(|it| Some((it.group_id, share_lag(&it.topics)?))));
     }
+    lags
 }
 
 /// Each group type has its own API.
