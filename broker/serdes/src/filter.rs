@@ -105,7 +105,8 @@ impl Text {
             _ => format!("\\u{unit:04x}"),
         });
         let literal = |form: &str| form.bytes().map(|it| format!("\\x{it:02x}")).collect();
-        let mut forms: Vec<String> = [text, escaped, &ascii.collect::<String>()].map(literal).into();
+        let mut forms: Vec<String> =
+            [text, escaped, &ascii.collect::<String>()].map(literal).into();
         forms.dedup();
         let mut builder = RegexBuilder::new(&forms.join("|"));
         builder.unicode(false).case_insensitive(true).build().map(Self).map_err(|it| it.to_string())

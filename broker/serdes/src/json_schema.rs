@@ -44,7 +44,7 @@ impl JsonSchema {
 
     /// The document on one line. It is not validated.
     pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
-        text::compact(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?, |_| {})
+        text::compact(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?, || {})
     }
 
     /// Validates the document, and appends it on one line.

@@ -1,7 +1,5 @@
 //! Writes JSON text as a datum.
 
-use serde_json::value::RawValue;
-
 use super::{
     AvroSchema,
     binary::{put_bytes, put_count},
@@ -11,7 +9,7 @@ use super::{
 };
 use crate::{
     failure::{Failure, Work, check_output, too_deep},
-    json::{Entry, Json},
+    json::{Entry, Json, well_formed},
     limits::DEPTH_MAX,
 };
 
@@ -19,11 +17,8 @@ use crate::{
 const DEFAULT_COST: usize = 8;
 
 pub(super) fn encode(schema: &AvroSchema, text: &str, out: &mut Vec<u8>) -> Result<(), Failure> {
-    // This checks the syntax without recursion.
-    let raw: &RawValue =
-        serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
     let (types, origin, work) = (&schema.types[..], Origin::Document, Work::default());
-    Walk { types, origin, out, work }.text(schema.root, raw.get(), 0)
+    Walk { types, origin, out, work }.text(schema.root, well_formed(text)?, 0)
 }
 
 struct Walk<'a> {
@@ -56,12 +51,12 @@ impl Walk<'_> {
                 self.record(record, entries, depth + 1)
             }
             (Kind::Array(id), Json::Array(items)) => self.block(items.len(), |walk, index| {
-                walk.text(*id, items[index].get(), depth + 1).map_err(|it| it.in_item(index))
+                walk.text(*id, items[index], depth + 1).map_err(|it| it.in_item(index))
             }),
             (Kind::Map(id), Json::Object(entries)) => self.block(entries.len(), |walk, index| {
                 let (key, value) = &entries[index];
                 put_bytes(key.as_bytes(), walk.out);
-                walk.text(*id, value.get(), depth + 1).map_err(|it| it.in_field(key))
+                walk.text(*id, value, depth + 1).map_err(|it| it.in_field(key))
             }),
             _ => Err(mismatch()),
         }
@@ -92,7 +87,7 @@ impl Walk<'_> {
                 None => "the schema has no such field",
                 Some(&position) if values[position].is_some() => "it is given twice",
                 Some(&position) => {
-                    values[position] = Some(value.get());
+                    values[position] = Some(value);
                     continue;
                 }
             };

@@ -90,7 +90,7 @@ impl Union {
     pub(super) fn unwrapped<'a>(&self, json: &Json<'a>) -> Option<(usize, &'a str)> {
         let Json::Object(entries) = json else { return None };
         let [(name, value)] = &entries[..] else { return None };
-        Some((*self.by_name.get(name.as_str())?, value.get()))
+        Some((*self.by_name.get(name.as_str())?, value))
     }
 
     /// The branch for a bare value.

@@ -5,7 +5,6 @@
 use std::{borrow::Cow, cmp::Ordering, fmt, str::FromStr};
 
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
 
 use super::Text;
 use crate::{Part, Record, View, limits::DEPTH_MAX};
@@ -52,44 +51,57 @@ struct Number {
 }
 
 impl FieldFilter {
+    /// Text that is not JSON matches nothing.
     pub(super) fn matches(&self, view: &View<'_, impl Record>) -> bool {
         let Some(Ok(json)) = view.readable(self.part).map(str::from_utf8) else { return false };
-        self.condition.holds_at(&self.path, json)
+        let mut deserializer = serde_json::Deserializer::from_str(json);
+        let walk = Walk { path: &self.path, condition: &self.condition };
+        walk.deserialize(&mut deserializer).unwrap_or(false) && deserializer.end().is_ok()
     }
 }
 
-impl Condition {
-    /// Text that is not JSON matches nothing.
-    fn holds_at(&self, path: &[Step], json: &str) -> bool {
-        let mut deserializer = serde_json::Deserializer::from_str(json);
-        let found = Walk { path, condition: self, depth: 0 }.deserialize(&mut deserializer);
-        found.unwrap_or(false) && deserializer.end().is_ok()
-    }
+/// The scalar at the end of a path.
+#[derive(Clone, Copy)]
+enum Field<'a> {
+    /// Also `true` and `false`.
+    Text(&'a str),
+    Number(Number),
+    Null,
+}
 
-    fn holds(&self, json: &str) -> bool {
-        let text = match json.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
-            Some(content) if !content.contains('\\') => Cow::Borrowed(content),
-            Some(_) => Cow::Owned(serde_json::from_str(json).unwrap_or_default()),
-            None => Cow::Borrowed(json),
-        };
-        let is_scalar = !json.starts_with(['{', '[']);
+impl Condition {
+    fn holds(&self, field: Field<'_>) -> bool {
         match self {
             Self::Exists => true,
-            Self::Contains(part) => part.0.is_match(text.as_bytes()),
-            Self::Differs(operand) => operand.compare(&text) != Some(Ordering::Equal),
-            Self::Compares(wanted, operand) => operand.compare(&text).is_some_and(|order| {
-                // Null and objects can be equal, but have no order.
-                wanted.contains(&order) && (order.is_eq() || is_scalar && json != "null")
-            }),
+            Self::Contains(part) => part.0.is_match(field.text().as_bytes()),
+            Self::Differs(operand) => operand.compare(field) != Some(Ordering::Equal),
+            Self::Compares(orders, operand) => {
+                operand.compare(field).is_some_and(|order| orders.contains(&order))
+            }
+        }
+    }
+}
+
+impl<'a> Field<'a> {
+    fn text(self) -> Cow<'a, str> {
+        match self {
+            Self::Text(text) => text.into(),
+            Self::Number(Number { integer: Some(integer), .. }) => integer.to_string().into(),
+            Self::Number(Number { float, .. }) => float.to_string().into(),
+            Self::Null => "null".into(),
         }
     }
 }
 
 impl Operand {
     /// A number also matches a string that holds it, which is how Protobuf's JSON has an int64.
-    fn compare(&self, field: &str) -> Option<Ordering> {
-        let Some(operand) = self.number else { return Some(field.cmp(&self.text)) };
-        let field = Number::parse(field)?;
+    fn compare(&self, field: Field<'_>) -> Option<Ordering> {
+        let (field, operand) = match (field, self.number) {
+            (Field::Null, _) => return (self.text == "null").then_some(Ordering::Equal),
+            (_, None) => return Some((*field.text()).cmp(&self.text)),
+            (Field::Text(text), Some(operand)) => (Number::parse(text)?, operand),
+            (Field::Number(number), Some(operand)) => (number, operand),
+        };
         match field.integer.zip(operand.integer) {
             Some((field, operand)) => Some(field.cmp(&operand)),
             None => field.float.partial_cmp(&operand.float),
@@ -104,39 +116,25 @@ impl Number {
     }
 }
 
-/// Evaluates a condition on the JSON value that is read next.
+/// Evaluates a condition on the JSON value that is read next. serde_json limits the recursion.
 #[derive(Clone, Copy)]
 struct Walk<'a> {
     path: &'a [Step],
     condition: &'a Condition,
-    /// The number of arrays that were entered at the path's end.
-    depth: usize,
+}
+
+impl Walk<'_> {
+    fn scalar<E>(self, field: Field<'_>) -> Result<bool, E> {
+        Ok(self.path.is_empty() && self.condition.holds(field))
+    }
 }
 
 impl<'de> DeserializeSeed<'de> for Walk<'_> {
     type Value = bool;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
-        if !self.path.is_empty() {
-            return deserializer.deserialize_any(self);
-        }
-        let json = <&RawValue as serde::Deserialize>::deserialize(deserializer)?.get();
-        let has_elements = json.starts_with('[') && self.depth < DEPTH_MAX;
-        if !has_elements || matches!(self.condition, Condition::Exists) {
-            return Ok(self.condition.holds(json));
-        }
-        let elements = Self { depth: self.depth + 1, ..self };
-        Ok(serde_json::Deserializer::from_str(json).deserialize_seq(elements).unwrap_or(false))
+        deserializer.deserialize_any(self)
     }
-}
-
-/// A scalar has no fields.
-macro_rules! no_match {
-    ($($method:ident($($value:ty)?)),*) => {
-        $(fn $method<E>(self $(, _: $value)?) -> Result<bool, E> {
-            Ok(false)
-        })*
-    };
 }
 
 impl<'de> Visitor<'de> for Walk<'_> {
@@ -147,16 +145,18 @@ impl<'de> Visitor<'de> for Walk<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<bool, A::Error> {
-        let (mut found, mut rest) = (false, self);
-        let name = match self.path {
-            [Step::Name(name), path @ ..] => {
-                rest.path = path;
-                Some(name.as_str())
-            }
-            _ => None,
+        let (name, rest) = match self.path {
+            [Step::Name(name), path @ ..] => (Some(name.as_str()), Self { path, ..self }),
+            _ => (None, self),
+        };
+        // At the path's end, an object equals nothing, and contains the texts of its values.
+        let (mut found, reads_all) = match (self.path, self.condition) {
+            ([], Condition::Exists | Condition::Differs(_)) => (true, false),
+            ([], Condition::Contains(_)) => (false, true),
+            _ => (false, false),
         };
         while let Some(is_named) = map.next_key_seed(IsNamed(name))? {
-            match is_named && !found {
+            match (is_named || reads_all) && !found {
                 true => found = map.next_value_seed(rest)?,
                 false => _ = map.next_value::<IgnoredAny>()?,
             }
@@ -169,7 +169,7 @@ impl<'de> Visitor<'de> for Walk<'_> {
             [Step::Index(index), path @ ..] => (Some(*index), Self { path, ..self }),
             _ => (None, self),
         };
-        let mut found = false;
+        let mut found = self.path.is_empty() && matches!(self.condition, Condition::Exists);
         for index in 0.. {
             let element = match !found && only.is_none_or(|only| only == index) {
                 true => elements.next_element_seed(rest)?,
@@ -181,14 +181,29 @@ impl<'de> Visitor<'de> for Walk<'_> {
         Ok(found)
     }
 
-    no_match!(
-        visit_unit(),
-        visit_bool(bool),
-        visit_i64(i64),
-        visit_u64(u64),
-        visit_f64(f64),
-        visit_str(&str)
-    );
+    fn visit_unit<E>(self) -> Result<bool, E> {
+        self.scalar(Field::Null)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<bool, E> {
+        self.scalar(Field::Text(if value { "true" } else { "false" }))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<bool, E> {
+        self.scalar(Field::Number(Number { integer: Some(value.into()), float: value as f64 }))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<bool, E> {
+        self.scalar(Field::Number(Number { integer: Some(value.into()), float: value as f64 }))
+    }
+
+    fn visit_f64<E>(self, float: f64) -> Result<bool, E> {
+        self.scalar(Field::Number(Number { integer: None, float }))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<bool, E> {
+        self.scalar(Field::Text(text))
+    }
 }
 
 /// Compares a field's name without copying it.

@@ -33,7 +33,7 @@ fn fields_are_compared_as_numbers_or_text() {
         "note=null",
         "customer.name=Zoë \"Z\"",
         "customer.name~zoë",
-        "customer~ZIP",
+        "customer~00",
         "customer.zip=\"007\"",
         "\"a.b\"=true",
         "tags=y",
@@ -52,6 +52,7 @@ fn fields_are_compared_as_numbers_or_text() {
         "state>1",
         "state.x",
         "note>a",
+        "customer~zip",
         "missing!=1",
         "customer.zip=\"7\"",
         "a.b",
@@ -127,7 +128,7 @@ proptest! {
     #[test]
     fn no_condition_panics(condition in r#"[a$.\[\]"*01=!<>~ é]{0,12}"#) {
         if condition.parse::<FieldFilter>().is_ok() {
-            prop_assert!(!has_field(&condition, b"{"));
+            prop_assert!(!has_field(&condition, b"["));
             has_field(&condition, ORDER.as_bytes());
         }
     }

@@ -220,8 +220,6 @@ fn deepest_schemas_and_documents_fit_the_stack() {
         schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
         assert_refused(&schema, "null", part);
     }
-    let hidden = r#"{"\u0024serde_json::private::RawValue":"[[1]]"}"#;
-    assert_refused(&json!({}), hidden, "is not supported");
 }
 
 #[test]

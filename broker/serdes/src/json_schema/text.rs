@@ -1,30 +1,24 @@
 //! JSON text: checks it, and removes its white space without reordering or rounding anything.
 
-use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::limits::DEPTH_MAX;
+use crate::{json::well_formed, limits::DEPTH_MAX};
 
-/// `Value` parses the string under this key as JSON, and restarts its limit on nesting there.
-const RAW_VALUE_KEY: &str = "$serde_json::private::RawValue";
-
-/// One JSON document on one line. `on_key` gets each key of an object, with its quotes.
-pub(super) fn compact(text: &str, mut on_key: impl FnMut(&str)) -> Result<String, String> {
-    // This does not recurse, and lets the loop below rely on the syntax.
-    serde_json::from_str::<IgnoredAny>(text).map_err(not_json)?;
+/// One JSON document on one line. `on_key` is called for each key of an object.
+pub(super) fn compact(text: &str, mut on_key: impl FnMut()) -> Result<String, String> {
+    // The loop below relies on the syntax.
+    let text = well_formed(text)?;
     let (bytes, mut line) = (text.as_bytes(), String::with_capacity(text.len()));
-    let (mut at, mut copied, mut depth, mut string) = (0, 0, 0, 0..0);
+    let (mut at, mut copied, mut depth) = (0, 0, 0);
     while let Some(byte) = bytes.get(at) {
         match byte {
             b'"' => {
-                let start = at;
                 at += 1;
                 while bytes[at] != b'"' {
                     at += if bytes[at] == b'\\' { 2 } else { 1 };
                 }
-                string = start..at + 1;
             }
-            b':' => on_key(&text[string.clone()]),
+            b':' => on_key(),
             b'[' | b'{' if depth == DEPTH_MAX => {
                 return Err(format!("it is nested deeper than {DEPTH_MAX} levels"));
             }
@@ -50,16 +44,9 @@ pub(super) struct Document {
 }
 
 pub(super) fn parse(text: &str) -> Result<Document, String> {
-    let (mut keys, mut is_reserved) = (0, false);
-    let line = compact(text, |key| {
-        keys += 1;
-        is_reserved |= key.len() > RAW_VALUE_KEY.len()
-            && serde_json::from_str::<String>(key).is_ok_and(|key| key == RAW_VALUE_KEY);
-    })?;
-    if is_reserved {
-        return Err(format!("the key {RAW_VALUE_KEY} is not supported"));
-    }
-    let value = serde_json::from_str(text).map_err(not_json)?;
+    let mut keys = 0;
+    let line = compact(text, || keys += 1)?;
+    let value = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
     Ok(Document { line, repeats_a_key: count_keys(&value) < keys, value })
 }
 
@@ -69,8 +56,4 @@ fn count_keys(value: &Value) -> usize {
         Value::Array(items) => items.iter().map(count_keys).sum(),
         _ => 0,
     }
-}
-
-fn not_json(error: serde_json::Error) -> String {
-    format!("it is not JSON: {error}")
 }

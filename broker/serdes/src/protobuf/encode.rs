@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
-use serde_json::value::RawValue;
 
 use super::{
     UNKNOWN,
@@ -16,13 +15,11 @@ use super::{
 use crate::{
     excerpt::excerpt,
     failure::{Failure, check_output},
-    json::{Entry, Json},
+    json::{Entry, Json, well_formed},
 };
 
 pub(super) fn encode(message: &MessageDescriptor, json: &str) -> Result<Vec<u8>, String> {
-    let json: &RawValue =
-        serde_json::from_str(json).map_err(|it| format!("it is not JSON: {it}"))?;
-    Encoder::default().message(message, json.get()).map_err(Failure::message)
+    Encoder::default().message(message, well_formed(json)?).map_err(Failure::message)
 }
 
 #[derive(Default)]
@@ -61,7 +58,7 @@ impl Encoder {
         let mut members = members(json)?;
         let is_any = WellKnown::of(message) == Some(WellKnown::Any);
         let out = match members.iter().position(|it| is_any && it.0 == "@type") {
-            Some(index) => self.any(message, members.remove(index).1.get(), &members)?,
+            Some(index) => self.any(message, members.remove(index).1, &members)?,
             None => self.fields(message, &members)?,
         };
         self.budget.leave();
@@ -79,7 +76,7 @@ impl Encoder {
         let packed = packed_type(any, &url).ok_or_else(unknown)?;
         let value = match (WellKnown::of(&packed), members) {
             (None, _) => self.fields(&packed, members)?,
-            (_, [(key, json)]) if key == "value" => self.message(&packed, json.get())?,
+            (_, [(key, json)]) if key == "value" => self.message(&packed, json)?,
             _ => return Err("an Any of a well-known type has only \"@type\" and \"value\"".into()),
         };
         let mut out = Vec::new();
@@ -98,7 +95,6 @@ impl Encoder {
         self.budget.count_message(message)?;
         let (mut given, mut unknown) = (BTreeMap::new(), Vec::new());
         for (key, json) in members {
-            let json = json.get();
             if key == UNKNOWN {
                 unknown.extend(unknown_fields(message, json).map_err(|it| it.in_field(UNKNOWN))?);
                 continue;
@@ -114,7 +110,7 @@ impl Encoder {
         for field in message.fields() {
             let is_set =
                 |json: &&str| *json != "null" || !field.is_list() && has_null(&field.kind());
-            let Some(json) = given.remove(&field.number()).filter(is_set) else {
+            let Some(json) = given.remove(&field.number()).copied().filter(is_set) else {
                 if field.is_required() {
                     return Err(Failure::from("it is required, but absent").in_field(field.name()));
                 }
@@ -162,11 +158,12 @@ impl Encoder {
         out: &mut Vec<u8>,
     ) -> Result<(), Failure> {
         self.budget.enter()?;
-        let items: Vec<&RawValue> =
-            serde_json::from_str(json).map_err(|_| expected("an array", json))?;
+        let Json::Array(items) = Json::parse(json)? else {
+            return Err(expected("an array", json).into());
+        };
         let mut packed = Vec::new();
         for (index, item) in items.into_iter().enumerate() {
-            let bytes = self.value(field, item.get());
+            let bytes = self.value(field, item);
             let bytes = bytes.map_err(|it| it.in_item(index))?;
             if field.is_packed() {
                 packed.extend(bytes);
@@ -196,7 +193,7 @@ impl Encoder {
             let key = self
                 .value(&key_field, &serde_json::Value::from(&*key).to_string())
                 .map_err(within)?;
-            let value = self.value(&value_field, json.get()).map_err(within)?;
+            let value = self.value(&value_field, json).map_err(within)?;
             let mut bytes = Vec::new();
             self.write(&key_field, &key, &mut bytes)?;
             self.write(&value_field, &value, &mut bytes)?;

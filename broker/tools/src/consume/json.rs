@@ -6,67 +6,61 @@
 //! A decoded value is a JSON document under `value`, with `value_format` and `value_schema_id`. If it
 //! can't be decoded, `value_error` has the reason. The same goes for the key.
 
-use std::io::{self, Write};
-
-use serde::{
-    Serialize, Serializer,
-    ser::{Error as _, SerializeMap},
+use std::{
+    borrow::Cow,
+    io::{self, Write},
 };
-use serde_json::value::RawValue;
+
+use serde::{Serialize, Serializer, ser::SerializeMap};
 use serdes::{Part, SchemaId};
 
 use super::shown::Shown;
 use crate::printable;
 
-/// Prints one record.
+/// Prints one record. A decoded document is copied as text, which keeps its order and its digits.
 pub(super) fn print(shown: &Shown<'_>, out: &mut impl Write) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, shown)?;
-    out.write_all(b"\n")
-}
-
-impl Serialize for Shown<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let record = self.record;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("topic", record.partition.topic.as_str())?;
-        map.serialize_entry("partition", &record.partition.partition.0)?;
-        map.serialize_entry("offset", &record.offset.0)?;
-        map.serialize_entry("timestamp", &record.timestamp.0)?;
-        part(&mut map, self, Part::Key)?;
-        part(&mut map, self, Part::Value)?;
-        let headers = record.headers.iter();
-        let headers: Vec<_> =
-            headers.map(|(key, value)| PrintedHeader { key, value: value.as_deref() }).collect();
-        map.serialize_entry("headers", &headers)?;
-        if let Some(count) = self.delivery_count {
-            map.serialize_entry("delivery_count", &count)?;
-        }
-        map.end()
+    let record = shown.record;
+    out.write_all(b"{\"topic\":")?;
+    serde_json::to_writer(&mut *out, record.partition.topic.as_str())?;
+    member(out, "partition", "", &record.partition.partition.0)?;
+    member(out, "offset", "", &record.offset.0)?;
+    member(out, "timestamp", "", &record.timestamp.0)?;
+    part(out, shown, Part::Key)?;
+    part(out, shown, Part::Value)?;
+    let headers = record.headers.iter();
+    let headers: Vec<_> =
+        headers.map(|(key, value)| PrintedHeader { key, value: value.as_deref() }).collect();
+    member(out, "headers", "", &headers)?;
+    if let Some(count) = shown.delivery_count {
+        member(out, "delivery_count", "", &count)?;
     }
+    out.write_all(b"}\n")
 }
 
-fn part<M: SerializeMap>(map: &mut M, shown: &Shown<'_>, part: Part) -> Result<(), M::Error> {
-    let [name, base64, format, schema_id, error] = match part {
-        Part::Key => ["key", "key_base64", "key_format", "key_schema_id", "key_error"],
-        Part::Value => ["value", "value_base64", "value_format", "value_schema_id", "value_error"],
+fn member(
+    out: &mut impl Write,
+    name: &str,
+    suffix: &str,
+    value: &impl Serialize,
+) -> io::Result<()> {
+    write!(out, ",\"{name}{suffix}\":")?;
+    Ok(serde_json::to_writer(out, value)?)
+}
+
+fn part(out: &mut impl Write, shown: &Shown<'_>, part: Part) -> io::Result<()> {
+    let (name, (stored, outcome)) = (part.name(), shown.part(part));
+    let Ok(Some(decoded)) = outcome else {
+        let (suffix, text) = text_or_base64(stored);
+        member(out, name, suffix, &text)?;
+        let reason = outcome.err().map(|reason| printable(&reason.to_string()));
+        return reason.map_or(Ok(()), |reason| member(out, name, "_error", &reason));
     };
-    match shown.part(part) {
-        (stored, Ok(None)) => bytes(map, [name, base64], stored),
-        (stored, Err(reason)) => {
-            bytes(map, [name, base64], stored)?;
-            map.serialize_entry(error, &printable(&reason.to_string()))
-        }
-        (_, Ok(Some(decoded))) => {
-            let json = shown.escaped(&decoded.json);
-            let document: &RawValue = serde_json::from_str(&json).map_err(M::Error::custom)?;
-            map.serialize_entry(name, document)?;
-            map.serialize_entry(format, decoded.format)?;
-            match decoded.schema_id {
-                None => Ok(()),
-                Some(SchemaId::Number(id)) => map.serialize_entry(schema_id, &id),
-                Some(guid) => map.serialize_entry(schema_id, &guid.to_string()),
-            }
-        }
+    write!(out, ",\"{name}\":{}", shown.escaped(&decoded.json))?;
+    member(out, name, "_format", &decoded.format)?;
+    match decoded.schema_id {
+        None => Ok(()),
+        Some(SchemaId::Number(id)) => member(out, name, "_schema_id", &id),
+        Some(guid) => member(out, name, "_schema_id", &guid.to_string()),
     }
 }
 
@@ -79,21 +73,18 @@ impl Serialize for PrintedHeader<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("key", self.key)?;
-        bytes(&mut map, ["value", "value_base64"], self.value)?;
+        let (suffix, text) = text_or_base64(self.value);
+        map.serialize_entry(&format_args!("value{suffix}"), &text)?;
         map.end()
     }
 }
 
-/// Writes UTF-8 as text under the first key, and other bytes as base64 under the second.
-fn bytes<M: SerializeMap>(
-    map: &mut M,
-    [text_name, base64_name]: [&'static str; 2],
-    bytes: Option<&[u8]>,
-) -> Result<(), M::Error> {
+/// The suffix of the member's name, and its text.
+fn text_or_base64(bytes: Option<&[u8]>) -> (&'static str, Option<Cow<'_, str>>) {
     match bytes.map(|bytes| (std::str::from_utf8(bytes), bytes)) {
-        None => map.serialize_entry(text_name, &None::<&str>),
-        Some((Ok(text), _)) => map.serialize_entry(text_name, text),
-        Some((Err(_), bytes)) => map.serialize_entry(base64_name, &base64(bytes)),
+        None => ("", None),
+        Some((Ok(text), _)) => ("", Some(text.into())),
+        Some((Err(_), bytes)) => ("_base64", Some(base64(bytes).into())),
     }
 }
 
