@@ -202,10 +202,11 @@ fn records_are_encoded_and_decoded_by_a_registry() {
         .run("topic list")
         .run_with_input(produce, &format!("plain\n{}", "\0\0\0\0\x08?\n".repeat(6)))
         .run("consume orders --from-beginning -n 1 -o json")
-        .run(&format!(r"{all} {config} --key-format int32 -Z -n 5 -f '%k %S %s\n'"))
-        .run(&format!("{all} {config} --key-format int32 -n 6 -o json"))
-        .run(&format!(r"{all} {config} --value-format raw -n 1 -f '%S\n'"))
-        .run(&format!("{all} {config} --match-field count>=30"))
+        .run(&format!(r"{all} {config} --decode --key-format int32 -Z -n 5 -f '%k %S %s\n'"))
+        .run(&format!("{all} {config} --decode --key-format int32 -n 6 -o json"))
+        .run(&format!(r"{all} {config} --decode --value-format raw -n 1 -f '%S\n'"))
+        .run(&format!(r"{all} {config} -n 1 -f '%S\n'"))
+        .run(&format!("{all} {config} --decode --match-field count>=30"))
         .run(&format!("{all} --match-field count>=30"))
         .run(&format!("{all} --schema-registry {url} --search tea"));
     assert_golden!(session, "records_are_encoded_and_decoded_by_a_registry");

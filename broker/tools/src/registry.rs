@@ -25,6 +25,11 @@ pub(crate) struct RegistryFlags {
 }
 
 impl RegistryFlags {
+    /// Whether the flag or its variable has a URL.
+    pub(crate) fn is_set(&self) -> bool {
+        self.schema_registry.as_ref().is_some_and(|url| !url.is_empty())
+    }
+
     /// `None` without a URL. Nothing is sent yet.
     pub(crate) fn registry(&self, connect: &Connect) -> Result<Option<Registry>, Error> {
         // An unreadable file fails here, so the later lookups cannot fail.

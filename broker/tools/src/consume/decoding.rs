@@ -18,10 +18,10 @@ pub(super) struct DecodingFlags {
     #[command(flatten)]
     registry: RegistryFlags,
     /// Print internal topics, and Avro, Protobuf and JSON Schema records, as JSON. A registry
-    /// implies it.
+    /// implies it, unless only --command-config names it.
     #[arg(long)]
     decode: bool,
-    /// The format of keys [default: auto with --decode or a registry, otherwise raw].
+    /// The format of keys [default: auto when decoding, otherwise raw].
     #[arg(long, value_name = "FORMAT", value_parser = formats(|_| true))]
     key_format: Option<Format>,
     /// The format of values, as for keys.
@@ -40,13 +40,16 @@ pub(super) struct Decoding {
 
 impl DecodingFlags {
     pub(super) fn decoding(&self, connect: &Connect) -> Result<Decoding, Error> {
-        let may_be_auto = |format: Option<Format>| format.is_none_or(|it| it == Format::Auto);
-        let registry = match may_be_auto(self.key_format) || may_be_auto(self.value_format) {
+        // A --command-config file may name a registry for other programs, so that alone changes no
+        // output.
+        let in_profile =
+            connect.uses_profile() && connect.property("schema.registry.url")?.is_some();
+        let default = (self.decode || self.registry.is_set() || in_profile).then_some(Format::Auto);
+        let (key, value) = (self.key_format.or(default), self.value_format.or(default));
+        let registry = match [key, value].contains(&Some(Format::Auto)) {
             true => self.registry.registry(connect)?.map(Arc::new),
             false => None,
         };
-        let default = (self.decode || registry.is_some()).then_some(Format::Auto);
-        let (key, value) = (self.key_format.or(default), self.value_format.or(default));
         Ok(Decoding { key, value, registry })
     }
 }

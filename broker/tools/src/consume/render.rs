@@ -143,9 +143,9 @@ fn describe(record: &ConsumerRecord, part: Part, error: &serdes::Error) -> Strin
 fn tip(probe: &View<'_, Stored<'_>>, part: Part) -> Option<&'static str> {
     match probe.decoded(part) {
         Ok(Some(_)) => Some("this is an internal topic: --decode reads its records as JSON"),
-        Err(serdes::Error::Setting(_)) => {
-            Some("a record seems to name a schema: --schema-registry URL reads it as JSON")
-        }
+        Err(serdes::Error::Setting(_)) => Some(
+            "a record seems to name a schema: --decode reads it as JSON, with --schema-registry URL",
+        ),
         _ => None,
     }
 }
