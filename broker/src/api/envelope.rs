@@ -19,6 +19,7 @@ use tracing::debug;
 use super::shared::active_controller::controller_for_cluster_action;
 use crate::{
     api::{Broker, RequestContext, dispatch::Call, table::Api},
+    config::RecordsAccess,
     network::{Frame, ListenerKind, MemoryPermit, Outcome},
     security::{Operation, Principal, Resource},
 };
@@ -35,11 +36,12 @@ const ACTION_APIS: [ApiKey; 8] = [
     ApiKey::AlterShareGroupOffsets,
 ];
 
-/// Whether a request's listener serves Envelope. Its sender can name any principal, so the listeners
-/// that are only for clients do not.
+/// Whether a request's listener serves Envelope. Its sender can name any principal, so a broker does
+/// only with actions turned on, and never on a listener that is only for clients.
 pub(super) fn is_served(broker: &Broker, context: &RequestContext) -> bool {
     context.connection.kind == ListenerKind::Controller
         || context.connection.listener == broker.config.inter_broker_listener_name
+            && broker.config.console.actions_access != RecordsAccess::None
 }
 
 pub(super) async fn handle(

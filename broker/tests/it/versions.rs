@@ -144,8 +144,6 @@ const KAFKA_RANGES: &[(i16, i16, i16)] = &[
     (51, 0, 0),
     (55, 0, 2),
     (57, 0, 2),
-    // Kafka serves Envelope only on controllers. The console's actions need it on brokers.
-    (58, 0, 0),
     (60, 0, 2),
     (61, 0, 0),
     (64, 0, 0),
