@@ -15,6 +15,8 @@ mod defaults;
 mod delegation_tokens;
 mod describe;
 pub(crate) mod dynamic;
+#[cfg(feature = "cli")]
+pub(crate) mod effect;
 mod endpoints;
 mod environment;
 mod error;
@@ -35,6 +37,8 @@ mod restrictions;
 mod roles;
 mod rules;
 mod sasl;
+#[cfg(feature = "cli")]
+mod schema_registry;
 mod scrub;
 mod security;
 mod share;
@@ -361,6 +365,9 @@ impl BrokerConfig {
         let node = security::Node { roles, is_quorum_of_one, environment: &sources.environment };
         let Security { tls, sasl, peers, authorizer } =
             Security::from_settings(settings, &endpoints, node, logins)?;
+        if authorizer.is_none() && admin_listener.is_some() {
+            console.warn_of_open_actions(settings);
+        }
         let (advertised_controller_listeners, advertised_listeners) = endpoints
             .advertised
             .iter()

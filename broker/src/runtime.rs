@@ -7,6 +7,8 @@ pub mod descriptors;
 mod env;
 pub(crate) mod log_levels;
 pub mod observer;
+#[cfg(feature = "object-stores")] // Which the console's feature includes.
+pub(crate) mod priority;
 mod shutdown;
 mod supervisor;
 mod timer;

@@ -11,17 +11,25 @@ const path = require('node:path')
 const { chromium } = require('playwright-core')
 
 const [binary, directory, ready, source] = process.argv.slice(2)
-const { control, nodes } = JSON.parse(ready)
+const { control, nodes, librdkafka_config: commandConfig } = JSON.parse(ready)
 const bootstrap = nodes[0].address
+
+/** The super user of `ottla dev --secure`. Commands log in with PLAIN, because SCRAM is slow in a debug build. */
+const admin = commandConfig &&
+  { username: 'admin', password: fs.readFileSync(path.join(commandConfig, '../password'), 'utf8').trim() }
 
 /** The timeout of every wait, which must suffice on a loaded machine. */
 const WAIT_MS_MAX = 120_000
+
+/** The tests continue in the last one. */
+const VIEWPORTS = { narrow: { width: 390, height: 800 }, wide: { width: 1280, height: 800 } }
 
 const children = new Set()
 
 /** Starts a client command, which is killed when the test ends. Its standard input stays open. */
 function client(...args) {
   const target = args.includes('--bootstrap') ? [] : ['--bootstrap', bootstrap]
+  if (commandConfig) target.push('--command-config', commandConfig, '--timeout', `${WAIT_MS_MAX / 1000}`)
   const child = spawn(binary, [...args, ...target], { stdio: ['pipe', 'ignore', 'inherit'] })
   children.add(child)
   child.on('exit', () => children.delete(child))
@@ -54,8 +62,10 @@ class Tab {
   /** The failed requests that the test provokes, as Chromium logs them. */
   expectedFailures = null
 
-  static async open(browser, url) {
-    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } })
+  static async open(browser, url, login = admin) {
+    // The browser does not know the authority that a secure cluster generates.
+    const secure = login && { httpCredentials: login, ignoreHTTPSErrors: true }
+    const page = await browser.newPage({ viewport: VIEWPORTS.wide, ...secure })
     const tab = Object.assign(new Tab(), { page, url })
     page.setDefaultTimeout(WAIT_MS_MAX)
     page.on('pageerror', (error) => tab.faults.push(error.stack))
@@ -69,6 +79,11 @@ class Tab {
       return route.abort()
     })
     return tab
+  }
+
+  /** Opens another tab, as a user of a secure cluster. */
+  logIn(username, password) {
+    return Tab.open(this.page.context().browser(), this.url, { username, password })
   }
 
   async visit(route, params = {}) {
@@ -92,13 +107,21 @@ class Tab {
     }, [index, cells, count])
   }
 
-  /** Checks the page for markup and errors, and saves a screenshot. */
+  /** Checks the page for markup and errors, and saves screenshots: narrow and wide, dark and light. */
   async check(name) {
-    assert.equal(await this.page.locator('body :is(script, img:not(.brand img))').count(), 0, name)
-    const overflows = () => document.documentElement.scrollWidth > innerWidth
-    assert.equal(await this.page.evaluate(overflows), false, `${name} is wider than the window`)
+    const { page } = this
+    assert.equal(await page.locator('body :is(script, img:not(.brand img))').count(), 0, name)
+    for (const [layout, viewport] of Object.entries(VIEWPORTS)) {
+      await page.setViewportSize(viewport)
+      for (const colorScheme of ['dark', 'light']) {
+        await page.emulateMedia({ colorScheme })
+        await page.screenshot({ path: path.join(directory, `${name}.${layout}.${colorScheme}.png`) })
+      }
+      const overflows = () => [document.documentElement, ...document.querySelectorAll('dialog[open]')]
+        .some((it) => it.scrollWidth > it.clientWidth)
+      assert.equal(await page.evaluate(overflows), false, `${name} is wider than the ${layout} window`)
+    }
     assert.deepEqual(this.faults, [], name)
-    await this.page.screenshot({ path: path.join(directory, `${name}.png`) })
     console.log(`${name}: ok at ${process.uptime().toFixed(1)} s`)
   }
 }

@@ -14,6 +14,8 @@ async function oneTopic(tab) {
   await tab.shows('9,951–10,000 of 10,000')
   await tab.click('Records', 'link')
   await tab.shows('the first 64 of 10,000 partitions')
+  await tab.visit('topic', { name: 'wide', tab: 'records', q: 'needle' })
+  await tab.shows('found 1. Reached the start of the log.')
   await tab.visit('topic', { name: 'wide', sort: 'records', order: 'desc' })
   await tab.hasColumn(0, ['9876', '0'], 50)
   await tab.check('partitions')

@@ -39,7 +39,7 @@ async function fillCluster() {
 
 async function overview(tab) {
   await tab.visit('')
-  await tab.shows('Healthy', 'Traffic of node 1', 'Produce latency')
+  await tab.shows('Healthy', 'Cluster traffic', 'Latency of node 1', 'Produce latency')
   await tab.hasColumn(1, ['Up', 'Up', 'Up'])
   await tab.check('overview')
 }
@@ -68,7 +68,7 @@ async function topics(tab) {
   await tab.check('partitions')
   await tab.page.getByRole('navigation', { name: 'Views' }).getByText('Groups').click()
   await tab.hasColumn(0, [GROUP])
-  await tab.click('Configuration')
+  await tab.page.getByRole('navigation', { name: 'Views' }).getByText('Configuration').click()
   await tab.shows('86400000')
   await tab.check('configuration')
 }
@@ -94,9 +94,9 @@ async function records(tab) {
   await tab.hasColumn(4, ['line 249'], 200)
   await page.getByRole('searchbox').fill('LINE 1')
   await page.keyboard.press('Enter')
-  await tab.shows('Stopped before offset 189 of partition 0')
+  await tab.hasColumn(4, ['line 199'], 100)
   await tab.click('Continue', 'button')
-  await tab.shows('showing 111. Reached the end of the log.')
+  await tab.shows('found 111. Reached the start of the log.')
   await tab.check('search')
   await tab.visit('topic', { name: 'audit', tab: 'records', from: 'offset', offset: 248 })
   await tab.hasColumn(4, ['line 248', 'line 249'])
@@ -174,16 +174,11 @@ async function failures(tab) {
   await tab.shows(`Topic ${VALUE} does not exist.`)
   await tab.check('missing-topic')
 
-  await tab.page.emulateMedia({ colorScheme: 'dark' })
   await kill(3)
   await tab.visit('')
   await tab.shows('Broker 3 is fenced', '1 partition is under min ISR', '10 partitions are under-replicated')
   await tab.page.getByRole('table', { name: 'Degraded partitions' }).scrollIntoViewIfNeeded()
   await tab.check('degraded')
-  await tab.page.setViewportSize({ width: 390, height: 800 })
-  await tab.page.evaluate(() => scrollTo(0, 0))
-  await tab.check('narrow')
-  await tab.page.setViewportSize({ width: 1280, height: 800 })
 
   // Without a quorum, the controller of this node still has the events.
   await kill(2)

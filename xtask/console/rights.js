@@ -39,7 +39,7 @@ async function logIn(admin, user) {
   const sections = tab.page.getByRole('navigation', { name: 'Sections' }).getByRole('link')
   assert.deepEqual(await sections.allTextContents(), ['Overview', 'Topics', 'Groups', 'Transactions'])
   await tab.click('Transactions')
-  await tab.shows('No transactions yet')
+  await tab.shows('No transactions to show')
   return tab
 }
 
@@ -56,9 +56,9 @@ async function isRefused(tab, [button, submit], fields, message) {
 async function withoutRights(admin) {
   const tab = await logIn(admin, 'nobody')
   await tab.click('Groups')
-  await tab.shows('No groups yet')
+  await tab.shows('No groups to show')
   await tab.click('Topics')
-  await tab.shows('No topics yet')
+  await tab.shows('No topics to show', 'only the topics that you may describe')
   await tab.check('no-rights')
 
   tab.expectedFailures = /status of 403/

@@ -1,4 +1,4 @@
-//! The web console: a read-only view of the whole cluster, served by any node.
+//! The web console: a view of the whole cluster, served by any node. Only its [`actions`] change it.
 //!
 //! The pages in `console/web` are embedded in the binary, and render the JSON of `/api/`. Each
 //! request reads one local metadata image, and queries other nodes for the rest. A node that does not
@@ -7,7 +7,9 @@
 //! Those queries run as the node's principal, so each route filters their results by the rights of
 //! its [`Viewer`]. It shows a value only if the API that has it would give it to that user.
 
+mod actions;
 mod assets;
+mod configs;
 mod error;
 mod events;
 mod groups;
@@ -21,8 +23,10 @@ mod peers;
 mod problems;
 mod query;
 mod quorum;
+mod reassignments;
 mod records;
 mod replication;
+mod security;
 mod source;
 mod topics;
 mod transactions;
@@ -60,9 +64,6 @@ use crate::{
 /// waiting request holds one of the server's connections, which the probes need too.
 const REQUESTS_MAX: usize = 16;
 
-/// The limit on concurrent record reads, each of which may hold tens of megabytes.
-const RECORD_READS_MAX: usize = 2;
-
 /// The timeout of an API request. It is below the server's, so that the client gets an error.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
 
@@ -81,26 +82,21 @@ pub(super) struct Console {
     last_voters: Mutex<Voters>,
     history: Arc<History>,
     requests: Semaphore,
-    record_reads: Semaphore,
+    actions: actions::Actions,
+    record_reads: records::Throttle,
 }
 
 impl Console {
-    /// Starts sampling the node's metrics for the charts, unless the console is off.
+    /// Starts sampling for the charts, unless the console is off.
     pub(super) fn start(broker: Arc<Broker>) -> Self {
-        let history = Arc::<History>::default();
-        if broker.config.console.is_enabled {
-            tokio::spawn(Arc::clone(&history).run(
-                Arc::clone(&broker.metrics),
-                Arc::clone(&broker.env.clock),
-                broker.shutdown.closing.clone(),
-            ));
-        }
+        let history = history::start(&broker);
         Self {
             peers: Peers::new(broker.peers.clone()),
             last_voters: Mutex::default(),
             history,
             requests: Semaphore::new(REQUESTS_MAX),
-            record_reads: Semaphore::new(RECORD_READS_MAX),
+            actions: actions::Actions::default(),
+            record_reads: records::Throttle::new(broker.config.console.search_bytes_per_second_max),
             broker,
         }
     }
@@ -113,6 +109,8 @@ impl Console {
     pub(super) async fn respond(&self, request: &Request, logins: &Logins) -> Response {
         let mut response = if !self.broker.config.console.is_enabled {
             http::text(StatusCode::NOT_FOUND, "the console is off: ottla.console.enable=false")
+        } else if let Some(name) = actions::name(request, &self.broker.config.console) {
+            Box::pin(self.act(name, request, logins)).await
         } else if !matches!(request.head.method, Method::GET | Method::HEAD) {
             http::method_not_allowed("GET, HEAD")
         } else {
@@ -178,13 +176,20 @@ impl Console {
             source.find_unreachable().await;
         }
         match route {
-            "node" => Ok(self.node(source)),
+            "node" => Ok(self.node(source, request)),
             "history" => Ok(self.history.to_json()),
+            "traffic" => history::traffic(source, query).await,
+            "lag" => history::group_lag(source, query).await,
             "cluster" => Ok(overview::describe(source, &self.last_voters).await),
             "degraded" => topics::list_degraded(source, query),
             "topics" => topics::list(source, query).await,
             "topic" => topics::describe(source, query).await,
-            "configs" => topics::configs(source, query),
+            "configs" => configs::of_topic(source, query),
+            "broker-configs" => configs::of_broker(source, query).await,
+            "acls" => security::acls(source, query).await,
+            "users" => security::users(source, query).await,
+            "quotas" => security::quotas(source, query).await,
+            "reassignments" => reassignments::list(source, query).await,
             "groups" => groups::list(source, query).await,
             "group" => groups::describe(source, query).await,
             "transactions" => transactions::list(source, query).await,
@@ -193,19 +198,23 @@ impl Console {
             "records" => {
                 let access = self.broker.config.console.records_access;
                 guard::check_records(&request.head, request.peer.ip(), access)?;
-                let _permit = self.record_reads.acquire().await;
-                records::read(source, query).await
+                records::read(source, query, &self.record_reads).await
             }
             _ => Err(ApiError::not_found("no such route")),
         }
     }
 
-    fn node(&self, source: &Source<'_>) -> Value {
+    fn node(&self, source: &Source<'_>, request: &Request) -> Value {
+        let access = self.broker.config.console.actions_access;
         let viewer = &source.viewer;
         json!({
             "user": self.broker.authorizer.is_enabled().then(|| viewer.principal.as_str()),
             "sees_cluster": viewer.sees_cluster(),
+            "sees_configs": viewer.sees_configs(),
             "has_mirrors": !source.image.mirrors().is_empty() && viewer.sees_cluster(),
+            "has_registry": source.registry().is_some(),
+            "may_act": guard::admits(access, &request.head, request.peer.ip()),
+            "destructive_keys": actions::DESTRUCTIVE_KEYS,
             "id": self.broker.id().0,
             "cluster_id": self.broker.cluster.cluster_id,
             "is_broker": self.broker.config.roles.broker,

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Address, ConfigError, endpoints::Endpoints, sources::Settings};
 
+const ACTIONS_ACCESS: &str = "ottla.console.actions.access";
+
 /// The settings of the web console on the admin port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -12,10 +14,17 @@ pub struct ConsoleSettings {
     pub is_enabled: bool,
     /// `ottla.console.records.access`.
     pub records_access: RecordsAccess,
+    /// `ottla.console.actions.access`, which has the same values.
+    pub(crate) actions_access: RecordsAccess,
+    /// `ottla.console.search.bytes.per.second`.
+    pub search_bytes_per_second_max: u64,
     /// `ottla.console.allowed.hosts`, in lower case.
     pub allowed_hosts: Vec<String>,
     /// The machine's name and the hosts of this node's listeners, in lower case.
     pub own_hosts: BTreeSet<String>,
+    /// The `ottla.console.schema.registry.*` keys. `None` without a URL, or without a console.
+    #[cfg(feature = "cli")]
+    pub(crate) schema_registry: Option<Box<serdes::RegistrySettings>>,
 }
 
 /// The clients that may read records through the console.
@@ -52,16 +61,34 @@ impl ConsoleSettings {
             .chain(admin_listener.map(|address| address.host.as_str()))
             .chain([hostname, hostname.split('.').next().unwrap_or_default()])
             .filter(|host| !host.is_empty());
+        let access = |key| match settings.text(key).as_deref() {
+            Some("all") => RecordsAccess::All,
+            Some("loopback") => RecordsAccess::Loopback,
+            _ => RecordsAccess::None,
+        };
         Ok(Self {
             is_enabled: settings.boolean("ottla.console.enable"),
-            records_access: match settings.text("ottla.console.records.access").as_deref() {
-                Some("all") => RecordsAccess::All,
-                Some("loopback") => RecordsAccess::Loopback,
-                _ => RecordsAccess::None,
-            },
+            records_access: access("ottla.console.records.access"),
+            actions_access: access(ACTIONS_ACCESS),
+            search_bytes_per_second_max: settings
+                .number("ottla.console.search.bytes.per.second")
+                .unsigned_abs(),
             allowed_hosts: allowed_hosts.iter().map(|host| host.to_ascii_lowercase()).collect(),
             own_hosts: own_hosts.map(str::to_ascii_lowercase).collect(),
+            #[cfg(feature = "cli")]
+            schema_registry: super::schema_registry::from_settings(settings)?
+                .filter(|_| admin_listener.is_some() && settings.boolean("ottla.console.enable")),
         })
+    }
+
+    /// Warns if anyone may act, on a node without an authorizer.
+    pub(super) fn warn_of_open_actions(&self, settings: &mut Settings) {
+        if self.is_enabled && self.actions_access == RecordsAccess::All {
+            let warning = "without an authorizer, anyone who reaches the admin port can produce \
+                           records, delete topics and reset offsets; set authorizer.class.name, \
+                           or use loopback";
+            settings.warn(ACTIONS_ACCESS, warning);
+        }
     }
 }
 
@@ -75,6 +102,18 @@ fn is_host_pattern(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::is_host_pattern;
+    use crate::config::{BrokerConfig, Sources};
+
+    #[test]
+    fn actions_for_all_warn_without_an_authorizer() {
+        let warns = |access: &str| {
+            let access = format!("ottla.console.actions.access={access}");
+            let sets = vec![access, "ottla.admin.listener=127.0.0.1:0".to_owned()];
+            let loaded = BrokerConfig::load(&Sources { sets, ..Sources::default() }).unwrap();
+            loaded.warnings.iter().any(|warning| warning.contains("anyone who reaches"))
+        };
+        assert!(warns("all") && !warns("loopback"));
+    }
 
     #[test]
     fn allowed_hosts_are_bare_names() {

@@ -4,6 +4,7 @@
 
 mod cli;
 mod cluster;
+pub mod http;
 mod layout;
 mod metadata;
 mod node;

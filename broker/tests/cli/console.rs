@@ -218,6 +218,19 @@ fn records_are_read_by_offset_and_time_and_a_search_continues() {
     let rest = read("from=oldest&q=needle&after=0:7");
     assert_eq!(column(&rest["records"], "/offset"), json!(["8", "12"]));
     assert_eq!(rest["stopped"], "end");
+
+    let first = read("q=needle&limit=4");
+    assert_eq!(column(&first["records"], "/offset"), json!(["4", "6", "8", "12"]));
+    assert_eq!([&first["stopped"], &first["partitions"][0]["first"]], ["limit", "4"]);
+    let offsets = |query: &str| column(&read(query)["records"], "/offset");
+    assert_eq!(offsets("q=needle&before=0:4"), json!(["0", "2"]));
+    assert_eq!(offsets("key=gone"), json!(["11"]));
+    assert_eq!(offsets("header=trace%3D%3Ch%3E&q=zstd"), json!(["8", "9"]));
+    assert_eq!(offsets(&format!("q=needle&since={time}")), json!(["12"]));
+    assert_eq!(offsets(&format!("q=needle&until={time}&limit=1")), json!(["8"]));
+    let typed = read("value_format=int16&field=%24%3D1");
+    assert_eq!(column(&typed["records"], "/value/data"), json!(["1"]));
+    assert_eq!(typed["undecoded"]["count"], 11);
     assert_eq!(console.api("groups")["total"], 0);
 }
 

@@ -1,5 +1,7 @@
-//! The admin port's HTTP server under malformed requests and slow clients.
+//! The admin port's HTTP server under malformed requests and slow clients, and the console's routes
+//! without an authorizer.
 
+pub(crate) mod actions;
 mod group_types;
 
 use std::time::Duration;
@@ -52,7 +54,7 @@ async fn bad_admin_requests_do_not_affect_the_node() {
             "{request:.40}: {response}"
         );
     }
-    for path in ["/metrics", "/healthz", "/readyz", "/can-stop"] {
+    for path in ["/metrics", "/healthz", "/readyz", "/can-stop", "/api/actions/produce"] {
         // The announced body never arrives, and the server does not wait for it.
         let post = format!("POST {path} HTTP/1.1\r\nContent-Length: 9999999999\r\n\r\n");
         let response = http(port, &post).await;
@@ -71,6 +73,29 @@ async fn bad_admin_requests_do_not_affect_the_node() {
     assert!(page.ends_with("# EOF\n"), "{page}");
     node.connect().await.assert_served().await;
     node.stop().await;
+}
+
+#[tokio::test]
+async fn console_marks_keys_without_effect_and_a_missing_authorizer() {
+    let mut host = Host::new(&["log.retention.ms=1000", "log.retention.hours=2"]);
+    let port = open_admin_port(&mut host);
+    let node = host.start().await;
+    node.connect().await.create_topic("t", 1, &[]).await;
+    for (route, status, part) in [
+        ("configs?name=t&show=no-effect", 200, "segment files are never preallocated"),
+        ("configs?name=t&show=changed&q=retention", 200, r#""total":1,"#),
+        ("broker-configs?q=log.retention.ms", 200, r#""no_effect":null,"source":"node""#),
+        ("broker-configs?q=log.retention.hours", 200, "log.retention.ms takes precedence"),
+        ("broker-configs?broker=99", 404, "broker 99 is not registered"),
+        ("broker-configs?broker=x", 400, "broker=x is not a valid number"),
+        ("acls", 200, r#""has_authorizer":false"#),
+        ("quotas?sort=rate", 400, "sort=rate is not one of"),
+    ] {
+        let request = format!("GET /api/{route} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        let response = http(port, &request).await;
+        let has_status = response.starts_with(&format!("HTTP/1.1 {status} "));
+        assert!(has_status && response.contains(part), "{route}: {response}");
+    }
 }
 
 #[tokio::test]

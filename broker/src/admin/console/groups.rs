@@ -169,6 +169,36 @@ async fn add_details(source: &Source<'_>, rows: &mut [GroupRow], topic: Option<&
     }
 }
 
+/// A group as its coordinator has described it.
+pub(super) struct Found {
+    pub(super) coordinator: BrokerId,
+    pub(super) group: Group,
+    pub(super) offsets: Offsets,
+}
+
+/// Looks up a group that the viewer may describe. The refusal is the same whether or not it exists.
+pub(super) async fn find(source: &Source<'_>, id: &GroupId) -> Result<Found, ApiError> {
+    source.require(Operation::Describe, Resource::Group(id.as_str()))?;
+    let missing = || ApiError::not_found(format!("group {id} does not exist"));
+    let shard = partition_for(&source.image, id).ok_or_else(missing)?;
+    let coordinator = source.leader(&shard).ok_or_else(|| {
+        ApiError::unavailable(format!("the group has no coordinator: {shard} is offline"))
+    })?;
+    let groups = ByCoordinator::from([(coordinator, vec![id.clone()])]);
+    let unavailable = || {
+        let cause = "is unreachable or still loading";
+        ApiError::unavailable(format!("the group's coordinator, broker {coordinator}, {cause}"))
+    };
+    let described = describe_groups(source, &groups).await.remove(id);
+    let group = described.ok_or_else(unavailable)?.ok_or_else(missing)?;
+    let offsets = match group.is_share() {
+        // These depend on other brokers too. Without them, the page has the members and a warning.
+        true => start_offsets(source, &groups).await.remove(id).unwrap_or_default(),
+        false => committed_offsets(source, &groups).await.remove(id).ok_or_else(unavailable)?,
+    };
+    Ok(Found { coordinator, group, offsets })
+}
+
 /// One group, with a page of its offsets, or with `view` of its members or its topology.
 pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value, ApiError> {
     let view = query.choice("view", &["offsets", "members", "topology"])?;
@@ -178,24 +208,7 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
         _ => Listing::parse(query, &["partition", "client", "lag", "age"])?,
     };
     let id = GroupId::from(query.required("id")?);
-    source.require(Operation::Describe, Resource::Group(id.as_str()))?;
-    let missing = || ApiError::not_found(format!("group {id} does not exist"));
-    let shard = partition_for(&source.image, &id).ok_or_else(missing)?;
-    let coordinator = source.leader(&shard).ok_or_else(|| {
-        ApiError::unavailable(format!("the group has no coordinator: {shard} is offline"))
-    })?;
-    let groups = ByCoordinator::from([(coordinator, vec![id.clone()])]);
-    let unavailable = || {
-        let cause = "is unreachable or still loading";
-        ApiError::unavailable(format!("the group's coordinator, broker {coordinator}, {cause}"))
-    };
-    let described = describe_groups(source, &groups).await.remove(&id);
-    let group = described.ok_or_else(unavailable)?.ok_or_else(missing)?;
-    let offsets = match group.is_share() {
-        // These depend on other brokers too. Without them, the page has the members and a warning.
-        true => start_offsets(source, &groups).await.remove(&id).unwrap_or_default(),
-        false => committed_offsets(source, &groups).await.remove(&id).ok_or_else(unavailable)?,
-    };
+    let Found { coordinator, group, offsets } = find(source, &id).await?;
     let description = &group.description;
     let mut partitions: BTreeSet<_> = offsets.by_partition.keys().cloned().collect();
     for member in description.members.values() {

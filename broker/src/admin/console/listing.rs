@@ -3,7 +3,7 @@
 use std::{cmp::Ordering, collections::BTreeMap};
 
 use protocol::{TopicName, TopicPartition};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use super::{error::ApiError, query::Query};
 
@@ -32,6 +32,13 @@ impl Serialize for Long {
     }
 }
 
+impl<'de> Deserialize<'de> for Long {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let invalid = |_| D::Error::custom("expected a 64-bit integer in a string");
+        String::deserialize(deserializer)?.parse().map(Self).map_err(invalid)
+    }
+}
+
 /// The requested part of a table: the parameters `q`, `sort`, `order`, `page` and `limit`.
 #[derive(Debug)]
 pub(super) struct Listing {
@@ -52,6 +59,13 @@ pub(super) struct Page<T> {
     total: usize,
     page: usize,
     limit: usize,
+}
+
+impl<T> Page<T> {
+    pub(super) fn map<U>(self, convert: impl FnMut(T) -> U) -> Page<U> {
+        let Self { rows, total, page, limit } = self;
+        Page { rows: rows.into_iter().map(convert).collect(), total, page, limit }
+    }
 }
 
 impl Listing {

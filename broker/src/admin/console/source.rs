@@ -50,6 +50,11 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// The node's client of the schema registry, if one is set. Its calls block.
+    pub(super) fn registry(&self) -> Option<Arc<serdes::Registry>> {
+        self.broker.schema_registry.clone()
+    }
+
     /// The unfenced brokers that did not respond while no controller was active to fence them.
     pub(super) fn unreachable(&self) -> &BTreeSet<BrokerId> {
         self.unreachable.get_or_init(BTreeSet::new)

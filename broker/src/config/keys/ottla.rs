@@ -37,10 +37,49 @@ metadata::config_keys! {
     /// The clients that may read records in the console: `loopback` for those on this machine that
     /// use no proxy, `all` for every client that reaches the admin port, or `none`.
     "ottla.console.records.access": String = "loopback", one_of(&["loopback", "all", "none"]);
+    /// The clients that may produce records, change topics and reset offsets in the console, within
+    /// the rights of their user: `none`, `loopback` for those on this machine that use no proxy, or
+    /// `all` for every client that reaches the admin port. A broker with `none` also refuses the actions
+    /// of other nodes' consoles.
+    "ottla.console.actions.access": String = "none", one_of(&["none", "loopback", "all"]);
+    /// The limit on the bytes that all searches of this node's console fetch from the leaders. Lower it
+    /// if searches would fill the network or the disks.
+    "ottla.console.search.bytes.per.second": Long = "536870912", at_least(1_048_576);
     /// Further host names under which the console is served, such as that of a proxy.
     /// `*.example.com` matches every name below that domain. IP addresses, `localhost`, the
     /// machine's name and the hosts of the node's listeners are always accepted.
     "ottla.console.allowed.hosts": List = "";
+    /// The URLs of a schema registry with Confluent's API, separated by commas and tried in turn. With
+    /// one, the console decodes and encodes Avro, Protobuf and JSON Schema records. The value is never
+    /// shown, because a URL may hold `USER:PASSWORD@`.
+    "ottla.console.schema.registry.url": Password = null;
+    /// `USER:PASSWORD` for the schema registry.
+    "ottla.console.schema.registry.basic.auth.user.info": Password = null;
+    /// A bearer token for the schema registry, in place of a user and a password.
+    "ottla.console.schema.registry.bearer.auth.token": Password = null;
+    /// The file with the authorities of the registry's certificate. It is read at the start. Without
+    /// a trust store, the system's authorities are trusted. The node's own `ssl.*` keys do not apply.
+    "ottla.console.schema.registry.ssl.truststore.location": String = null;
+    /// `JKS`, `PKCS12` or `PEM`. The file's content decides among them.
+    "ottla.console.schema.registry.ssl.truststore.type": String = "JKS", low;
+    /// The password of the trust store for the registry.
+    "ottla.console.schema.registry.ssl.truststore.password": Password = null;
+    /// The authorities of the registry's certificate themselves, as PEM.
+    "ottla.console.schema.registry.ssl.truststore.certificates": Password = null;
+    /// The file with a client certificate for the registry, and its key. It is read at the start.
+    "ottla.console.schema.registry.ssl.keystore.location": String = null;
+    /// `JKS`, `PKCS12` or `PEM`. The file's content decides among them.
+    "ottla.console.schema.registry.ssl.keystore.type": String = "JKS", low;
+    /// The password of the key store for the registry.
+    "ottla.console.schema.registry.ssl.keystore.password": Password = null;
+    /// The password of the client certificate's key, if it differs from that of the key store.
+    "ottla.console.schema.registry.ssl.key.password": Password = null;
+    /// The client certificate's key itself, as PEM.
+    "ottla.console.schema.registry.ssl.keystore.key": Password = null;
+    /// The client certificate's chain, as PEM.
+    "ottla.console.schema.registry.ssl.keystore.certificate.chain": Password = null;
+    /// With `https`, the registry's certificate must name its host. An empty value skips that check.
+    "ottla.console.schema.registry.ssl.endpoint.identification.algorithm": String = "https", low;
     /// Whether the active controller fences a broker that responds to neither it nor other brokers,
     /// without waiting for `broker.session.timeout.ms`. Needs `metadata.version` 3.
     "ottla.unresponsive.broker.detection.enable": Boolean = "true", cluster_wide;

@@ -18,7 +18,6 @@ pub(super) const BLOCKING_THREADS_MAX: usize = 32;
 
 /// Gives a thread a third of the scheduler weight of the broker's others. With much less, a busy
 /// broker would copy more slowly than its producers write.
-#[cfg(target_os = "linux")]
 const NICENESS_ADDED: i32 = 5;
 
 /// A runtime that can be dropped on another one. It is `None` only during the drop.
@@ -36,14 +35,8 @@ impl StoreRuntime {
             .worker_threads((cores / 4).clamp(WORKERS_MIN, WORKERS_MAX))
             .max_blocking_threads(BLOCKING_THREADS_MAX)
             .thread_name("object-store")
+            .on_thread_start(crate::runtime::priority::lowering_by(NICENESS_ADDED))
             .enable_all();
-        // Only Linux gives each thread its own niceness.
-        #[cfg(target_os = "linux")]
-        if let Ok(own) = rustix::process::getpriority_process(None) {
-            builder.on_thread_start(move || {
-                let _ = rustix::process::setpriority_process(None, own + NICENESS_ADDED);
-            });
-        }
         Ok(Self(Some(builder.build()?)))
     }
 

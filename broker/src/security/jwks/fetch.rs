@@ -40,23 +40,26 @@ pub(super) fn key_set(settings: &OAuthSettings) -> Result<KeySet, FetchError> {
                 // An http URL needs it only if it redirects to https.
                 connector => connector.ok(),
             };
-            let json =
-                get(url.expose(), *is_https, connector).map_err(|error| match error {
-                    // These quote a URL, which may hold a secret.
-                    ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
-                        Unusable("the URL is invalid".into())
-                    }
-                    ureq::Error::RequireHttpsOnly(_) => {
-                        Unavailable("it redirects from https to http".into())
-                    }
-                    error => Unavailable(error.to_string()),
-                })?;
+            let json = get(url.expose(), *is_https, connector).map_err(|error| match error {
+                // These quote a URL, which may hold a secret.
+                ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
+                    Unusable("the URL is invalid".into())
+                }
+                ureq::Error::RequireHttpsOnly(_) => {
+                    Unavailable("it redirects from https to http".into())
+                }
+                error => Unavailable(error.to_string()),
+            })?;
             KeySet::parse(&json).map_err(|error| Unavailable(error.to_string()))
         }
     }
 }
 
-fn get(url: &str, is_https: bool, connector: Option<tls::Connector>) -> Result<Vec<u8>, ureq::Error> {
+fn get(
+    url: &str,
+    is_https: bool,
+    connector: Option<tls::Connector>,
+) -> Result<Vec<u8>, ureq::Error> {
     let config = Agent::config_builder()
         .https_only(is_https)
         // Like Java, and unlike ureq's default, no proxy from the environment.

@@ -18,14 +18,15 @@ use protocol::{
 };
 
 use super::{
-    ONLY_TAIL_IS_LOCAL, create_offloaded, create_tiered, delete_records, fetch, fetch_with, offset,
-    start, value_at, wait_for_offset,
+    ONLY_TAIL_IS_LOCAL, admin_port, create_offloaded, create_tiered, delete_records, fetch,
+    fetch_with, offset, start, value_at, wait_for_offset,
 };
 use crate::{
     client::{Client, Topic, fetch_request, produce_request},
     cluster::wait_for,
     dynamic_keys::{change, eventually},
     groups::wait_for_coordinator,
+    operators::http,
     records::{MAGIC, batch, batch_with, headers, now, values},
 };
 
@@ -280,4 +281,22 @@ async fn share_group_reads_from_the_bucket() {
     })
     .await;
     assert_eq!(delivered, Vec::from_iter((0..25).map(|it| (Offset(it), value_at(it)))));
+}
+
+/// A fetch is empty while the leader downloads, which must not pass for a compacted range.
+#[tokio::test]
+async fn console_search_covers_the_bucket() {
+    let (node, mut client, _store) = start().await;
+    create_offloaded(&mut client, "t", 35).await;
+    for (from, offset) in [("newest", 12), ("oldest", 3)] {
+        let target = format!("/api/records?topic=t&from={from}&q={}", value_at(offset));
+        let request = format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        let response = wait_for("the search ends within its time", async || {
+            let response = http(admin_port(&node), &request).await;
+            response.contains(r#""stopped":"end""#).then_some(response)
+        })
+        .await;
+        assert!(response.contains(&format!(r#""offset":"{offset}""#)), "{response}");
+        assert!(response.contains(r#""scanned_records":35"#), "{response}");
+    }
 }

@@ -1,8 +1,12 @@
-//! The JSON form of a key, a value or a header: text if it is readable, and hexadecimal otherwise.
+//! The JSON form of a key, a value or a header: decoded if it has a format, else text if it is
+//! readable, and hexadecimal otherwise.
 
 use std::fmt::Write as _;
 
 use serde::Serialize;
+use serdes::Decoded;
+
+const REASON_CHARS_MAX: usize = 500;
 
 /// The limits on the part of one record that a response holds.
 #[derive(Clone, Copy, Debug)]
@@ -20,15 +24,26 @@ impl Limits {
     /// For a single record.
     pub(super) const FULL: Self =
         Self { bytes_max: 1 << 20, headers_max: 256, header_bytes_max: 4 << 10 };
+    /// For a download. The limit on a batch bounds the sizes.
+    pub(super) const WHOLE: Self =
+        Self { bytes_max: usize::MAX, headers_max: 100_000, header_bytes_max: usize::MAX };
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Payload {
-    /// The whole size, in bytes.
+    /// The stored size, in bytes.
     size: usize,
     is_text: bool,
     is_truncated: bool,
     pub(super) data: String,
+    /// Present if `data` is the JSON that the bytes decode to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    format: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_id: Option<String>,
+    /// The reason that the bytes are not decoded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 impl Payload {
@@ -49,8 +64,36 @@ impl Payload {
             is_text: text.is_some(),
             is_truncated,
             data: text.map_or_else(|| hex(shown), str::to_owned),
+            format: None,
+            schema_id: None,
+            error: None,
         }
     }
+
+    pub(super) fn decoded(
+        bytes: &[u8],
+        outcome: Result<Option<&Decoded>, &serdes::Error>,
+        bytes_max: usize,
+    ) -> Self {
+        let Ok(Some(Decoded { json, format, schema_id, .. })) = outcome else {
+            return Self { error: outcome.err().map(reason), ..Self::new(bytes, bytes_max) };
+        };
+        let shown = &json[..json.floor_char_boundary(bytes_max)];
+        Self {
+            size: bytes.len(),
+            is_text: true,
+            is_truncated: shown.len() < json.len(),
+            data: shown.to_owned(),
+            format: Some(format),
+            schema_id: schema_id.map(|id| id.to_string()),
+            error: None,
+        }
+    }
+}
+
+/// The message of an error, which may quote a schema.
+pub(super) fn reason(error: &serdes::Error) -> String {
+    error.to_string().chars().take(REASON_CHARS_MAX).collect()
 }
 
 fn hex(bytes: &[u8]) -> String {

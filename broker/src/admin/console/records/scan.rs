@@ -1,38 +1,44 @@
-//! Turns fetched batches into rows, within the limits of one request. It performs no I/O.
+//! Turns fetched batches into rows, within the limits of one request. Its only I/O is a decoder's
+//! request for a schema.
 //!
 //! The partitions are interleaved by the timestamps of their batches, so that only one batch is
 //! decompressed at a time.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BinaryHeap, VecDeque},
     ops::Range,
 };
 
-use bytes::Bytes;
-use protocol::{
-    api::fetch::AbortedTransaction,
-    records::{Batch, BatchError, BatchHeader, Batches, ControlRecord, RecordRef},
-};
-use regex::bytes::Regex;
+use protocol::records::{Batch, BatchError, ControlRecord, RecordRef};
 use serde::Serialize;
+use serdes::{Decoder, Filter};
 
 use super::{
-    super::listing::Long,
-    payload::{Limits, Payload},
+    payload::{Limits, reason},
+    reader::{Direction, FetchedBatch, Reader},
+    row::{Kind, Row},
 };
-
-/// The limits on the records, and on their decompressed bytes, that one request examines.
-const SCANNED_RECORDS_MAX: usize = 200_000;
-const SCANNED_BYTES_MAX: usize = 64 << 20;
 
 /// The decompressed size above which a batch is reported rather than shown.
 const BATCH_BYTES_MAX: usize = 32 << 20;
 
+/// The size of the fetched batches above which the scan no longer waits for every partition to have
+/// one. A batch above the fetch size is held whole, so many partitions could hold many of them.
+const HELD_BYTES_MAX: usize = 32 << 20;
+
+/// The limit on the records of a batch that are listed at once, to be read backwards.
+const LISTED_RECORDS_MAX: usize = 1 << 16;
+
+/// The number of records between two readings of the clock. Decoding one may take long.
+const RECORDS_PER_TIME_CHECK: usize = 16;
+
 /// The records to return, and how much of each.
 #[derive(Debug)]
-pub(super) struct Filter {
+pub(super) struct Wanted {
+    pub(super) direction: Direction,
     pub(super) limit: usize,
-    pub(super) search: Option<Regex>,
+    pub(super) filter: Filter,
+    pub(super) decoder: Decoder,
     /// Whether aborted records and markers are skipped, as by a `read_committed` consumer.
     pub(super) is_committed_only: bool,
     pub(super) limits: Limits,
@@ -47,229 +53,106 @@ pub(super) enum Stop {
     /// A partition could not be read, and every other range was read to its end.
     Failure,
     Limit,
-    Records,
-    Bytes,
     Time,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-enum Kind {
-    /// A record outside a transaction.
-    Plain,
-    Committed,
-    Aborted,
-    /// A transactional record at or above the last stable offset.
-    Unstable,
-    CommitMarker,
-    AbortMarker,
-    /// A batch that could not be decoded.
-    Unreadable,
-}
-
+/// The records that did not match as bytes, but might have matched if they could be decoded.
 #[derive(Debug, Serialize)]
-pub(super) struct Row {
-    partition: i32,
-    offset: Long,
-    timestamp: i64,
-    kind: Kind,
-    key: Option<Payload>,
-    value: Option<Payload>,
-    headers: Vec<(Payload, Option<Payload>)>,
-    header_count: usize,
-    compression: Option<&'static str>,
-    producer_id: Option<Long>,
-    error: Option<String>,
-}
-
-impl Row {
-    fn new(partition: i32, offset: i64, header: &BatchHeader, kind: Kind) -> Self {
-        Self {
-            partition,
-            offset: Long(offset),
-            timestamp: header.max_timestamp.0,
-            kind,
-            key: None,
-            value: None,
-            headers: Vec::new(),
-            header_count: 0,
-            compression: header.attributes.compression().ok().map(|codec| codec.name()),
-            producer_id: header.has_producer_id().then_some(Long(header.producer_id.0)),
-            error: None,
-        }
-    }
-
-    fn with_record(self, header: &BatchHeader, record: &RecordRef<'_>, limits: Limits) -> Self {
-        let whole = |bytes| Payload::new(bytes, limits.bytes_max);
-        let short = |bytes| Payload::new(bytes, limits.header_bytes_max);
-        let headers = record.headers().take(limits.headers_max);
-        Self {
-            timestamp: header.timestamp(record.timestamp_delta).0,
-            key: record.key.map(whole),
-            value: record.value.map(whole),
-            headers: headers.map(|(key, value)| (short(key), value.map(short))).collect(),
-            header_count: record.headers().count(),
-            ..self
-        }
-    }
-}
-
-/// The position in one partition, and its fetched batches.
-#[derive(Debug)]
-pub(super) struct Reader {
-    pub(super) partition: i32,
-    /// The readable offsets when the request began.
-    pub(super) log: Range<i64>,
-    stable_end: i64,
-    pub(super) range: Range<i64>,
-    /// Every offset of the range below this one has been examined.
-    pub(super) next: i64,
-    pub(super) has_failed: bool,
-    batches: VecDeque<(BatchHeader, Bytes, Kind)>,
-}
-
-impl Reader {
-    pub(super) fn new(partition: i32, log: Range<i64>, stable_end: i64, range: Range<i64>) -> Self {
-        let (next, batches) = (range.start, VecDeque::new());
-        Self { partition, log, stable_end, range, next, has_failed: false, batches }
-    }
-
-    pub(super) fn is_finished(&self) -> bool {
-        self.has_failed || self.next >= self.range.end
-    }
-
-    pub(super) fn needs_fetch(&self) -> bool {
-        !self.is_finished() && self.batches.is_empty()
-    }
-
-    /// Whether the position is below the last stable offset.
-    pub(super) fn is_stable(&self) -> bool {
-        self.next < self.stable_end
-    }
-
-    /// Takes an empty fetch result. Below the leader's readable end, compaction has removed the
-    /// offsets. At that end, a new leader has not reached the end of the range yet.
-    pub(super) fn skip_gap(&mut self, high_watermark: i64, last_stable_offset: i64) {
-        let readable_end = if self.is_stable() { last_stable_offset } else { high_watermark };
-        self.has_failed = readable_end <= self.next;
-        self.next = self.next.max(readable_end.min(self.range.end));
-    }
-
-    /// Takes the result of a fetch from `next`, which was `read_committed` if [`Self::is_stable`].
-    pub(super) fn fill(&mut self, records: &Bytes, mut aborted: Vec<AbortedTransaction>) {
-        aborted.sort_by_key(|transaction| transaction.first_offset);
-        let mut upcoming = aborted.into_iter().peekable();
-        let mut aborting = BTreeSet::new();
-        for batch in Batches::new(records) {
-            let Ok((header, bytes)) = batch else {
-                // The batches before a corrupt header are read first. The next fetch starts at it.
-                self.has_failed = self.batches.is_empty();
-                return;
-            };
-            while let Some(begun) = upcoming.next_if(|it| it.first_offset <= header.last_offset()) {
-                aborting.insert(begun.producer_id);
-            }
-            let kind = if !header.attributes.is_transactional() {
-                Kind::Plain
-            } else if !self.is_stable() {
-                Kind::Unstable
-            } else if aborting.contains(&header.producer_id) {
-                Kind::Aborted
-            } else {
-                Kind::Committed
-            };
-            if header.attributes.is_control() {
-                // A producer has one open transaction at a time, so its next marker ends this one.
-                aborting.remove(&header.producer_id);
-            }
-            self.batches.push_back((header, records.slice_ref(bytes), kind));
-        }
-    }
+pub(super) struct Undecoded {
+    count: usize,
+    /// That of the first one.
+    reason: String,
 }
 
 #[derive(Debug)]
 pub(super) struct Scan {
     pub(super) readers: Vec<Reader>,
-    filter: Filter,
+    pub(super) wanted: Wanted,
+    /// In the order in which they were read.
     pub(super) rows: Vec<Row>,
     pub(super) scanned_records: usize,
+    /// After decompression.
     pub(super) scanned_bytes: usize,
+    pub(super) undecoded: Option<Undecoded>,
 }
 
 impl Scan {
-    pub(super) fn new(readers: Vec<Reader>, filter: Filter) -> Self {
-        Self { readers, filter, rows: Vec::new(), scanned_records: 0, scanned_bytes: 0 }
+    pub(super) fn new(readers: Vec<Reader>, wanted: Wanted) -> Self {
+        let (rows, undecoded) = (Vec::new(), None);
+        Self { readers, wanted, rows, scanned_records: 0, scanned_bytes: 0, undecoded }
     }
 
-    /// Reads the fetched batches. Returns `None` if a reader needs another fetch. It reads a batch
-    /// before it checks any limit, so that a repeated request always makes progress.
-    pub(super) fn advance(&mut self, is_late: impl Fn() -> bool) -> Option<Stop> {
-        loop {
-            let unfinished = self.readers.iter().enumerate().filter(|(_, it)| !it.is_finished());
-            let heads = unfinished.filter_map(|(index, reader)| {
-                Some((reader.batches.front()?.0.max_timestamp, index))
-            });
-            let oldest = heads.min().map(|(_, index)| index);
-            if let Some(index) = oldest {
-                self.read_batch(index);
-            }
-            if let Some(stop) = self.stop(is_late()) {
-                return Some(stop);
-            }
-            if oldest.is_none_or(|index| self.readers[index].needs_fetch()) {
-                return None;
+    /// Reads the fetched batches. Returns `None` if a reader needs another fetch. It is never too
+    /// late before an offset was examined, so that a repeated request always makes progress.
+    pub(super) fn advance(&mut self, is_late: &dyn Fn() -> bool) -> Option<Stop> {
+        let held_bytes: usize = self.readers.iter().map(|reader| reader.held_bytes).sum();
+        // A partition without a batch may have the next record.
+        let is_waiting =
+            self.readers.iter().any(Reader::needs_fetch) && held_bytes < HELD_BYTES_MAX;
+        let mut was_late = is_late();
+        if !is_waiting || was_late && !self.has_progressed() {
+            let mut turns: BinaryHeap<_> =
+                (0..self.readers.len()).filter_map(|index| self.turn(index)).collect();
+            while let Some((_, index)) = turns.pop() {
+                self.read_batch(index, is_late);
+                was_late = is_late();
+                if was_late || self.is_full() || self.readers[index].needs_fetch() {
+                    break;
+                }
+                turns.extend(self.turn(index));
             }
         }
-    }
-
-    fn stop(&self, is_late: bool) -> Option<Stop> {
-        let batches = self.readers.iter().flat_map(|reader| reader.batches.front());
-        // A batch above the fetch size is held whole, so many partitions could hold many of them.
-        let held_bytes: usize = batches.map(|(_, bytes, _)| bytes.len()).sum();
         if self.readers.iter().all(Reader::is_finished) {
             let has_failed = self.readers.iter().any(|reader| reader.has_failed);
             Some(if has_failed { Stop::Failure } else { Stop::End })
-        } else if self.rows.len() >= self.filter.limit {
+        } else if self.is_full() {
             Some(Stop::Limit)
-        } else if self.scanned_records >= SCANNED_RECORDS_MAX {
-            Some(Stop::Records)
-        } else if self.scanned_bytes + held_bytes >= SCANNED_BYTES_MAX {
-            Some(Stop::Bytes)
         } else {
-            is_late.then_some(Stop::Time)
+            (was_late && self.has_progressed()).then_some(Stop::Time)
         }
     }
 
-    fn read_batch(&mut self, index: usize) {
-        let Some((header, bytes, kind)) = self.readers[index].batches.pop_front() else { return };
-        let Reader { partition, next, ref range, .. } = self.readers[index];
-        let (first, end) = (next.max(header.base_offset.0), header.next_offset().0.min(range.end));
+    fn has_progressed(&self) -> bool {
+        self.readers.iter().any(|reader| !reader.examined().is_empty())
+    }
+
+    fn is_full(&self) -> bool {
+        self.rows.len() >= self.wanted.limit
+    }
+
+    /// A reader with its priority: the greatest comes next.
+    fn turn(&self, index: usize) -> Option<(i64, usize)> {
+        let time = self.readers[index].next_batch()?.header.max_timestamp.0;
+        Some((if self.wanted.direction == Direction::Backwards { time } else { !time }, index))
+    }
+
+    fn read_batch(&mut self, index: usize, is_late: &dyn Fn() -> bool) {
+        let reader = &self.readers[index];
+        let Some(FetchedBatch { header, bytes, kind }) = reader.next_batch().cloned() else {
+            return;
+        };
+        let (partition, offsets) = (reader.partition, reader.unread_in(&header));
         let is_control = header.attributes.is_control();
-        let is_hidden = self.filter.is_committed_only && (is_control || kind == Kind::Aborted)
-            || self.filter.search.is_some() && is_control;
+        let is_hidden = self.wanted.is_committed_only && (is_control || kind == Kind::Aborted)
+            || is_control && !self.wanted.filter.is_empty();
         self.scanned_bytes += bytes.len();
-        let mut reached = end;
-        if first < end && !is_hidden {
-            let read = Batch::decode(&bytes, BATCH_BYTES_MAX).and_then(|batch| {
-                self.scanned_bytes += batch.bytes().len().saturating_sub(bytes.len());
-                match is_control {
-                    true => self.read_marker(partition, &batch).map(|()| end),
-                    false => self.read_records(partition, &batch, kind, first..end),
-                }
-            });
-            match read {
-                Ok(offset) => reached = offset,
-                Err(error) => {
-                    if matches!(error, BatchError::TooLarge { .. }) {
-                        self.scanned_bytes += BATCH_BYTES_MAX;
-                    }
-                    let error = Some(format!("offsets {first} to {}: {error}", end - 1));
-                    let row = Row::new(partition, first, &header, Kind::Unreadable);
-                    self.rows.push(Row { error, ..row });
-                }
-            }
+        if is_hidden {
+            return self.readers[index].pass(&offsets);
         }
-        self.readers[index].next = next.max(reached);
+        let read = Batch::decode(&bytes, BATCH_BYTES_MAX).and_then(|batch| {
+            self.scanned_bytes += batch.bytes().len().saturating_sub(bytes.len());
+            match is_control {
+                true => self.read_marker(partition, &batch).map(|()| offsets.clone()),
+                false => self.read_records(partition, &batch, kind, offsets.clone(), is_late),
+            }
+        });
+        let examined = read.unwrap_or_else(|error| {
+            let mut row = Row::new(partition, offsets.start, &header, Kind::Unreadable);
+            row.error = Some(format!("offsets {} to {}: {error}", offsets.start, offsets.end - 1));
+            self.rows.push(row);
+            offsets
+        });
+        self.readers[index].pass(&examined);
     }
 
     fn read_marker(&mut self, partition: i32, batch: &Batch) -> Result<(), BatchError> {
@@ -282,37 +165,58 @@ impl Scan {
         Ok(())
     }
 
-    /// Returns the offset that was reached, which is within the batch if a limit was.
+    /// Returns the offsets that were examined, which are not all if a limit was reached.
     fn read_records(
         &mut self,
         partition: i32,
         batch: &Batch,
         kind: Kind,
-        wanted: Range<i64>,
-    ) -> Result<i64, BatchError> {
-        let header = batch.header();
+        mut offsets: Range<i64>,
+        is_late: &dyn Fn() -> bool,
+    ) -> Result<Range<i64>, BatchError> {
+        let (header, direction) = (batch.header(), self.wanted.direction);
+        let offset_of = |record: &RecordRef<'_>| {
+            header.base_offset.0.saturating_add(record.offset_delta.into())
+        };
+        let mut listed = VecDeque::new();
         for record in batch.records() {
             let record = record?;
-            let offset = header.base_offset.0.saturating_add(record.offset_delta.into());
-            if !wanted.contains(&offset) {
+            if !offsets.contains(&offset_of(&record)) {
                 continue;
             }
-            if self.rows.len() >= self.filter.limit || self.scanned_records >= SCANNED_RECORDS_MAX {
-                return Ok(offset);
+            if listed.len() == LISTED_RECORDS_MAX {
+                if direction == Direction::Forwards {
+                    offsets.end = offset_of(&record);
+                    break;
+                }
+                offsets.start = listed.pop_back().map_or(offsets.start, |it| offset_of(&it) + 1);
             }
-            self.scanned_records += 1;
-            if self.filter.search.as_ref().is_none_or(|search| matches(search, &record)) {
-                let row = Row::new(partition, offset, header, kind);
-                self.rows.push(row.with_record(header, &record, self.filter.limits));
+            match direction {
+                Direction::Forwards => listed.push_back(record),
+                Direction::Backwards => listed.push_front(record),
             }
         }
-        Ok(wanted.end)
+        for (done, record) in listed.iter().enumerate() {
+            let offset = offset_of(record);
+            if done > 0 && (self.is_full() || done % RECORDS_PER_TIME_CHECK == 0 && is_late()) {
+                return Ok(match direction {
+                    Direction::Forwards => offsets.start..offset,
+                    Direction::Backwards => offset + 1..offsets.end,
+                });
+            }
+            self.scanned_records += 1;
+            let timestamp = header.timestamp(record.timestamp_delta).0;
+            let view = self.wanted.decoder.view(record);
+            if self.wanted.filter.matches(&view, timestamp) {
+                let row = Row::new(partition, offset, header, kind);
+                self.rows.push(row.with_record(timestamp, &view, self.wanted.limits));
+            } else if let Some((_, error)) = view.errors().next() {
+                let first = || Undecoded { count: 0, reason: reason(error) };
+                self.undecoded.get_or_insert_with(first).count += 1;
+            }
+        }
+        Ok(offsets)
     }
-}
-
-fn matches(search: &Regex, record: &RecordRef<'_>) -> bool {
-    let headers = record.headers().flat_map(|(key, value)| [Some(key), value]);
-    [record.key, record.value].into_iter().chain(headers).flatten().any(|it| search.is_match(it))
 }
 
 #[cfg(test)]

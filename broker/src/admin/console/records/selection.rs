@@ -3,14 +3,17 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
+    str::FromStr,
+    sync::Arc,
 };
 
-use regex::bytes::{Regex, RegexBuilder};
+use serdes::{Decoder, Filter, Registry};
 
 use super::{
     super::{error::ApiError, query::Query},
     payload::Limits,
-    scan::Filter,
+    reader::Direction,
+    scan::Wanted,
 };
 
 /// The limit on the partitions of one request.
@@ -18,12 +21,14 @@ const PARTITIONS_MAX: usize = 64;
 
 const RECORDS_DEFAULT: usize = 100;
 const RECORDS_MAX: usize = 500;
-const SEARCH_BYTES_MAX: usize = 256;
+
+/// The limit on the conditions on headers, and on those on fields, each of which reads the record.
+const CONDITIONS_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Start {
     Oldest,
-    /// The last `limit` offsets, shared between the partitions.
+    /// The only start that reads backwards.
     Newest,
     /// Nothing: the response only reports where a live tail begins.
     End,
@@ -40,11 +45,16 @@ pub(super) struct Selection {
     after: BTreeMap<i32, i64>,
     /// The offset to stop at, by partition.
     before: BTreeMap<i32, i64>,
-    pub(super) filter: Filter,
+    pub(super) wanted: Wanted,
 }
 
 impl Selection {
-    pub(super) fn parse(query: &Query, partition_count: usize) -> Result<Self, ApiError> {
+    pub(super) fn parse(
+        query: &Query,
+        topic: &str,
+        partition_count: usize,
+        registry: Option<Arc<Registry>>,
+    ) -> Result<Self, ApiError> {
         let non_negative = |name: &str| match query.number::<i64>(name)? {
             Some(number @ 0..) => Ok(number),
             _ => Err(ApiError::bad_request(format!("from={name} needs {name}=N, at least 0"))),
@@ -56,27 +66,48 @@ impl Selection {
             "offset" => Start::Offset(non_negative("offset")?),
             _ => Start::Time(non_negative("time")?),
         };
-        let is_full = query.choice("values", &["preview", "full"])? == "full";
+        let (limit, limits) = match query.choice("values", &["preview", "full", "whole"])? {
+            "preview" => (query.limit(RECORDS_DEFAULT, RECORDS_MAX)?, Limits::PREVIEW),
+            "full" => (query.limit(1, 1)?, Limits::FULL),
+            _ => (query.limit(1, 1)?, Limits::WHOLE),
+        };
+        let format = |name| parsed(name, query.text(name).unwrap_or("auto"));
         let isolation = query.choice("isolation", &["read_uncommitted", "read_committed"])?;
         Ok(Self {
             partitions: partitions(query.text("partitions"), partition_count)?,
             start,
             after: positions(query, "after")?,
             before: positions(query, "before")?,
-            filter: Filter {
-                limit: if is_full {
-                    query.limit(1, 1)?
-                } else {
-                    query.limit(RECORDS_DEFAULT, RECORDS_MAX)?
+            wanted: Wanted {
+                direction: match start {
+                    Start::Newest => Direction::Backwards,
+                    _ => Direction::Forwards,
                 },
-                search: query.text("q").map(search).transpose()?,
+                limit,
+                filter: filter(query)?,
+                decoder: Decoder::new(
+                    topic,
+                    format("key_format")?,
+                    format("value_format")?,
+                    registry,
+                ),
                 is_committed_only: isolation == "read_committed",
-                limits: if is_full { Limits::FULL } else { Limits::PREVIEW },
+                limits,
             },
         })
     }
 
+    /// The time before which no record is wanted.
+    pub(super) fn start_time(&self) -> Option<i64> {
+        let since = self.wanted.filter.time.as_ref().map(|it| it.start).filter(|it| *it > 0);
+        match self.start {
+            Start::Time(time) => since.max(Some(time)),
+            _ => since,
+        }
+    }
+
     /// The offsets to read, within `log`. `at_time` is the first offset at or after the start time.
+    /// An end time bounds no offset, because a late record may have an early timestamp.
     pub(super) fn range(
         &self,
         partition: i32,
@@ -85,30 +116,14 @@ impl Selection {
     ) -> Range<i64> {
         let end = self.before.get(&partition).map_or(log.end, |before| log.end.min(*before));
         let wanted = match self.start {
-            Start::Oldest | Start::Newest => log.start,
+            Start::Oldest | Start::Newest | Start::Time(_) => log.start,
             Start::End => end,
             Start::Offset(offset) => offset,
-            Start::Time(_) => at_time.unwrap_or(end),
         };
+        let wanted = self.start_time().map_or(wanted, |_| wanted.max(at_time.unwrap_or(end)));
         let lowest = self.after.get(&partition).map_or(log.start, |after| log.start.max(*after));
         wanted.max(lowest).min(end)..end
     }
-}
-
-/// Divides `limit` evenly between ranges of these lengths. Longer ranges get the part that shorter
-/// ones cannot use, and every range that is not empty gets at least one offset.
-pub(super) fn share(limit: usize, lengths: &[i64]) -> Vec<i64> {
-    let mut shortest_first: Vec<_> = (0..lengths.len()).collect();
-    shortest_first.sort_by_key(|index| lengths[*index]);
-    let mut shares = vec![0; lengths.len()];
-    let mut left = limit;
-    for (done, index) in shortest_first.into_iter().enumerate() {
-        let even = (left / (lengths.len() - done)).max(1);
-        let taken = usize::try_from(lengths[index]).map_or(even, |length| length.min(even));
-        shares[index] = i64::try_from(taken).unwrap_or(0);
-        left = left.saturating_sub(taken);
-    }
-    shares
 }
 
 /// Parses a list such as `0-3,7`. The default is the topic's first partitions.
@@ -147,14 +162,35 @@ fn positions(query: &Query, name: &str) -> Result<BTreeMap<i32, i64>, ApiError> 
     })
 }
 
-/// Matches the text's bytes, ignoring ASCII case. It is a literal, so the time is linear.
-fn search(text: &str) -> Result<Regex, ApiError> {
-    if text.len() > SEARCH_BYTES_MAX {
-        return Err(ApiError::bad_request(format!("q is longer than {SEARCH_BYTES_MAX} bytes")));
+fn filter(query: &Query) -> Result<Filter, ApiError> {
+    let mut filter = Filter::default();
+    if let Some(text) = query.text("q") {
+        filter.search(text).map_err(|reason| ApiError::bad_request(format!("q: {reason}")))?;
     }
-    let pattern: Vec<_> = text.bytes().map(|byte| format!("\\x{byte:02x}")).collect();
-    let built = RegexBuilder::new(&pattern.concat()).unicode(false).case_insensitive(true).build();
-    built.map_err(|error| ApiError::bad_request(format!("q: {error}")))
+    filter.key = query.text("key").map(Vec::from);
+    filter.headers = conditions(query, "header")?;
+    filter.fields = conditions(query, "field")?;
+    filter.time = match (query.number("since")?, query.number("until")?) {
+        (None, None) => None,
+        (Some(since), Some(until)) if since >= until => {
+            return Err(ApiError::bad_request("the start time is not before the end time"));
+        }
+        (since, until) => Some(since.unwrap_or(i64::MIN)..until.unwrap_or(i64::MAX)),
+    };
+    Ok(filter)
+}
+
+/// Parses conditions that are joined by ` && `.
+fn conditions<T: FromStr<Err = String>>(query: &Query, name: &str) -> Result<Vec<T>, ApiError> {
+    let texts = query.text(name).into_iter().flat_map(|text| text.split(" && "));
+    if texts.clone().count() > CONDITIONS_MAX {
+        return Err(ApiError::bad_request(format!("{name} has over {CONDITIONS_MAX} conditions")));
+    }
+    texts.map(|text| parsed(name, text)).collect()
+}
+
+fn parsed<T: FromStr<Err = String>>(name: &str, text: &str) -> Result<T, ApiError> {
+    text.parse().map_err(|reason| ApiError::bad_request(format!("{name} {text}: {reason}")))
 }
 
 #[cfg(test)]
@@ -162,7 +198,7 @@ mod tests {
     use super::*;
 
     fn parse(query: &str) -> Result<Selection, ApiError> {
-        Selection::parse(&Query::parse(query), 100)
+        Selection::parse(&Query::parse(query), "orders", 100, None)
     }
 
     #[test]
@@ -174,16 +210,12 @@ mod tests {
         assert_eq!(range("from=offset&offset=9223372036854775807", None), 20..20);
         assert_eq!(range("from=time&time=5&after=0:14,1:19", Some(12)), 14..20);
         assert_eq!(range("from=time&time=5", None), 20..20);
+        assert_eq!(range("since=5&until=6", Some(12)), 12..20);
+        assert_eq!(range("until=6", None), 10..20);
         assert_eq!(range("after=0:12&before=0:15", None), 12..15);
         // Retention has passed the position, or the topic was created again.
         assert!(range("before=0:5", None).is_empty());
         assert_eq!(range("after=0:500", None), 20..20);
-    }
-
-    #[test]
-    fn newest_offsets_are_shared_between_partitions() {
-        assert_eq!(share(50, &[i64::MAX, 0, 5, 1000]), [23, 0, 5, 22]);
-        assert_eq!(share(2, &[9, 9, 9]), [1, 1, 1]);
     }
 
     #[test]
@@ -197,17 +229,20 @@ mod tests {
 
     #[test]
     fn malformed_parameters_are_refused() {
-        for query in
-            ["from=offset", "from=time&time=-2", "after=0", "before=0:-1", "values=full&limit=2"]
-        {
+        for query in [
+            "from=offset",
+            "from=time&time=-2",
+            "after=0",
+            "before=0:-1",
+            "values=full&limit=2",
+            "values=whole&limit=2",
+            "key_format=int7",
+            "header==a",
+            "field=a..b",
+            &format!("field=a{}", "+%26%26+a".repeat(CONDITIONS_MAX)),
+            "since=5&until=5",
+        ] {
             assert!(parse(query).is_err(), "{query}");
         }
-    }
-
-    #[test]
-    fn search_is_literal_and_ignores_ascii_case() {
-        let pattern = search("a.*é").unwrap();
-        assert!(pattern.is_match(&[b"\xff", "A.*é".as_bytes()].concat()));
-        assert!(!pattern.is_match("abé".as_bytes()));
     }
 }

@@ -2,16 +2,21 @@
 
 /** @import { Cluster, OwnNode } from './responses' */
 /** @import { Page } from './widgets.js' */
+import { setOwnNode } from './actions.js'
 import { Resource } from './api.js'
 import { h, patch } from './dom.js'
 import { clockTime } from './format.js'
+import { configurationPage } from './pages/configuration.js'
 import { eventsPage } from './pages/events.js'
 import { groupPage, groupsPage } from './pages/groups.js'
 import { mirrorsPage } from './pages/mirrors.js'
 import { health, overviewPage } from './pages/overview.js'
+import { reassignmentsPage } from './pages/reassignments.js'
 import { recordDialog } from './pages/record.js'
+import { securityPage } from './pages/security.js'
 import { topicPage, topicsPage } from './pages/topics.js'
 import { transactionsPage } from './pages/transactions.js'
+import { mayOpen } from './rights.js'
 import { href, route } from './route.js'
 import { badge, empty, heading, notice } from './widgets.js'
 
@@ -26,7 +31,10 @@ const SECTIONS = [
   ['Groups', 'M2 8h5m0 0 3-4.5h4M7 8h7M7 8l3 4.5h4', ['groups', 'group']],
   ['Transactions', 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5', ['transactions']],
   ['Mirrors', 'M5.5 5.5v-3h8v8h-3m-8-5h8v8h-8z', ['mirrors']],
+  ['Reassignments', 'M2.5 3v10M6 8h7.5m-3-3 3 3-3 3', ['reassignments']],
   ['Events', 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2m0 3v3l2 1.5', ['events']],
+  ['Configuration', 'M2.5 5h11M2.5 11h11M6 3v4m4 2v4', ['configuration']],
+  ['Security', 'M3.5 7h9v6.5h-9zm2 0V5a2.5 2.5 0 0 1 5 0v2', ['acls', 'users', 'quotas']],
 ]
 
 const sidebar = /** @type {HTMLElement} */ (document.getElementById('sidebar'))
@@ -56,7 +64,10 @@ function openPage() {
     case 'group': return groupPage(params.id ?? '', params.tab)
     case 'transactions': return transactionsPage()
     case 'mirrors': return mirrorsPage(params.name)
+    case 'reassignments': return reassignmentsPage()
     case 'events': return eventsPage()
+    case 'configuration': return configurationPage()
+    case 'acls': case 'users': case 'quotas': return securityPage(path, node)
   }
   const link = h('a', { href: href('') }, 'Go to the overview')
   const content = () => [heading('Not found'), h('div.card', {}, empty('There is no such page', link))]
@@ -71,7 +82,10 @@ function identify() {
 
 function navigate() {
   const [newSubject, newView] = identify()
-  if (newView !== view) page = openPage()
+  if (newView !== view) {
+    page.close?.()
+    page = openPage()
+  }
   if (newSubject !== subject) {
     main.replaceChildren()
     scrollTo(0, 0)
@@ -93,13 +107,19 @@ function tick() {
 function refresh() {
   // The node's response says whether the user may see the cluster. A denial would be audited.
   const isFirst = !node.data
-  node.load({}, (own) => isFirst && own.sees_cluster && cluster.load())
+  node.load({}, (own) => {
+    if (!isFirst || !own.sees_cluster) return
+    cluster.load()
+    if (route().path === '') page.load()
+  })
   if (node.data?.sees_cluster) cluster.load()
   if (!page.tick) page.load()
 }
 
 function render() {
   document.title = `${page.title} · Ottla`
+  setOwnNode(node.data)
+  document.body.classList.toggle('has-acls', Boolean(node.data?.user))
   patch(sidebar, sidebarView())
   patch(main, [clusterNotice(), page.view()])
   dialog.render()
@@ -118,12 +138,13 @@ function clusterNotice() {
 function sidebarView() {
   const { path } = route()
   const own = node.data
-  const links = SECTIONS.filter(([label]) => label !== 'Mirrors' || own?.has_mirrors).map(([label, icon, paths]) =>
-    h('a', { href: href(paths[0]), 'aria-current': paths.includes(path) && 'page' },
+  const links = SECTIONS.map(([label, icon, paths]) => {
+    const first = paths.find((it) => mayOpen(it, own))
+    return first !== undefined && h('a', { href: href(first), 'aria-current': paths.includes(path) && 'page' },
       h('svg.icon', { viewBox: '0 0 16 16', 'aria-hidden': 'true' }, h('path', { d: icon })),
       label,
-    ),
-  )
+    )
+  })
   return [
     h('button.skip', { type: 'button', onclick: () => main.focus() }, 'Skip to the content'),
     h('a.brand', { href: href('') }, h('img', { src: 'console/icon.svg', alt: '' }), 'Ottla'),
@@ -168,7 +189,7 @@ function withStorage(use) {
 
 /** @param {KeyboardEvent} event */
 function onKey(event) {
-  const isTyping = event.target instanceof HTMLInputElement
+  const isTyping = event.target instanceof Element && event.target.closest('input, textarea, select, dialog')
   if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return
   const field = main.querySelector('input[type=search]')
   if (event.key === '/' && field instanceof HTMLInputElement) {
@@ -180,6 +201,7 @@ function onKey(event) {
 document.documentElement.dataset.theme = withStorage((it) => it.getItem('theme')) ?? THEMES[0]
 addEventListener('hashchange', navigate)
 addEventListener('keydown', onKey)
+addEventListener('changed', () => (page.reload ?? page.load)())
 addEventListener('redraw', () => {
   cancelAnimationFrame(frame)
   frame = requestAnimationFrame(render)

@@ -21,8 +21,16 @@ export interface OwnNode extends Response {
   /** Null without an authorizer. */
   user: string | null
   sees_cluster: boolean
+  /** Whether the user has DescribeConfigs on the cluster. */
+  sees_configs: boolean
   /** False without Describe on the cluster. */
   has_mirrors: boolean
+  /** Whether `ottla.console.actions.access` admits this client. Its user's rights apply on top. */
+  may_act: boolean
+  /** The keys of a topic whose change needs a confirmation. */
+  destructive_keys: string[]
+  /** Whether the node has the URL of a schema registry. */
+  has_registry: boolean
   version: string
   commit: string
 }
@@ -86,6 +94,27 @@ export interface History extends Response {
   samples: Sample[]
 }
 
+/** The samples of all brokers. Each series has one value for each interval, and null for a gap. */
+export interface Samples extends Response {
+  interval_ms: number
+  /** The end of the first interval. */
+  first_timestamp: number
+  is_limited: boolean
+  missing_brokers: number[]
+}
+
+/** Rates per second. */
+export interface Traffic extends Samples {
+  bytes_in: (number | null)[]
+  bytes_out: (number | null)[]
+  records_in: (number | null)[]
+  is_partial: boolean[]
+}
+
+export interface Lag extends Samples {
+  lag: (number | null)[]
+}
+
 export interface Sample {
   timestamp: number
   bytes_in: number
@@ -146,8 +175,75 @@ export interface Config {
   name: string
   value: string | null
   is_sensitive: boolean
+  default: string | null
   source: string
+  /** The scope at which it can change at run time. */
+  update: 'none' | 'broker' | 'cluster' | 'topic'
+  /** The reason why the key has no effect. */
+  no_effect: string | null
   documentation: string
+}
+
+export interface BrokerConfigs extends Paged<Config> {
+  /** Null for the cluster-wide defaults. */
+  broker: number | null
+  brokers: number[]
+  /** Whether the broker did not respond, so that only its dynamic values are known. */
+  is_partial: boolean
+}
+
+export interface Acl {
+  principal: string
+  host: string
+  operation: string
+  is_allowed: boolean
+  resource_type: string
+  is_prefixed: boolean
+  resource_name: string
+}
+
+export interface Acls extends Paged<Acl> {
+  has_authorizer: boolean
+  /** Null too without DescribeConfigs on the cluster. */
+  authorizer: { super_users: string[]; allows_without_acls: boolean } | null
+}
+
+export interface User {
+  name: string
+  /** By mechanism. */
+  iterations: Record<string, number>
+}
+
+export interface Quota {
+  /** The names by entity type. Null is the default. */
+  entity: Record<string, string | null>
+  values: Record<string, number>
+}
+
+export interface Reassignment {
+  topic: string
+  partition: number
+  replicas: number[]
+  adding: number[]
+  removing: number[]
+  /** Null, like the leader, without Describe on the topic. */
+  isr: number[] | null
+  leader: number | null
+  size: number | null
+  copied: number | null
+}
+
+/** Bytes per second. Null is no limit. */
+export interface Throttle {
+  broker: number
+  reassignment: number | null
+  leader: number | null
+  follower: number | null
+}
+
+export interface Reassignments extends Paged<Reassignment> {
+  /** Null without DescribeConfigs on the cluster. */
+  throttles: Throttle[] | null
 }
 
 export interface Group {
@@ -277,6 +373,11 @@ export interface Payload {
   is_text: boolean
   is_truncated: boolean
   data: string
+  /** Present if `data` is the JSON that the bytes decode to. */
+  format?: string
+  schema_id?: string
+  /** The reason that the bytes are not decoded. */
+  error?: string
 }
 
 export interface LogRecord {
@@ -300,13 +401,41 @@ export interface Position {
   first: Long
   next: Long
   until: Long
+  left: Long
+  has_failed: boolean
 }
 
 export interface Records extends Response {
   records: LogRecord[]
-  stopped: 'end' | 'failure' | 'limit' | 'records' | 'bytes' | 'time'
+  stopped: 'end' | 'failure' | 'limit' | 'time'
   scanned_records: number
   scanned_bytes: number
+  undecoded: { count: number, reason: string } | null
   partitions: Position[]
   partition_count: number
+}
+
+export interface Produced extends Response {
+  partition: number
+  offset: Long
+}
+
+/** The result of an action on several partitions. */
+export interface ActionReport extends Response {
+  changed: number
+  failures: { topic: string; partition: number; outcome: 'denied' | 'failed' | 'unknown'; error: string }[]
+}
+
+export interface OffsetPreview extends Response {
+  offsets: OffsetChange[]
+}
+
+export interface OffsetChange {
+  topic: string
+  topic_id: string
+  partition: number
+  old_offset: Long | null
+  old_lag: Long | null
+  offset: Long
+  lag: Long
 }

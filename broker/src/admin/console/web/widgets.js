@@ -16,6 +16,8 @@ import { href, hrefWith, replaceParams, route } from './route.js'
  * @property {() => void} load
  * @property {() => Child} view
  * @property {() => void} [tick] Called every second, in place of the periodic `load`.
+ * @property {() => void} [reload] Called after an action, in place of `load`.
+ * @property {() => void} [close] Called when another view replaces it.
  */
 
 /** How long typing must pause before a filter applies. */
@@ -34,6 +36,11 @@ export function notice(tone, content) {
 /** @param {string} title @param {Child} [hint] */
 export function empty(title, hint) {
   return h('div.empty', {}, h('strong', {}, title), hint && h('p', {}, hint))
+}
+
+/** A list without rows. The style sheet shows the first hint only if ACLs may hide some. @param {string} noun @param {Child} hint */
+export function emptyList(noun, hint) {
+  return empty(`No ${noun} to show`, [h('span.with-acls', {}, `You see only the ${noun} that you may describe. `), hint])
 }
 
 /** @param {Child} content */

@@ -5,13 +5,15 @@
 /** @import { Child } from '../dom.js' */
 /** @import { Column, Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
+import { resetOffsetsButton } from '../actions.js'
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
 import { NONE, count, duration, integer } from '../format.js'
+import { lagSection } from '../history.js'
 import { href } from '../route.js'
 import { pagedTable, tableParams } from '../table.js'
 import {
-  badge, choices, empty, figures, filterField, heading, loaded, muted, name, partitionSet, tabs,
+  badge, choices, empty, emptyList, figures, filterField, heading, loaded, muted, name, partitionSet, tabs,
   toolbar, topicLink,
 } from '../widgets.js'
 
@@ -139,7 +141,7 @@ export function groupList(topic) {
   /** @type {Resource<Paged<Group>>} */
   const groups = new Resource('groups')
   const none = () => topic === null
-    ? empty('No groups yet', 'A group appears when a consumer joins it or commits an offset.')
+    ? emptyList('groups', 'A group appears when a consumer joins it or commits an offset.')
     : empty('No group has offsets in this topic')
   return {
     load: () => groups.load({ topic, ...tableParams() }),
@@ -174,13 +176,17 @@ export function groupPage(id, tab) {
 function groupTab(id, view, layout, filterLabel, whenEmpty) {
   /** @type {Resource<GroupDetail<Row>>} */
   const detail = new Resource('group')
+  const history = view === 'offsets' ? lagSection(id) : null
   /** @param {string} label @param {typeof view} tab @returns {[string, string, boolean]} */
   const link = (label, tab) => [label, href('group', { id, tab: tab === 'offsets' ? null : tab }), view === tab]
   return {
     title: id,
-    load: () => detail.load({ id, view, ...tableParams() }),
+    load() {
+      if (detail.data) history?.load()
+      detail.load({ id, view, ...tableParams() }, detail.data ? undefined : history?.load)
+    },
     view: () => [
-      heading(id, ['Groups', href('groups')], detail.data && stateBadge(detail.data.group.state)),
+      heading(id, ['Groups', href('groups')], detail.data && [stateBadge(detail.data.group.state), resetOffsetsButton(detail.data.group)]),
       tabs([
         link('Offsets', 'offsets'),
         link('Members', 'members'),
@@ -195,6 +201,7 @@ function groupTab(id, view, layout, filterLabel, whenEmpty) {
           ['Assignor', name(group.assignor || NONE), group.protocol_type && name(`protocol type ${group.protocol_type}`)],
           ['Coordinator', `node ${group.coordinator}`],
         ]),
+        history?.view(),
         toolbar(filterField(filterLabel)),
         pagedTable(layout(group.type), page, empty(whenEmpty)),
       ]),

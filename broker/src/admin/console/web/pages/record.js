@@ -3,10 +3,12 @@
 /** @import { Child } from '../dom.js' */
 /** @import { LogRecord, Payload, Records } from '../responses' */
 /** @import { Tone } from '../widgets.js' */
+import { resendButton } from '../actions.js'
 import { Resource } from '../api.js'
 import { h, patch } from '../dom.js'
-import { NONE, bytes, count, dateTime, integer } from '../format.js'
-import { replaceParams, route } from '../route.js'
+import { ExportButtons, copy, download, jsonLines, payloadBytes, reread, whole } from '../export.js'
+import { NONE, bytes, count, dateTime, integer, sentence } from '../format.js'
+import { href, replaceParams, route } from '../route.js'
 import { badge, empty, loaded, muted, notice } from '../widgets.js'
 
 /** A browser needs seconds to lay out the dump of a megabyte. */
@@ -25,6 +27,9 @@ const KINDS = {
   'unreadable': ['critical', 'Unreadable', 'The console cannot decode this batch'],
 }
 
+/** @type {Record<string, string | undefined>} */
+const FORMAT_NAMES = { 'avro': 'Avro', 'protobuf': 'Protobuf', 'json-schema': 'JSON Schema', 'internal': 'internal record', 'uuid': 'UUID' }
+
 /** @param {LogRecord} record */
 export function isMarker(record) {
   return record.kind.endsWith('-marker')
@@ -40,6 +45,12 @@ export function kindBadge(record) {
   ]
 }
 
+/** The topic of the current page, with the formats that its records are shown in. */
+export function recordSource() {
+  const { name, key_format, value_format } = route().params
+  return { topic: name, key_format, value_format }
+}
+
 /** @param {string} digits */
 export function spacedHex(digits) {
   return digits.replace(/..(?!$)/g, '$& ')
@@ -50,12 +61,15 @@ export function recordDialog(dialog) {
   /** @type {Resource<Records>} */
   let resource = new Resource('records')
   let opened = ''
+  let exports = new ExportButtons()
   /** The response or the error on display. A large record is not laid out again. @type {unknown} */
   let rendered
+  const [controls, content] = [h('div.stack'), h('div.stack')]
+  dialog.append(h('div.stack', {}, controls, content))
   const target = () => {
     const { path, params } = route()
     const [, partition, offset] = (path === 'topic' && /^(\d+):(\d+)$/.exec(params.record)) || []
-    return offset === undefined ? null : { topic: params.name, partition, offset }
+    return offset === undefined ? null : { ...recordSource(), partition, offset }
   }
   dialog.addEventListener('close', () => !dialog.open && target() && replaceParams({ record: null }))
   dialog.addEventListener('mousedown', (event) => event.target === dialog && dialog.close())
@@ -67,28 +81,48 @@ export function recordDialog(dialog) {
       rendered = undefined
       resource.cancel()
       resource = new Resource('records')
+      exports = new ExportButtons()
       if (!at) return dialog.close()
-      const { topic, partition, offset } = at
-      resource.load({ topic, partitions: partition, from: 'offset', offset, values: 'full' })
+      resource.load({ ...recordSource(), partitions: at.partition, from: 'offset', offset: at.offset, values: 'full' })
     },
     render() {
       const at = target()
-      if (!at || rendered === (resource.data ?? resource.error)) return
-      rendered = resource.data ?? resource.error
-      patch(dialog, h('div.stack', {},
+      if (!at) return
+      const record = resource.data?.records.find((it) => BigInt(it.offset) === BigInt(at.offset))
+      patch(controls, [
         h('div.heading', {},
           h('h2.grow', { id: 'record-title' }, `Partition ${at.partition}, offset ${integer(at.offset)}`),
           h('button', { type: 'button', onclick: () => dialog.close() }, 'Close'),
         ),
-        loaded(resource, ({ records: [record], warnings }) => {
-          if (record && BigInt(record.offset) === BigInt(at.offset)) return details(record)
-          const causes = 'It is beyond the end of the log, or retention or compaction has removed it.'
-          return warnings.length === 0 && empty('No record has this offset', causes)
-        }),
-      ))
+        record && !record.error && !isMarker(record) && buttons(record, exports),
+        exports.error !== '' && notice('critical', sentence(exports.error)),
+      ])
       if (!dialog.open) dialog.showModal()
+      if (rendered === (resource.data ?? resource.error)) return
+      rendered = resource.data ?? resource.error
+      const causes = 'It is beyond the end of the log, or retention or compaction has removed it.'
+      patch(content, loaded(resource, ({ warnings }) =>
+        record ? details(record) : warnings.length === 0 && empty('No record has this offset', causes)))
     },
   }
+}
+
+/** @param {LogRecord} record @param {ExportButtons} exports */
+function buttons(record, exports) {
+  const source = recordSource()
+  const { topic, ...formats } = source
+  const { partition, offset, value } = record
+  const link = href('topic', { name: topic, tab: 'records', ...formats, record: `${partition}:${offset}` })
+  const name = `${topic}-${partition}-${offset}`
+  const storedValue = async () => (await reread({ topic, key_format: 'raw', value_format: 'raw' }, record)).value
+  return h('div.toolbar.buttons', {},
+    exports.button('Copy link', 'Copied', () => copy(new URL(link, location.href).href)),
+    value && exports.button('Copy value', 'Copied', async () => copy((await whole(source, record)).value?.data ?? '')),
+    exports.button('Download record', 'Downloaded', async () => download(`${name}.json`, await jsonLines(source, [record]))),
+    value && exports.button('Download value', 'Downloaded', async () =>
+      download(`${name}.bin`, [payloadBytes(await storedValue() ?? value)])),
+    resendButton(topic, record),
+  )
 }
 
 /** @param {LogRecord} record @returns {Child} */
@@ -127,18 +161,20 @@ function part(title, payload) {
   /** @param {string} note */
   const header = (note) => h('div.section-title', {}, h('h3', {}, title), muted(note))
   if (payload === null) return h('section', {}, header('null'))
-  const { size, is_text, is_truncated, data } = payload
+  const { size, is_text, is_truncated, data, format, schema_id, error } = payload
   const json = is_text && !is_truncated ? indentedJson(data) : null
   const shownBytes = is_text ? new Blob([data]).size : Math.min(data.length / 2, DUMP_BYTES_MAX)
   const notes = [
     bytes(size),
-    json ? 'JSON, indented' : is_text ? 'text' : 'binary',
-    shownBytes < size && `the first ${bytes(shownBytes)} are shown`,
+    format ? FORMAT_NAMES[format] ?? format : json ? 'JSON, indented' : is_text ? 'text' : 'binary',
+    schema_id && `schema ${schema_id}`,
+    (is_truncated || !is_text && shownBytes < size) && `the first ${bytes(shownBytes)} are shown`,
   ]
   const text = json ?? (is_text ? data : hexDump(data.slice(0, 2 * shownBytes)))
   return h('section', {},
     header(notes.filter(Boolean).join(' · ')),
-    size > 0 && h(is_text ? 'pre' : 'pre.dump', { tabindex: 0 }, text),
+    error && notice('warning', `The ${title.toLowerCase()} is shown as it is stored: ${error}.`),
+    text !== '' && h(is_text ? 'pre' : 'pre.dump', { tabindex: 0 }, text),
   )
 }
 

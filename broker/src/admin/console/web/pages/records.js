@@ -1,38 +1,28 @@
 // The record browser of a topic: newest or oldest records, by offset or time, live, and searched.
 
-/** @import { Attributes, Child } from '../dom.js' */
+/** @import { Child } from '../dom.js' */
 /** @import { LogRecord, Payload } from '../responses' */
+/** @import { Params } from '../route.js' */
 /** @import { Layout } from '../table.js' */
 /** @import { Page } from '../widgets.js' */
+import { produceButton } from '../actions.js'
 import { h, redraw } from '../dom.js'
-import { bytes, count, dateTime, integer, localIso, sentence } from '../format.js'
-import { Reader } from '../reader.js'
+import { ExportButtons, copy, download, jsonLines } from '../export.js'
+import { bytes, count, dateTime, integer, sentence } from '../format.js'
+import { FILTERS, PARTITIONS_MAX, Reader } from '../reader.js'
 import { hrefWith, replaceParams, route } from '../route.js'
 import { table } from '../table.js'
 import { choices, empty, muted, notice, placeholder, toolbar, warnings } from '../widgets.js'
-import { isMarker, kindBadge, spacedHex } from './record.js'
+import { isMarker, kindBadge, recordSource, spacedHex } from './record.js'
+import { advancedCount, filterForm } from './record_filters.js'
 
 const STARTS = { newest: 'Newest', live: 'Live', oldest: 'Oldest', offset: 'From offset', time: 'From time' }
 
 /** The start of `from=time` until the user sets one. */
 const DEFAULT_AGE_MS = 15 * 60_000
 
-/** The positions of at most this many partitions are listed after a search. */
-const POSITIONS_MAX = 4
-
 /** The characters shown before a match, so that the match is within its cell. */
 const MATCH_CONTEXT_MAX = 20
-
-/** As in the node. */
-const PARTITIONS_MAX = 64
-
-/** @type {Record<string, string | undefined>} */
-const LIMITS = {
-  records: 'the record limit',
-  bytes: 'the byte limit',
-  time: 'the time limit',
-  failure: 'a partition that could not be read',
-}
 
 /** @type {Layout<LogRecord>} */
 const RECORDS = {
@@ -62,41 +52,35 @@ const RECORDS = {
 /** @param {string} topic @returns {Omit<Page, 'title'>} */
 export function recordBrowser(topic) {
   const openedAt = Math.floor(Date.now() / 60_000) * 60_000
+  /** @returns {Params} */
   const selection = () => {
-    const { from = 'newest', partitions, q, isolation, ...rest } = route().params
+    const { from = 'newest', partitions, isolation, ...rest } = route().params
     const offset = from === 'offset' ? rest.offset ?? '0' : undefined
     const time = from === 'time' ? rest.time ?? String(openedAt - DEFAULT_AGE_MS) : undefined
-    return { topic, from, partitions, q, isolation, offset, time }
+    const filters = Object.fromEntries(FILTERS.map((name) => [name, rest[name]]))
+    return { ...recordSource(), from, partitions, isolation, offset, time, ...filters }
   }
+  const exports = new ExportButtons()
+  let isUnfolded = advancedCount(selection()) > 0
   let selected = ''
   let reader = new Reader(selection())
   /** The previous reader's rows stay until the new one has its first. */
   let shown = reader
   const restart = () => {
     selected = JSON.stringify(selection())
-    reader.resource.cancel()
+    exports.error = ''
+    reader.stop()
     reader = new Reader(selection())
-    reader.readNext()
-    redraw()
+    reader.read()
   }
-
-  /** @param {SubmitEvent & { currentTarget: HTMLFormElement }} event */
-  const onsubmit = (event) => {
-    event.preventDefault()
-    const form = new FormData(event.currentTarget)
-    /** @param {string} name */
-    const field = (name) => String(form.get(name) ?? '') || null
-    const [q, time, { from }] = [field('q'), field('time'), selection()]
-    const link = hrefWith({
-      q,
-      partitions: field('partitions'),
-      offset: field('offset')?.replace(/[,\s]/g, ''),
-      time: time && Math.max(0, new Date(time).getTime()),
-      // A search reads forwards, and nothing follows the newest records.
-      from: q && from === 'newest' ? 'oldest' : from,
-    })
-    history.pushState(null, '', link)
+  /** @param {Params} changes */
+  const apply = (changes) => {
+    history.pushState(null, '', hrefWith(changes))
     restart()
+  }
+  const toggle = () => {
+    isUnfolded = !isUnfolded
+    redraw()
   }
 
   return {
@@ -108,80 +92,83 @@ export function recordBrowser(topic) {
     },
     tick() {
       // A live tail waits while a record is open, so that its row is still there afterwards.
-      if (reader.isDue && !route().params.record) reader.readNext()
+      if (reader.isDue && !route().params.record) reader.read()
     },
+    // A search keeps its progress, and a live tail finds a new record by itself.
+    reload: () => reader.isSearch || reader.isLive || restart(),
+    close: () => reader.stop(),
     view() {
       if (reader.hasStarted || reader.resource.error) shown = reader
-      const { error } = shown.resource
-      if (error?.status === 403) return h('div.card', {}, empty('Records are hidden', sentence(error.message)))
-      const { from, partitions, q, offset, time } = selection()
-      const total = shown.resource.data?.partition_count ?? 0
-      const isPartial = !partitions && total > PARTITIONS_MAX
+      const { data, error } = shown.resource
+      if (error?.status === 403) {
+        return h('div.card', {}, empty('Records are hidden', [sentence(error.message), h('br'), produceButton(topic)]))
+      }
+      const total = data?.partition_count ?? 0
+      const isPartial = !selection().partitions && !reader.isSearch && total > PARTITIONS_MAX
+      const allPartitions = isPartial ? `0-${PARTITIONS_MAX - 1}` : 'all'
+      const partial = `This shows the first ${PARTITIONS_MAX} of ${count(total, 'partition')}.`
       return [
         toolbar(
           choices('from', 'Start', STARTS),
           choices('isolation', 'Isolation', { read_uncommitted: 'Everything', read_committed: 'Committed only' }),
+          h('span.grow'),
+          produceButton(topic),
         ),
-        h('form.toolbar', { onsubmit },
-          field('Partitions', {
-            name: 'partitions',
-            value: partitions ?? '',
-            placeholder: isPartial ? `0-${PARTITIONS_MAX - 1}` : 'all',
-            size: 8,
-            title: 'Numbers and ranges, such as 0-3,7',
-          }),
-          from === 'offset' && field('Offset', { name: 'offset', value: offset, inputmode: 'numeric', size: 16 }),
-          from === 'time' &&
-            field('Time', { name: 'time', type: 'datetime-local', step: 'any', value: localIso(Number(time)) }),
-          h('input.grow', {
-            'type': 'search',
-            'name': 'q',
-            'value': q ?? '',
-            'placeholder': 'Search keys, values and headers',
-            'aria-label': 'Search',
-          }),
-          h('button.primary', {}, 'Read'),
-        ),
-        isPartial &&
-          notice('info', `This shows the first ${PARTITIONS_MAX} of ${count(total, 'partition')}. Enter others above.`),
-        results(shown, shown !== reader),
+        filterForm(selection(), { allPartitions, isUnfolded, toggle, apply }),
+        isPartial && notice('info', `${partial} Enter others above. A search covers all of them.`),
+        results(shown, shown !== reader, exports),
       ]
     },
   }
 }
 
-/** @param {string} label @param {Attributes} attributes */
-function field(label, attributes) {
-  return h('label.field', { 'data-key': label }, label, h('input', { autocomplete: 'off', ...attributes }))
-}
-
-/** @param {Reader} reader @param {boolean} isStale @returns {Child} */
-function results(reader, isStale) {
-  const { data, error } = reader.resource
-  if (!data) return placeholder(error)
+/** @param {Reader} reader @param {boolean} isStale @param {ExportButtons} exports @returns {Child} */
+function results(reader, isStale, exports) {
+  const { error } = reader.resource
+  if (!reader.hasStarted) return placeholder(error)
+  const { undecoded } = reader
   const hasRows = reader.rows.length > 0
+  const controls = [exportButtons(reader, exports), !reader.isLive && !isStale && nextButton(reader)]
   return [
-    error && notice('critical', sentence(error.message)),
-    warnings(data.warnings),
+    [error?.message ?? '', exports.error].filter(Boolean).map((message) => notice('critical', sentence(message))),
+    warnings([...reader.warnings]),
+    undecoded && notice('warning', [
+      h('strong', {}, `${count(undecoded.count, 'record')} could not be decoded, so a match may be missing`),
+      h('p', {}, `For one of them: ${undecoded.reason}.`),
+    ]),
     h('div.card.records', { 'aria-busy': isStale && 'true' },
-      reader.isLive && h('div.card-header', {}, liveStatus(reader)),
+      reader.isLive && h('div.card-header', {}, liveStatus(reader), h('span.grow'), controls),
       hasRows ? table(RECORDS, reader.rows) : empty(emptyTitle(reader)),
-      !reader.isLive && h('div.card-footer', {}, h('span.grow', { role: 'status' }, status(reader)), nextButton(reader)),
+      !reader.isLive && h('div.card-footer', {}, meter(reader), h('span.grow', { role: 'status' }, status(reader)), controls),
     ),
   ]
 }
 
-/** @param {Reader} reader */
-function emptyTitle({ isLive, isSearch, isCutShort, isIncomplete }) {
-  if (isIncomplete) return 'Nothing found in the available partitions'
+/** @param {Reader} reader @param {ExportButtons} exports */
+function exportButtons(reader, exports) {
+  const records = reader.rows.filter((it) => !isMarker(it) && !it.error)
+  const source = recordSource()
+  return [
+    exports.button('Copy link', 'Copied', () => copy(location.href)),
+    records.length > 0 && [
+      exports.button('Copy', 'Copied', async () => copy((await jsonLines(source, records)).join(''))),
+      exports.button('Download', 'Downloaded', async () => download(`${source.topic}.jsonl`, await jsonLines(source, records))),
+    ],
+  ]
+}
+
+/** "No match" is said only after every offset was examined. @param {Reader} reader */
+function emptyTitle({ isLive, isSearch, isRunning, isComplete, failed }) {
+  if (failed.size > 0) return 'Nothing found in the available partitions'
   if (isLive) return isSearch ? 'Waiting for a match' : 'Waiting for records'
-  if (isSearch) return isCutShort ? 'No match so far' : 'No match'
-  return 'No records in this range'
+  if (isComplete) return isSearch ? 'No match' : 'No records in this range'
+  if (isRunning) return isSearch ? 'Searching…' : 'Reading…'
+  return isSearch ? 'No match so far' : 'No records so far'
 }
 
 /** @param {Reader} reader */
 function liveStatus(reader) {
-  const behind = reader.remaining
+  const behind = reader.left
   return [
     h('span.live', {}, 'Live'),
     h('span.when-paused', {}, 'Paused'),
@@ -191,41 +178,41 @@ function liveStatus(reader) {
   ]
 }
 
-/** Says how much was read, and where and why the last request stopped. @param {Reader} reader */
+/** @param {Reader} reader */
+function meter({ isSearch, isComplete, progress }) {
+  return isSearch && !isComplete && h('progress', { 'value': progress, 'aria-label': 'Searched' })
+}
+
+/** Says how much was read, and how much is left. @param {Reader} reader */
 function status(reader) {
-  const scanned = `${count(reader.scannedRecords, 'record')} (${bytes(reader.scannedBytes)})`
-  const amount = reader.isSearch
-    ? `Searched ${scanned}, showing ${integer(reader.rows.length)}.`
-    : `Showing ${count(reader.rows.length, 'record')}.`
-  if (!reader.isCutShort) {
-    if (reader.isIncomplete) return `${amount} Some partitions could not be read.`
-    if (!reader.isNewestFirst) return `${amount} Reached the end of the log.`
-    return reader.hasOlder ? amount : `${amount} Reached the start of the log.`
-  }
-  const unfinished = [...reader.positions.values()].filter((it) => it.next !== it.until)
-  const places = unfinished.slice(0, POSITIONS_MAX).map((it) => `${integer(it.next)} of partition ${it.partition}`)
-  if (unfinished.length > POSITIONS_MAX) places.push(`and in ${unfinished.length - POSITIONS_MAX} more`)
-  const limit = LIMITS[reader.resource.data?.stopped ?? '']
-  const stopped = limit ? `Stopped at ${limit},` : 'Stopped'
-  const where = limit || reader.isSearch ? ` ${stopped} before offset ${places.join(', ')}.` : ''
-  return `${amount}${where} ${count(reader.remaining, 'offset')} left.`
+  const { isSearch, isComplete, found, rows, failed } = reader
+  const share = isComplete ? '' : `, ${Math.floor(100 * reader.progress)}% of the range`
+  const searched = `Searched ${count(reader.scannedRecords, 'record')} (${bytes(reader.scannedBytes)})${share}`
+  return [
+    isSearch ? `${searched}, found ${integer(found)}.` : `Showing ${count(rows.length, 'record')}.`,
+    isSearch && found > rows.length && `Showing the last ${integer(rows.length)}.`,
+    failed.size > 0 && `${count(failed.size, 'partition')} could not be read.`,
+    isComplete && `Reached the ${reader.isBackwards ? 'start' : 'end'} of the ${route().params.since ? 'range' : 'log'}.`,
+    !isSearch && reader.left > 0n && `${count(reader.left, 'offset')} left.`,
+  ].filter(Boolean).join(' ')
 }
 
 /** @param {Reader} reader */
 function nextButton(reader) {
-  const readsOlder = reader.isNewestFirst && !reader.isCutShort
-  if (readsOlder && !reader.hasOlder) return null
-  const label = readsOlder ? 'Older' : reader.isCutShort ? 'Continue' : 'Check for more'
-  const onclick = () => readsOlder ? reader.readOlder() : reader.readNext()
-  return h('button', { type: 'button', 'aria-disabled': reader.resource.isLoading && 'true', onclick }, label)
+  const { isRunning, isComplete, isBackwards, isSearch } = reader
+  if (isComplete && isBackwards) return null
+  const resumes = isComplete ? 'Check for more' : isBackwards && !isSearch ? 'Older' : 'Continue'
+  const onclick = () => isRunning ? reader.stop() : reader.read()
+  return h('button', { type: 'button', onclick }, isRunning ? 'Stop' : resumes)
 }
 
 /** @param {Payload | null} payload */
 function preview(payload) {
   if (payload === null) return h('i.muted', {}, 'null')
-  if (payload.size === 0) return h('i.muted', {}, 'empty')
-  if (!payload.is_text) return [h('span.tag', {}, 'hex'), h('code', {}, spacedHex(payload.data))]
-  return h('code', {}, highlighted(payload.data), payload.is_truncated && '…')
+  const { size, is_text, is_truncated, data, format, error } = payload
+  const tag = error ? h('span.tag.warning', { title: error }, 'not decoded') : (format || !is_text) && h('span.tag', {}, format ?? 'hex')
+  if (size === 0 && !format) return [tag, h('i.muted', {}, 'empty')]
+  return [tag, is_text ? h('code', {}, highlighted(data), is_truncated && '…') : h('code', {}, spacedHex(data))]
 }
 
 /** The text, with the first match of the search marked. @param {string} text @returns {Child} */

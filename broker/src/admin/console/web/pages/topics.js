@@ -3,16 +3,21 @@
 /** @import { Config, Paged, Partition, PartitionCounts, Topic, TopicDetail } from '../responses' */
 /** @import { Column, Layout } from '../table.js' */
 /** @import { Page, Tone } from '../widgets.js' */
+import { configureButton, createTopicButton, topicButtons, withEditButtons } from '../actions.js'
 import { Resource } from '../api.js'
 import { h } from '../dom.js'
 import { NONE, bytes, count, duration, integer } from '../format.js'
+import { trafficSection } from '../history.js'
 import { href } from '../route.js'
 import { pagedTable, tableParams } from '../table.js'
 import {
-  badge, choices, empty, figures, filterField, heading, loaded, muted, notice, tabs, toolbar, topicLink,
+  badge, choices, emptyList, figures, filterField, heading, loaded, muted, notice, tabs, toolbar, topicLink,
 } from '../widgets.js'
+import { TOPIC_CONFIGS, configToolbar } from './configuration.js'
 import { groupList } from './groups.js'
 import { recordBrowser } from './records.js'
+
+/** @typedef {Omit<Page, 'title'> & { buttons?: () => import('../dom.js').Child }} TopicTab */
 
 const RECORDS_HINT = 'The number of offsets, which includes transaction markers and compacted records'
 const SIZE_HINT = "The size of the leader's local log, without the other replicas"
@@ -106,33 +111,16 @@ export const DEGRADED = {
   ],
 }
 
-/** @type {Layout<Config>} */
-const CONFIGS = {
-  label: 'Configuration',
-  key: (config) => config.name,
-  defaultSort: 'source',
-  columns: [
-    { label: 'Key', sort: 'name', cell: (config) => h('code', {}, config.name) },
-    {
-      label: 'Value',
-      cell: ({ is_sensitive, value }) =>
-        is_sensitive ? muted('hidden') : value ? h('code.name', { title: value }, value) : muted(),
-    },
-    { label: 'Source', sort: 'source', cell: (it) => it.source === 'default' ? muted('default') : badge('info', it.source) },
-    { label: 'Description', kind: 'text', cell: (it) => muted(it.documentation.replaceAll('`', '')) },
-  ],
-}
-
 /** @returns {Page} */
 export function topicsPage() {
   /** @type {Resource<Paged<Topic>>} */
   const topics = new Resource('topics')
-  const none = () => empty('No topics yet', ['Create one with ', h('code', {}, 'ottla topic create NAME')])
+  const none = () => emptyList('topics', ['Create one with ', h('code', {}, 'ottla topic create NAME')])
   return {
     title: 'Topics',
     load: () => topics.load(tableParams()),
     view: () => [
-      heading('Topics', null, topics.data && muted(count(topics.data.total, 'topic'))),
+      heading('Topics', null, [topics.data && muted(count(topics.data.total, 'topic')), createTopicButton()]),
       toolbar(
         filterField('Filter by name'),
         choices('show', 'Show', { user: 'User topics', all: 'All', degraded: 'Degraded' }),
@@ -146,12 +134,13 @@ export function topicsPage() {
 export function topicPage(name, tab = 'partitions') {
   const views = { partitions: partitionList, records: recordBrowser, groups: groupList, configuration }
   const [current, open] = Object.entries(views).find(([key]) => key === tab) ?? ['partitions', partitionList]
+  /** @type {TopicTab} */
   const content = open(name)
   return {
     ...content,
     title: name,
     view: () => [
-      heading(name, ['Topics', href('topics')]),
+      heading(name, ['Topics', href('topics')], content.buttons?.()),
       tabs(Object.keys(views).map((key) => {
         const link = href('topic', { name, tab: key === 'partitions' ? null : key })
         return [key[0].toUpperCase() + key.slice(1), link, key === current]
@@ -161,12 +150,18 @@ export function topicPage(name, tab = 'partitions') {
   }
 }
 
-/** @param {string} name @returns {Omit<Page, 'title'>} */
+/** @param {string} name @returns {TopicTab} */
 function partitionList(name) {
   /** @type {Resource<TopicDetail>} */
   const detail = new Resource('topic')
+  const traffic = trafficSection(name)
   return {
-    load: () => detail.load({ name, ...tableParams() }),
+    load() {
+      // The charts follow the first response, so that a missing topic or right fails only once.
+      if (detail.data) traffic.load()
+      detail.load({ name, ...tableParams() }, detail.data ? undefined : traffic.load)
+    },
+    buttons: () => detail.data && topicButtons(detail.data),
     view: () => loaded(detail, (data) => [
       data.topic.is_read_only && notice('info', [
         'This topic is a read-only mirror. It accepts producers after a promotion or a failover. ',
@@ -179,6 +174,7 @@ function partitionList(name) {
         ['Size', bytes(data.topic.size), 'of one replica'],
         ['Retention', retention(data.topic)],
       ]),
+      traffic.view(),
       toolbar(
         filterField('Filter by partition number'),
         choices('show', 'Show', { all: 'All', degraded: 'Degraded' }),
@@ -195,7 +191,10 @@ function configuration(name) {
   const configs = new Resource('configs')
   return {
     load: () => configs.load({ name, ...tableParams() }),
-    view: () => [toolbar(filterField('Filter by key')), loaded(configs, (it) => pagedTable(CONFIGS, it, null))],
+    view: () => [
+      configToolbar(configureButton(name)),
+      loaded(configs, (it) => pagedTable(withEditButtons(name, TOPIC_CONFIGS), it, null)),
+    ],
   }
 }
 

@@ -8,7 +8,7 @@ import { h } from '../dom.js'
 import { duration } from '../format.js'
 import { pagedTable, tableParams } from '../table.js'
 import {
-  badge, choices, empty, filterField, heading, loaded, muted, name, partitionSet, toolbar,
+  badge, choices, empty, emptyList, filterField, heading, loaded, muted, name, partitionSet, toolbar,
 } from '../widgets.js'
 
 /** @type {Record<string, Tone | undefined>} */
@@ -37,7 +37,7 @@ export function transactionsPage() {
   const transactions = new Resource('transactions')
   /** @param {boolean} isEnabled */
   const none = (isEnabled) => isEnabled
-    ? empty('No transactions yet', 'A transactional id appears when a producer initializes it.')
+    ? emptyList('transactions', 'A transactional id appears when a producer initializes it.')
     : empty('Transactions are off', ['Enable them with ', h('code', {}, 'ottla cluster upgrade')])
   return {
     title: 'Transactions',
