@@ -1,5 +1,5 @@
 //! The steps that use the web console in headless Chromium. The scripts in `xtask/console` get a
-//! cluster, and leave a screenshot of each page in `console` under the target directory.
+//! cluster, and leave screenshots of each page in `console` under the target directory.
 
 use crate::cluster::NODES;
 use crate::step::{Outcome, StepContext};
@@ -7,10 +7,11 @@ use crate::{clients, cluster, npm, programs};
 use anyhow::Result;
 use std::process::Command;
 use std::time::Duration;
+use testkit::Port;
 
 const PACKAGES: [&str; 2] = ["playwright-core@1.66.1", "kafkajs@2.2.4"];
 
-const PAGES_SETTINGS: [&str; 3] = [
+const SETTINGS: [&str; 3] = [
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
     "group.initial.rebalance.delay.ms=0",
@@ -18,39 +19,88 @@ const PAGES_SETTINGS: [&str; 3] = [
 
 const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Visits every page of a three-node cluster whose names and records hold markup, and kills nodes. A
-/// second cluster is the source of a mirror.
+/// A script, and the cluster that it needs.
+struct Script<'a> {
+    name: &'a str,
+    nodes: u16,
+    settings: &'a [&'a str],
+    is_secure: bool,
+    /// Whether a second cluster is the source of a mirror.
+    has_source: bool,
+    /// Whether the script serves a schema registry, on the port in `REGISTRY_PORT`.
+    has_registry: bool,
+}
+
+impl<'a> Script<'a> {
+    fn new(name: &'a str, nodes: u16) -> Self {
+        Self {
+            name,
+            nodes,
+            settings: &[],
+            is_secure: false,
+            has_source: false,
+            has_registry: false,
+        }
+    }
+
+    fn step(&self, context: &mut StepContext<'_>) -> Result<Outcome> {
+        self.run(context).or_else(Outcome::skip_if_missing)
+    }
+
+    fn run(&self, context: &mut StepContext<'_>) -> Result<Outcome> {
+        let modules = npm::modules(context, "playwright", &PACKAGES)?;
+        programs::install_debian(context, "chromium", "chromium")?;
+        let binary = clients::ottla(context)?;
+        let registry = Port::reserve()?;
+        let url = format!("ottla.console.schema.registry.url=http://{}", registry.address());
+        let mut settings = [&SETTINGS, self.settings].concat();
+        settings.extend(self.has_registry.then_some(url.as_str()));
+        let flags: &[&str] = if self.is_secure { &["--secure"] } else { &[] };
+        let directory = context.project.target.join("console").join(self.name);
+        let cluster = cluster::dev_cluster_with(&binary, &directory, self.nodes, &settings, flags)?;
+        let start_source =
+            || cluster::dev_cluster(&binary, &directory.with_file_name("source"), 1, &settings);
+        let source = self.has_source.then(start_source).transpose()?;
+        let mut command = Command::new("node");
+        command.arg(context.project.root.join(format!("xtask/console/{}.js", self.name)));
+        command.arg(&binary).arg(&directory).arg(cluster.ready().to_string());
+        command.args(source.as_ref().map(|source| source.bootstrap()));
+        command
+            .env("NODE_PATH", modules)
+            .env("REGISTRY_PORT", registry.address().port().to_string());
+        context.log.run(&mut command, TIMEOUT)?;
+        // A controlled shutdown of thousands of partitions is slow.
+        (1..=self.nodes).try_for_each(|node| cluster.kill(node))?;
+        Ok(Outcome::Passed(String::new()))
+    }
+}
+
+/// Visits the pages of a cluster whose names and records hold markup, and kills nodes.
 pub(crate) fn pages(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "pages", NODES, &PAGES_SETTINGS, true).or_else(Outcome::skip_if_missing)
+    Script { has_source: true, ..Script::new("pages", NODES) }.step(context)
+}
+
+/// The rate is low, so that the script can stop a search.
+pub(crate) fn records(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let settings = &["ottla.console.search.bytes.per.second=1048576"];
+    Script { settings, has_registry: true, ..Script::new("records", 1) }.step(context)
+}
+
+pub(crate) fn actions(context: &mut StepContext<'_>) -> Result<Outcome> {
+    Script::new("actions", NODES).step(context)
+}
+
+pub(crate) fn charts(context: &mut StepContext<'_>) -> Result<Outcome> {
+    Script::new("charts", NODES).step(context)
+}
+
+/// Visits the pages of configuration, security and reassignments, and acts as users who lack rights.
+pub(crate) fn settings(context: &mut StepContext<'_>) -> Result<Outcome> {
+    Script { is_secure: true, ..Script::new("settings", NODES) }.step(context)
 }
 
 /// Pages through 10,000 partitions, first in one topic and then in many.
 pub(crate) fn many_partitions(context: &mut StepContext<'_>) -> Result<Outcome> {
-    run(context, "many_partitions", 1, &["offsets.topic.num.partitions=1"], false)
-        .or_else(Outcome::skip_if_missing)
-}
-
-fn run(
-    context: &mut StepContext<'_>,
-    script: &str,
-    nodes: u16,
-    settings: &[&str],
-    has_source: bool,
-) -> Result<Outcome> {
-    let modules = npm::modules(context, "playwright", &PACKAGES)?;
-    programs::install_debian(context, "chromium", "chromium")?;
-    let binary = clients::ottla(context)?;
-    let mut command = Command::new("node");
-    command.arg(context.project.root.join(format!("xtask/console/{script}.js")));
-    let directory = context.project.target.join("console").join(script);
-    let cluster = cluster::dev_cluster(&binary, &directory, nodes, settings)?;
-    let start_source =
-        || cluster::dev_cluster(&binary, &directory.with_file_name("source"), 1, settings);
-    let source = has_source.then(start_source).transpose()?;
-    command.arg(binary).arg(&directory).arg(cluster.ready().to_string()).env("NODE_PATH", modules);
-    command.args(source.as_ref().map(|source| source.bootstrap()));
-    context.log.run(&mut command, TIMEOUT)?;
-    // A controlled shutdown of thousands of partitions is slow.
-    (1..=nodes).try_for_each(|node| cluster.kill(node))?;
-    Ok(Outcome::Passed(String::new()))
+    let settings = &["offsets.topic.num.partitions=1"];
+    Script { settings, ..Script::new("many_partitions", 1) }.step(context)
 }

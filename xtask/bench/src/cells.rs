@@ -10,6 +10,7 @@ mod mirroring;
 mod network;
 mod produce;
 mod read;
+mod search;
 mod security;
 mod startup;
 mod tiered;
@@ -70,6 +71,7 @@ fn single_node_cells() -> Vec<Cell> {
         produce::cells(),
         librdkafka::cells(),
         read::cells(),
+        search::cells(),
         latency::cells(),
         startup::cells(),
         memory::cells(),

@@ -21,6 +21,8 @@ pub(crate) enum Payload {
     Noise,
     /// Compressible JSON: positions of trucks.
     Json,
+    /// The same positions as one valid document, which is padded with spaces.
+    Document,
 }
 
 impl Payload {
@@ -30,6 +32,7 @@ impl Payload {
         std::iter::repeat_with(move || match self {
             Self::Noise => noise(&mut rng, size),
             Self::Json => json(&mut rng, size),
+            Self::Document => document(&mut rng, size),
         })
     }
 }
@@ -52,6 +55,15 @@ fn json(rng: &mut SplitMix64, size: usize) -> Vec<u8> {
     }
     text.truncate(size);
     text.into_bytes()
+}
+
+fn document(rng: &mut SplitMix64, size: usize) -> Vec<u8> {
+    const FRAME_BYTES: usize = r#"{"positions":[]}"#.len();
+    // A fiftieth is left for the commas.
+    let positions = json(rng, (size - size / 50).saturating_sub(FRAME_BYTES));
+    let positions = String::from_utf8_lossy(&positions);
+    let complete = &positions[..positions.rfind('}').map_or(0, |end| end + 1)];
+    format!("{:size$}", format!(r#"{{"positions":[{}]}}"#, complete.replace("}{", "},{"))).into()
 }
 
 #[cfg(test)]
