@@ -188,15 +188,19 @@ async fn bad_targets_are_refused_with_the_reason() {
 
     // Partition `other-0` is created in `b`, whose sync then fails.
     let other = fixture.client.create_topic("other", 1, &[("flush.messages", "1")]).await;
+    let measured = async |admin: &Admin, is_full| {
+        wait_for("the free space is measured", async || {
+            let dirs = admin.describe_log_dirs(BROKER, None).await.unwrap();
+            ((dirs[1].usable_bytes < 20_000) == is_full).then_some(())
+        })
+        .await;
+    };
     disk.limit_free_space(10_000);
-    wait_for("the free space is measured", async || {
-        let dirs = fixture.admin.describe_log_dirs(BROKER, None).await.unwrap();
-        (dirs[1].usable_bytes < 20_000).then_some(())
-    })
-    .await;
+    measured(&fixture.admin, true).await;
     let (code, reason) = fixture.refusal("t", "b").await;
     assert!(code == ErrorCode::KafkaStorageError && reason.contains("free space"), "{reason}");
     disk.restore_capacity();
+    measured(&fixture.admin, false).await;
 
     fixture.client.append(&other, batch(&["synced"])).await;
     disk.fail_after(Call::Sync, 0);
