@@ -24,9 +24,9 @@ impl Limits {
     /// For a single record.
     pub(super) const FULL: Self =
         Self { bytes_max: 1 << 20, headers_max: 256, header_bytes_max: 4 << 10 };
-    /// For a download. The limit on a batch bounds the sizes.
+    /// For a download.
     pub(super) const WHOLE: Self =
-        Self { bytes_max: usize::MAX, headers_max: 100_000, header_bytes_max: usize::MAX };
+        Self { bytes_max: 8 << 20, headers_max: 10_000, header_bytes_max: 1 << 20 };
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]

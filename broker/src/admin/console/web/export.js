@@ -74,9 +74,12 @@ export function download(name, parts) {
  * @param {Params} source The topic and the formats. @param {LogRecord} record
  */
 export function whole(source, record) {
-  const { key, value, headers, header_count } = record
-  const isWhole = headers.length === header_count && ![key, value, ...headers.flat()].some((it) => it?.is_truncated)
-  return isWhole ? record : reread(source, record)
+  return isWhole(record) ? record : reread(source, record)
+}
+
+/** @param {LogRecord} record */
+function isWhole({ key, value, headers, header_count }) {
+  return headers.length === header_count && ![key, value, ...headers.flat()].some((it) => it?.is_truncated)
 }
 
 /** @param {Params} source @param {LogRecord} record */
@@ -85,8 +88,11 @@ export async function reread(source, { partition, offset }) {
   const resource = new Resource('records')
   await resource.load({ ...source, partitions: partition, from: 'offset', offset, values: 'whole' })
   const found = resource.data?.records[0]
-  if (found?.offset === offset && !found.error) return found
-  const reason = resource.error?.message ?? resource.data?.warnings[0] ?? 'it is no longer in the log'
+  const exists = found?.offset === offset && !found.error
+  if (exists && isWhole(found)) return found
+  const reason = exists
+    ? 'it is too large; use ottla consume'
+    : resource.error?.message ?? resource.data?.warnings[0] ?? 'it is no longer in the log'
   throw new Error(`cannot read offset ${offset} of partition ${partition}: ${reason}`)
 }
 
