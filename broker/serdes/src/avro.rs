@@ -12,10 +12,10 @@ mod scalar;
 mod temporal;
 #[cfg(test)]
 mod tests;
-mod types;
+mod type_table;
 mod union;
 
-use self::types::{Type, TypeId};
+use self::type_table::{Type, TypeId};
 use crate::{failure::Failure, schema::Source};
 
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use super::{
     decimal::Decimal,
     scalar::{Form, Scalar},
     temporal::{Temporal, Unit},
-    types::{Field, Kind, Record, Type, TypeId},
+    type_table::{Field, Kind, Record, Type, TypeId},
     union::Union,
 };
 use crate::{excerpt::excerpt, failure::too_deep, limits::DEPTH_MAX, schema::Source};

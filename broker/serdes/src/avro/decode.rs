@@ -7,7 +7,7 @@ use super::{
     AvroSchema,
     binary::Input,
     scalar::Origin,
-    types::{Kind, Record, Type, TypeId},
+    type_table::{Kind, Record, Type, TypeId},
     union::{Bare, Branch, Union},
 };
 use crate::{

@@ -4,7 +4,7 @@ use super::{
     AvroSchema,
     binary::{put_bytes, put_count},
     scalar::Origin,
-    types::{Field, Kind, Record, Type, TypeId},
+    type_table::{Field, Kind, Record, Type, TypeId},
     union::Union,
 };
 use crate::{

@@ -10,7 +10,7 @@ use std::{
 
 use super::{
     scalar::Origin,
-    types::{Kind, Record, Type, TypeId},
+    type_table::{Kind, Record, Type, TypeId},
 };
 use crate::{
     excerpt::excerpt,
