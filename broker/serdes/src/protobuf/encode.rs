@@ -159,7 +159,7 @@ impl Encoder {
     ) -> Result<(), Failure> {
         self.budget.enter()?;
         let Json::Array(items) = Json::parse(json)? else {
-            return Err(expected("an array", json).into());
+            return Err(expected("an array", json));
         };
         let mut packed = Vec::new();
         for (index, item) in items.into_iter().enumerate() {

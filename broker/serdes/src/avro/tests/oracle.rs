@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use apache_avro::{Decimal, Schema, type_table::Value, writer::datum::GenericDatumWriter};
+use apache_avro::{Decimal, Schema, types::Value, writer::datum::GenericDatumWriter};
 use num_bigint::BigInt;
 use proptest::{collection::vec, prelude::*};
 
