@@ -153,7 +153,7 @@ function latencies({ samples, interval_ms }) {
   const series = (api) => [['p50', samples.map((it) => it[api].p50_ms)], ['p99', samples.map((it) => it[api].p99_ms)]]
   return h('div.charts', {},
     chart({ title: 'Produce latency', format: duration, series: series('produce') }, timeline),
-    chart({ title: 'Fetch latency', note: 'without waiting for records', format: duration, series: series('fetch') }, timeline),
+    chart({ title: 'Fetch latency', note: 'without waits', format: duration, series: series('fetch') }, timeline),
   )
 }
 
