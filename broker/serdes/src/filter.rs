@@ -6,7 +6,7 @@ mod tests;
 
 use std::{ops::Range, str::FromStr};
 
-use regex::bytes::{Regex, RegexBuilder};
+use memchr::memmem::Finder;
 
 pub use self::field::FieldFilter;
 use crate::{Part, Record, View};
@@ -88,9 +88,9 @@ impl FromStr for HeaderFilter {
     }
 }
 
-/// A text to search for. Its pattern has only literals, so a search takes linear time.
+/// The forms of a text to search for, in lower case.
 #[derive(Clone, Debug)]
-struct Text(Regex);
+struct Text(Vec<Finder<'static>>);
 
 impl Text {
     /// Also matches the text as JSON writes it: with the required escapes, or in ASCII only.
@@ -104,17 +104,21 @@ impl Text {
             Ok(byte @ ..0x80) => char::from(byte).to_string(),
             _ => format!("\\u{unit:04x}"),
         });
-        let literal = |form: &str| form.bytes().map(|it| format!("\\x{it:02x}")).collect();
-        let mut forms: Vec<String> =
-            [text, escaped, &ascii.collect::<String>()].map(literal).into();
+        let mut forms =
+            [text, escaped, &ascii.collect::<String>()].map(str::to_ascii_lowercase).to_vec();
         forms.dedup();
-        let mut builder = RegexBuilder::new(&forms.join("|"));
-        builder.unicode(false).case_insensitive(true).build().map(Self).map_err(|it| it.to_string())
+        Ok(Self(forms.iter().map(|form| Finder::new(form).into_owned()).collect()))
+    }
+
+    /// The copy costs less than a search that ignores case, which stops at each likely prefix.
+    fn is_in(&self, bytes: &[u8]) -> bool {
+        let folded = bytes.to_ascii_lowercase();
+        self.0.iter().any(|form| form.find(&folded).is_some())
     }
 
     fn is_in_record(&self, view: &View<'_, impl Record>) -> bool {
         let headers = view.record.headers().flat_map(|(name, value)| [Some(name), value]);
         let parts = [Part::Key, Part::Value].into_iter().map(|part| view.readable(part));
-        headers.chain(parts).flatten().any(|bytes| self.0.is_match(bytes))
+        headers.chain(parts).flatten().any(|bytes| self.is_in(bytes))
     }
 }

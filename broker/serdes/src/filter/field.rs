@@ -73,7 +73,7 @@ impl Condition {
     fn holds(&self, field: Field<'_>) -> bool {
         match self {
             Self::Exists => true,
-            Self::Contains(part) => part.0.is_match(field.text().as_bytes()),
+            Self::Contains(part) => part.is_in(field.text().as_bytes()),
             Self::Differs(operand) => operand.compare(field) != Some(Ordering::Equal),
             Self::Compares(orders, operand) => {
                 operand.compare(field).is_some_and(|order| orders.contains(&order))

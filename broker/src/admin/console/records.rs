@@ -47,8 +47,11 @@ const STALL_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// The size of the fetches for all partitions, and of that for one. A larger batch is still returned
 /// if it comes first.
-const FETCH_BYTES_MAX: usize = 8 << 20;
-const FETCH_PARTITION_BYTES_MAX: usize = 1 << 20;
+const FETCH_BYTES_MAX: usize = 16 << 20;
+const FETCH_PARTITION_BYTES_MAX: usize = 512 << 10;
+
+/// The size of one Fetch response. Async workers copy it, and produce requests wait meanwhile.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The time for which a leader may wait for the object store.
 const REMOTE_WAIT_MS: i32 = 1000;
@@ -160,7 +163,7 @@ async fn open_readers(source: &Source<'_>, topic: &Topic, selection: &Selection)
     partitions.iter().filter_map(open).collect()
 }
 
-/// Fetches for every reader that has no batch left, and returns the number of bytes. A reader that
+/// Fetches for the readers that have no batch left, or for some of them, and returns the number of bytes. A reader that
 /// fails is not read further.
 async fn fetch(
     source: &Source<'_>,
@@ -181,7 +184,12 @@ async fn fetch(
         // Only a read_committed fetch lists the aborted transactions, and it ends at the last
         // stable offset.
         let isolation = if reader.is_stable() { READ_COMMITTED } else { READ_UNCOMMITTED };
-        wanted.entry((leader, isolation)).or_default().push(FetchPartition {
+        let partitions = wanted.entry((leader, isolation)).or_default();
+        // A leader downloads from the object store for all partitions of a request at once.
+        if partitions.len() * share >= RESPONSE_BYTES_MAX && !is_tiered {
+            continue;
+        }
+        partitions.push(FetchPartition {
             partition,
             fetch_offset: Offset(reader.fetch_offset()),
             partition_max_bytes,
