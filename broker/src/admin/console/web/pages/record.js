@@ -71,7 +71,9 @@ export function recordDialog(dialog) {
     const [, partition, offset] = (path === 'topic' && /^(\d+):(\d+)$/.exec(params.record)) || []
     return offset === undefined ? null : { ...recordSource(), partition, offset }
   }
-  dialog.addEventListener('close', () => !dialog.open && target() && replaceParams({ record: null }))
+  /** The close event comes late, when the URL may name another record that is not shown yet. */
+  let isShown = false
+  dialog.addEventListener('close', () => isShown && !dialog.open && target() && replaceParams({ record: null }))
   dialog.addEventListener('mousedown', (event) => event.target === dialog && dialog.close())
   return {
     load() {
@@ -79,6 +81,7 @@ export function recordDialog(dialog) {
       if (JSON.stringify(at) === opened) return
       opened = JSON.stringify(at)
       rendered = undefined
+      isShown = false
       resource.cancel()
       resource = new Resource('records')
       exports = new ExportButtons()
@@ -97,7 +100,8 @@ export function recordDialog(dialog) {
         record && !record.error && !isMarker(record) && buttons(record, exports),
         exports.error !== '' && notice('critical', sentence(exports.error)),
       ])
-      if (!dialog.open) dialog.showModal()
+      if (!isShown && !dialog.open) dialog.showModal()
+      isShown = true
       if (rendered === (resource.data ?? resource.error)) return
       rendered = resource.data ?? resource.error
       const causes = 'It is beyond the end of the log, or retention or compaction has removed it.'
