@@ -15,7 +15,7 @@ pub(super) const ENTRIES_MAX: usize = 1000;
 /// The limit on the text of the cached schemas.
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
-/// The age at which a schema is read again: a registry that was set up anew reuses ids.
+/// The age at which a schema is read again: a reinstalled registry reuses ids.
 pub(super) const SCHEMA_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The time without lookups after an outage, and for which a missing schema is remembered.

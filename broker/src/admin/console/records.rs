@@ -50,7 +50,8 @@ const STALL_TIME_MAX: Duration = Duration::from_secs(4);
 const FETCH_BYTES_MAX: usize = 16 << 20;
 const FETCH_PARTITION_BYTES_MAX: usize = 512 << 10;
 
-/// The size of one Fetch response. Async workers copy it, and produce requests wait meanwhile.
+/// The size at which a Fetch gets no further partition. Async workers copy the response, and produce
+/// requests wait meanwhile.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The time for which a leader may wait for the object store.
@@ -163,8 +164,8 @@ async fn open_readers(source: &Source<'_>, topic: &Topic, selection: &Selection)
     partitions.iter().filter_map(open).collect()
 }
 
-/// Fetches for the readers that have no batch left, or for some of them, and returns the number of bytes. A reader that
-/// fails is not read further.
+/// Fetches for the readers that have no batch left, or for some of them, and returns the number of
+/// bytes. A reader that fails is not read further.
 async fn fetch(
     source: &Source<'_>,
     topic: &Topic,
