@@ -47,6 +47,7 @@ mod system;
 mod tls;
 pub(crate) mod topic_config;
 mod transactions;
+mod wire;
 
 #[cfg(test)]
 pub(crate) mod generated_page;
@@ -88,6 +89,7 @@ pub use scrub::ScrubConfig;
 pub use share::ShareSettings;
 pub use sources::Sources;
 pub use transactions::{TransactionSettings, TransactionsTopic};
+pub(crate) use wire::to_wire;
 
 pub(crate) use remote_storage::RemoteStorageConfig;
 pub(crate) use reserve::Reserve;

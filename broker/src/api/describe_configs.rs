@@ -18,8 +18,8 @@ use protocol::{
     BrokerId, ErrorCode,
     api::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-        DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym, RESOURCE_BROKER,
-        RESOURCE_BROKER_LOGGER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP,
+        DescribeConfigsResponse, DescribeConfigsResult, RESOURCE_BROKER, RESOURCE_BROKER_LOGGER,
+        RESOURCE_CLIENT_METRICS, RESOURCE_GROUP,
     },
     bug,
 };
@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use super::shared::{broker_loggers, config_access};
 use crate::{
     api::{Broker, RequestContext},
-    config::{describe_broker, describe_cluster_default, group_layers, topic_config},
+    config::{describe_broker, describe_cluster_default, group_layers, to_wire, topic_config},
     network::ListenerKind,
     security::Operation,
 };
@@ -123,7 +123,7 @@ fn describe(
             Err((ErrorCode::InvalidRequest, message))
         }
     };
-    Ok(entries?.into_iter().map(|entry| result(entry, request)).collect())
+    Ok(entries?.into_iter().map(|entry| to_wire(entry, request)).collect())
 }
 
 fn describe_topic_resource(broker: &Broker, name: &str) -> Result<Vec<ConfigEntry>, DescribeError> {
@@ -192,24 +192,5 @@ fn describe_broker_resource(
             let message = format!("Broker id must be an integer, but it is: {name}");
             Err((ErrorCode::InvalidRequest, message))
         }
-    }
-}
-
-fn result(entry: ConfigEntry, request: &DescribeConfigsRequest) -> DescribeConfigsResourceResult {
-    let synonyms = entry.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
-        name: synonym.name,
-        value: synonym.value,
-        source: synonym.source.id(),
-    });
-    DescribeConfigsResourceResult {
-        name: entry.name,
-        value: entry.value,
-        read_only: entry.is_read_only,
-        config_source: entry.source.id(),
-        is_sensitive: entry.is_sensitive,
-        synonyms: if request.include_synonyms { synonyms.collect() } else { Vec::new() },
-        config_type: entry.kind.id(),
-        documentation: (request.include_documentation && !entry.documentation.is_empty())
-            .then(|| entry.documentation.to_owned()),
     }
 }

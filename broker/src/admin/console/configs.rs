@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use super::{error::ApiError, listing::Listing, query::Query, source::Source};
 use crate::{
-    config::{broker_key, describe_broker, describe_cluster_default, effect, topic_config},
+    config::{self, broker_key, describe_broker, describe_cluster_default, effect, topic_config},
     security::{Operation, Resource},
 };
 
@@ -175,15 +175,8 @@ fn broker_rows(entries: Vec<DescribeConfigsResourceResult>) -> Vec<ConfigRow> {
 
 /// The form in which another broker sends an entry.
 fn to_wire(entry: ConfigEntry) -> DescribeConfigsResourceResult {
-    DescribeConfigsResourceResult {
-        name: entry.name,
-        value: entry.value,
-        read_only: entry.is_read_only,
-        config_source: entry.source.id(),
-        is_sensitive: entry.is_sensitive,
-        documentation: Some(entry.documentation.to_owned()),
-        ..Default::default()
-    }
+    let request = DescribeConfigsRequest { include_documentation: true, ..Default::default() };
+    config::to_wire(entry, &request)
 }
 
 /// The rows must be in the order of their names.
