@@ -1,18 +1,21 @@
-//! LZ4 frames, with lz4_flex's block codec.
+//! LZ4 frames, encoded with lz4_flex.
 //!
 //! Decoding follows Kafka's `Lz4BlockInputStream`, which is both stricter and laxer than the LZ4
 //! specification: blocks must be independent, the content size and checksum are not verified, and
 //! bytes after the first frame are ignored.
 
+mod block;
+
 use std::io::{self, Write};
 
 use lz4_flex::{
-    block::{DecompressError, decompress_into},
+    block::DecompressError,
     frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo},
 };
 use twox_hash::XxHash32;
 
 use super::decoder::{Codec, OVER_LIMIT, Origin, read_chunk};
+use block::decompress_into;
 
 const MAGIC: u32 = 0x184d_2204;
 
