@@ -65,6 +65,15 @@ jobs:
           echo "IMAGE=$image" >> "$GITHUB_ENV"
           docker build --file xtask/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" \
             --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --tag "$image" .
+      - name: Export its symbols
+        run: |
+          docker build --file xtask/deploy/Dockerfile --build-arg "OTTLA_COMMIT=$GITHUB_SHA" \
+            --target symbols --output "$RUNNER_TEMP/symbols" .
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-symbols
+          path: ${{ runner.temp }}/symbols/
+          if-no-files-found: error
       - name: Check its version
         run: |
           printed=$(docker run --rm --entrypoint ottla "$IMAGE" --version)
@@ -86,7 +95,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: packages
+          merge-multiple: true
           path: dist
       - name: Create the release
         env:

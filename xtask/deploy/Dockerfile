@@ -2,7 +2,7 @@
 #
 #   docker build -f xtask/deploy/Dockerfile --build-arg OTTLA_COMMIT="$(git rev-parse HEAD)" -t ottla .
 
-# Both stages use Debian 12, so that the binary finds the glibc that it was linked against.
+# The build and the image use Debian 12, so that the binary finds the glibc that it was linked against.
 FROM docker.io/library/rust:1.95-bookworm AS build
 
 # RocksDB's bindings need libclang; AWS-LC needs only the image's C compiler.
@@ -18,13 +18,19 @@ ARG OTTLA_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
     OTTLA_COMMIT="$OTTLA_COMMIT" cargo build --locked --profile production --package broker --bin ottla \
-    && install -D --strip target/production/ottla /rootfs/usr/local/bin/ottla \
+    && install -D target/production/ottla /rootfs/usr/local/bin/ottla \
+    && objcopy --only-keep-debug /rootfs/usr/local/bin/ottla /ottla-image.debug \
+    && objcopy --strip-all --add-gnu-debuglink /ottla-image.debug /rootfs/usr/local/bin/ottla \
     && install -d /rootfs/usr/share/doc/ottla \
     && cargo xtask notices >/rootfs/usr/share/doc/ottla/third-party-notices.txt
 
 # A new volume takes the owner of its mount point. /var/lib/kafka/data is the volume of Kafka's images.
 RUN install -d -o 1000 -g 1000 /rootfs/var/lib/ottla /rootfs/var/lib/kafka/data \
     && install -D -m 644 LICENSE /rootfs/usr/share/doc/ottla/LICENSE
+
+# The binary's symbols, which `--target symbols --output DIRECTORY` exports.
+FROM scratch AS symbols
+COPY --from=build /ottla-image.debug /
 
 # glibc, libstdc++ and the public certificate authorities, without a shell or a package manager.
 FROM gcr.io/distroless/cc-debian12:nonroot

@@ -1,5 +1,5 @@
-//! `cargo xtask dist`: builds the tarball, the Debian package, the test fixtures, and their
-//! checksums.
+//! `cargo xtask dist`: builds the tarball, the Debian package, the test fixtures, the binary's
+//! symbols, and their checksums.
 
 pub(crate) mod check;
 mod debian;
@@ -31,6 +31,8 @@ struct Release {
 #[derive(Debug)]
 struct Packages {
     tarball: PathBuf,
+    /// The symbols of the stripped binary that all packages share.
+    symbols: PathBuf,
     /// `None` on a machine without Debian's packaging tools.
     debian: Option<PathBuf>,
     /// Those whose language is installed.
@@ -40,7 +42,7 @@ struct Packages {
 
 impl Packages {
     fn files(&self) -> impl Iterator<Item = &PathBuf> {
-        [&self.tarball].into_iter().chain(&self.debian).chain(&self.fixtures)
+        [&self.tarball, &self.symbols].into_iter().chain(&self.debian).chain(&self.fixtures)
     }
 }
 
@@ -108,7 +110,7 @@ fn static_libstdcxx(project: &Project) -> Result<PathBuf> {
 /// Replaces the contents of `directory` with the packages of `binary`.
 fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Packages> {
     ensure!(cfg!(target_os = "linux"), "the packages are for Linux, and are built on Linux");
-    let release = Release::of(project, binary)?;
+    let mut release = Release::of(project, binary)?;
     // The binary may be in the directory that is about to be emptied.
     ensure!(!release.binary.starts_with(directory), "move the binary out of {directory:?}");
     testkit::recreate_dir(directory)?;
@@ -116,6 +118,11 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
     let notices = notices::collect(project)?;
 
     let name = format!("ottla-{}-linux-{}", release.version, std::env::consts::ARCH);
+    let (stripped, symbols) = (staging.join("ottla"), directory.join(format!("{name}.debug")));
+    files::copy(&release.binary, &stripped)?;
+    split_symbols(&stripped, &symbols)?;
+    release.binary = stripped;
+
     files::install(project, &release, &notices, &staging.join(&name), files::Layout::Tarball)?;
     files::set_modes(&staging)?;
     let tarball = directory.join(format!("{name}.tar.gz"));
@@ -126,7 +133,6 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
     let debian = installed("dpkg-shlibdeps")
         .then(|| debian::build(project, &release, &notices, &staging, directory))
         .transpose()?;
-    std::fs::remove_dir_all(&staging).context("removing the staging directory")?;
 
     let mut fixtures = Vec::new();
     for built in [
@@ -139,12 +145,21 @@ fn build(project: &Project, binary: PathBuf, directory: &Path) -> Result<Package
             Err(error) => eprintln!("a test fixture is left out: {}", error.downcast::<Missing>()?),
         }
     }
+    std::fs::remove_dir_all(&staging).context("removing the staging directory")?;
 
-    let packages = Packages { tarball, debian, fixtures, checksums: directory.join("SHA256SUMS") };
+    let checksums = directory.join("SHA256SUMS");
+    let packages = Packages { tarball, symbols, debian, fixtures, checksums };
     let names = packages.files().filter_map(|path| path.file_name());
     let sums = output(Command::new("sha256sum").current_dir(directory).args(names))?;
     files::write(&packages.checksums, sums + "\n")?;
     Ok(packages)
+}
+
+/// Moves the symbols of `binary` to a file. Backtraces, gdb and perf find it by the debug link.
+fn split_symbols(binary: &Path, symbols: &Path) -> Result<()> {
+    output(Command::new("objcopy").arg("--only-keep-debug").args([binary, symbols]))?;
+    let mut strip = Command::new("objcopy");
+    output(strip.args(["--strip-all", "--add-gnu-debuglink"]).args([symbols, binary])).map(drop)
 }
 
 impl Release {

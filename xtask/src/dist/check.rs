@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use testkit::recreate_dir;
+use testkit::{Cli, recreate_dir};
 
 /// The environment variable that names a binary to package instead of a production build.
 const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
@@ -37,7 +37,7 @@ pub(crate) fn packages(context: &mut StepContext<'_>) -> Result<Outcome> {
         return Outcome::skip_if_missing(error);
     }
     let scratch = Scratch::create()?;
-    let Packages { tarball, debian, checksums, .. } = build_packages(context, &scratch)?;
+    let Packages { tarball, symbols, debian, checksums, .. } = build_packages(context, &scratch)?;
     let mut verify = Command::new("sha256sum");
     context.build(verify.current_dir(scratch.0.join("dist")).arg("--check").arg(checksums))?;
 
@@ -52,8 +52,9 @@ pub(crate) fn packages(context: &mut StepContext<'_>) -> Result<Outcome> {
             ensure!(file.is_file(), "{} is missing", file.display());
         }
         first_record(&prefix.join("bin/ottla"), &scratch)?;
+        separate_symbols(&prefix.join("bin/ottla"), &symbols)?;
     }
-    Ok(Outcome::Passed("tarball, Debian package".to_owned()))
+    Ok(Outcome::Passed("tarball, Debian package, symbols".to_owned()))
 }
 
 /// Installs the checkout's `HEAD` from its git URL. Cargo reuses the production build's dependencies,
@@ -130,6 +131,21 @@ fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Pa
         }
     };
     super::build(context.project, binary, &scratch.0.join("dist"))
+}
+
+/// Checks that `binary` is stripped, and that its backtraces have names with `symbols` beside it.
+fn separate_symbols(binary: &Path, symbols: &Path) -> Result<()> {
+    let sections = output(Command::new("readelf").arg("--sections").arg(binary))?;
+    ensure!(!sections.contains(".symtab"), "{} is not stripped", binary.display());
+    let name = symbols.file_name().context("the symbol file has no name")?;
+    super::files::copy(symbols, &binary.with_file_name(name))?;
+    // Tokio panics when it builds a runtime without workers.
+    let mut command = Cli::binary(binary);
+    command.arg("random-uuid").envs([("TOKIO_WORKER_THREADS", "0"), ("RUST_BACKTRACE", "1")]);
+    let errors = command.output().context("running ottla")?.stderr;
+    let backtrace = String::from_utf8_lossy(&errors);
+    ensure!(backtrace.contains("::panicking::"), "the backtrace lacks function names: {backtrace}");
+    Ok(())
 }
 
 /// Starts a node, and produces and consumes a record with the same binary.

@@ -27,8 +27,6 @@ pub(super) fn build(
     for (target, source) in CONFFILES {
         copy(&deploy.join(source), &root.join(target))?;
     }
-    let overrides = root.join("usr/share/lintian/overrides/ottla");
-    copy(&deploy.join("debian/lintian-overrides"), &overrides)?;
     let changelog = root.join("usr/share/doc/ottla/changelog");
     let date = output(Command::new("date").args(["-uRd", &format!("@{}", release.time)]))?;
     let entry = format!("  * Built from commit {}.\n\n -- {maintainer}  {date}", release.commit);

@@ -35,8 +35,6 @@ pub(super) fn install(
 ) -> Result<()> {
     let binary = prefix.join("bin/ottla");
     copy(&release.binary, &binary)?;
-    // The symbol table stays, for backtraces and profiles.
-    output(Command::new("strip").arg("--strip-debug").arg(&binary))?;
 
     let deploy = project.root.join("xtask/deploy");
     for (source, target) in [
