@@ -216,6 +216,8 @@ pub struct BrokerConfig {
     pub fetch_verifies_every_read: bool,
     /// The size from which a partition's batches are sent with `sendfile`.
     pub fetch_zero_copy_bytes_min: usize,
+    /// The size limit of each log directory's journal; 0 turns it off.
+    pub log_journal_bytes: usize,
     /// The background scrub; `None` if it is off.
     pub scrub: Option<ScrubConfig>,
     /// The capacity of the incremental fetch session cache.
@@ -438,6 +440,7 @@ impl BrokerConfig {
             fetch_bytes_max: settings.count("fetch.max.bytes")?,
             fetch_verifies_every_read: settings.boolean("ottla.fetch.verify.every.read"),
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
+            log_journal_bytes: settings.count("ottla.log.journal.bytes")?,
             scrub: ScrubConfig::from_settings(settings)?,
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             quotas: QuotaSettings::from_settings(settings),

@@ -41,6 +41,7 @@ const SETTINGS: &[&str] = &[
     "ottla.log.dir.free.bytes.min=1000000",
     // Batches and segments are small here.
     "ottla.fetch.zero.copy.min.bytes=300",
+    "ottla.log.journal.bytes=32768",
 ];
 
 /// The additional settings of a node in a multi-node cluster.

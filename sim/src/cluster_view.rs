@@ -396,6 +396,11 @@ impl Observer for ViewRecorder {
         self.observer.saw(replica, event);
     }
 
+    fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
+        self.view.state().progress.record(replica, &Event::Synced { synced_end });
+        self.observer.journaled(replica, synced_end);
+    }
+
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {
         self.view.state().progress.published.insert(broker, index);
         self.observer.published(broker, index, image);

@@ -36,6 +36,7 @@ mod tiered_storage;
 pub(crate) mod transactions;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -134,7 +135,14 @@ impl Observer {
         files: Arc<dyn LogFiles>,
     ) -> Arc<dyn broker::observer::Observer> {
         let incarnation = self.model().process_started(broker);
-        Arc::new(ProcessObserver { observer: self.clone(), broker, incarnation, files })
+        let journaled_from = Mutex::default();
+        Arc::new(ProcessObserver {
+            observer: self.clone(),
+            broker,
+            incarnation,
+            files,
+            journaled_from,
+        })
     }
 
     /// Records that a broker has started to serve requests.
@@ -288,6 +296,8 @@ struct ProcessObserver {
     broker: BrokerId,
     incarnation: u32,
     files: Arc<dyn LogFiles>,
+    /// The first offset of each replica that was journaled since the last sync of its segments.
+    journaled_from: Mutex<BTreeMap<ReplicaId, Offset>>,
 }
 
 impl ProcessObserver {
@@ -330,8 +340,9 @@ impl ProcessObserver {
 
     /// Reads a replica's durable data, starting at the segment that holds the previous synced end.
     fn read_durable_log(&self, replica: ReplicaId, synced_end: Offset) -> Option<DiskLog> {
-        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        let from = self.observer.model().synced_end(partition_id, replica.broker);
+        let (journaled_from, from) =
+            (self.journaled_from().remove(&replica), self.synced_end(replica));
+        let from = journaled_from.map_or(from, |journaled_from| journaled_from.min(from));
         if synced_end <= from {
             return None;
         }
@@ -339,18 +350,32 @@ impl ProcessObserver {
         Some(DiskLog::read_synced(&files, synced_end))
     }
 
-    fn directory(&self, replica: ReplicaId) -> Option<String> {
-        self.name(replica).map(|name| format!("{}-{}", name.topic, name.partition))
+    /// Like [`Self::read_durable_log`], with the journal. Recovery rebuilds the indexes and the leader
+    /// epochs of journaled batches, so the next sync checks those.
+    fn read_journaled_log(&self, replica: ReplicaId, synced_end: Offset) -> Option<DiskLog> {
+        let from = self.synced_end(replica);
+        self.journaled_from().entry(replica).or_insert(from);
+        let files =
+            self.files.on_device_with_journal(&self.directory(replica)?, replica.topic, from)?;
+        Some(DiskLog { bad_entry: None, ..DiskLog::read_synced(&files, synced_end) })
     }
 
-    fn name(&self, replica: ReplicaId) -> Option<TopicPartition> {
+    fn synced_end(&self, replica: ReplicaId) -> Offset {
         let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
-        self.observer.model().name(partition_id)
+        self.observer.model().synced_end(partition_id, replica.broker)
     }
-}
 
-impl broker::observer::Observer for ProcessObserver {
-    fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
+    fn journaled_from(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, Offset>> {
+        self.journaled_from.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Checks a replica's event. `read` returns the log on the disk, if the check needs it.
+    fn check_event(
+        &self,
+        replica: ReplicaId,
+        event: &Event<'_>,
+        read: impl FnOnce() -> Option<DiskLog>,
+    ) {
         // After a violation the model no longer advances, so each event would reread more of the
         // disk.
         if self.observer.violation().is_some() {
@@ -366,12 +391,32 @@ impl broker::observer::Observer for ProcessObserver {
         if let Event::Appended { header, .. } = event {
             self.read_appended(replica, header);
         }
-        let found = match event {
+        let found = read();
+        self.check(|model| model.on_replica_event(replica, event, found));
+    }
+
+    fn directory(&self, replica: ReplicaId) -> Option<String> {
+        self.name(replica).map(|name| format!("{}-{}", name.topic, name.partition))
+    }
+
+    fn name(&self, replica: ReplicaId) -> Option<TopicPartition> {
+        let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
+        self.observer.model().name(partition_id)
+    }
+}
+
+impl broker::observer::Observer for ProcessObserver {
+    fn saw(&self, replica: ReplicaId, event: &Event<'_>) {
+        self.check_event(replica, event, || match event {
             Event::Opened { .. } => self.read_log(replica),
             Event::Synced { synced_end } => self.read_durable_log(replica, *synced_end),
             _ => None,
-        };
-        self.check(|model| model.on_replica_event(replica, event, found));
+        });
+    }
+
+    fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
+        let read = || self.read_journaled_log(replica, synced_end);
+        self.check_event(replica, &Event::Synced { synced_end }, read);
     }
 
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {

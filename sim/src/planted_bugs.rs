@@ -256,6 +256,8 @@ planted_bugs! {
     failover_keeps_transactions_open,
     skipped_range_keeps_transactions,
     mirror_accepts_local_markers,
+    journal_not_synced,
+    truncation_keeps_journal_entries,
 }
 
 /// The bug with this name or code, ignoring case.

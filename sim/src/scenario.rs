@@ -23,6 +23,7 @@ mod group_members;
 mod groups;
 mod idle_followers;
 mod interim_leader;
+mod journal;
 mod late_requests;
 mod log_dir_moves;
 mod min_isr;
@@ -291,6 +292,19 @@ scenarios! {
     }
     DIVERGENCE_SWARMS on (divergence::three_brokers) {
         divergence::divergence_swarm,
+    }
+    JOURNAL on (journal::three_brokers) {
+        journal::journal_revives_no_truncated_record,
+        journal::journal_revives_no_record_of_a_deleted_topic,
+        journal::acked_records_survive_a_damaged_journal,
+        journal::downgrade_drains_and_removes_the_journal,
+    }
+    JOURNAL_SWARMS on (ClusterSpec::random) {
+        journal::journal_swarm,
+        journal::journal_damage_swarm,
+    }
+    JOURNAL_DIVERGENCE_SWARMS on (divergence::three_brokers) {
+        journal::journal_divergence_swarm,
     }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
@@ -562,6 +576,11 @@ const TIERING_SWARMS: &[&[Scenario]] = &[
 /// The name that lets the seed pick among the scenarios of mirrors.
 const MIRRORING_CAMPAIGN: &str = "mirroring";
 
+/// The name that lets the seed pick among the scenarios of the journal.
+const JOURNAL_CAMPAIGN: &str = "journal";
+
+const JOURNAL_SCENARIOS: &[&[Scenario]] = &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS];
+
 /// The name that lets the seed pick among the swarms with operations.
 const OPERATIONS_CAMPAIGN: &str = "operations";
 
@@ -593,7 +612,7 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
 /// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
 /// with `shares` one of share groups, with `tiering` one of tiered storage, with `mirroring` one of mirrors,
-/// with `operations` a swarm with operations, with `security` one
+/// with `journal` one of the journal, with `operations` a swarm with operations, with `security` one
 /// on a secured cluster, and with `conformance` a conformance scenario.
 ///
 /// # Errors
@@ -625,6 +644,7 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
         (Some(MIRRORING_CAMPAIGN), 8 | 9) => return in_rotation(&[MIRRORS], 2 * round + slot % 2),
         (Some(MIRRORING_CAMPAIGN), _) => return in_rotation(&[MIRROR_SWARMS], slot),
+        (Some(JOURNAL_CAMPAIGN), _) => return in_rotation(JOURNAL_SCENARIOS, seed),
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
         (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),

@@ -92,6 +92,7 @@ const STEPS: &[Step] = &[
     Step { name: "jepsen: slice", level: Standard, run: jepsen::slice },
     Step { name: "jepsen: all faults", level: Full, run: jepsen::all_faults },
     Step { name: "jepsen: tiered storage", level: Full, run: jepsen::tiered },
+    Step { name: "jepsen: journal", level: Full, run: jepsen::journal },
     Step { name: "jepsen: lost writes", level: Full, run: jepsen::lost_writes },
     Step { name: "jepsen: Kafka's lost writes", level: Full, run: jepsen::lost_writes_of_kafka },
     Step { name: "tiered storage: S3", level: Standard, run: tiered_storage::round_trip },

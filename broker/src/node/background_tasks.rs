@@ -6,10 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use tokio::{
-    task::JoinHandle,
-    time::{Instant, timeout},
-};
+use tokio::{task::JoinHandle, time::timeout};
 use tracing::error;
 
 use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
@@ -89,6 +86,11 @@ pub(super) fn start(
     }));
     for dir in broker.replicas.log_dirs.all() {
         tasks.push(tokio::spawn(Arc::clone(dir).sync_loop(broker.shutdown.closing.clone())));
+        tasks.push(tokio::spawn(Arc::clone(dir).run_journal(
+            Arc::clone(&broker.replicas.partitions),
+            config.recovery_point_checkpoint_interval,
+            shutdown.closing.clone(),
+        )));
         tasks.push(tokio::spawn(Arc::clone(dir).delete_loop(broker.shutdown.draining.clone())));
         let probed = (Arc::clone(dir), Arc::clone(config), Arc::clone(&broker.cluster));
         tasks.push(supervisor.spawn("disk latency probe", move || {
@@ -168,9 +170,8 @@ fn checkpoint_high_watermarks(broker: &Broker, dir: &LogDirHandle) {
 }
 
 fn sync_overdue(broker: &Broker) {
-    let now = Instant::now();
     for partition in broker.replicas.partitions.all() {
-        if partition.is_sync_overdue(now) {
+        if partition.is_sync_overdue() {
             partition.log_dir().request_sync(Arc::clone(&partition));
         }
     }

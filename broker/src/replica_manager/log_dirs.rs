@@ -8,6 +8,7 @@ mod current;
 mod delayed_deletes;
 mod disk_space;
 mod handle;
+mod journal;
 mod keeping;
 mod latency;
 mod latency_probe;

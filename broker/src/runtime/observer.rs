@@ -134,6 +134,12 @@ pub trait Observer: controller::Observer {
         let _ = (replica, event);
     }
 
+    /// Called when the log directory's journal has made a replica's records before `synced_end`
+    /// durable. Their segment is synced later, so an [`Event::Synced`] may report a lower offset.
+    fn journaled(&self, replica: ReplicaId, synced_end: Offset) {
+        self.saw(replica, &Event::Synced { synced_end });
+    }
+
     /// Called when a broker has applied an image, and is about to serve requests from it.
     fn published(&self, broker: BrokerId, index: i64, image: &ClusterImage) {
         let _ = (broker, index, image);

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use protocol::{Offset, ProducerStateEntry, TopicId, TopicPartition};
 
+pub use crate::journal::entry::{JournalEntry, journal_entries, journal_marker_name};
 pub use crate::log_dir::checkpoint::checkpoint_copy;
 use crate::{
     EpochEntry, Error, clean_shutdown,
@@ -26,6 +27,8 @@ pub const LOG_START_OFFSETS: &str = log_dir::LOG_START_OFFSETS;
 pub const HIGH_WATERMARKS: &str = log_dir::HIGH_WATERMARKS;
 /// The checkpoint of first dirty offsets.
 pub const CLEANER_OFFSETS: &str = log_dir::CLEANER_OFFSETS;
+/// The two files of the journal.
+pub const JOURNAL_FILES: [&str; 2] = crate::journal::FILE_NAMES;
 /// The file with a partition's topic id.
 pub const PARTITION_METADATA: &str = partition_metadata::FILE_NAME;
 /// The file with a partition's leader epochs.

@@ -9,6 +9,7 @@ pub mod disk;
 mod error;
 mod file_range;
 pub mod formats;
+mod journal;
 mod leader_epoch_cache;
 mod log;
 mod log_dir;
@@ -35,6 +36,7 @@ pub use config::LogConfig;
 pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use file_range::FileRange;
+pub use journal::{Journal, JournalSync};
 pub use leader_epoch_cache::EpochEntry;
 pub use log::{
     AgeLookup, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource, DeletionJob,

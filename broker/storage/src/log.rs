@@ -11,6 +11,7 @@ mod cleaning;
 mod copy;
 mod damage;
 mod epoch_check;
+mod journaling;
 mod offset_validator;
 mod producer_replay;
 mod read;
@@ -89,6 +90,8 @@ pub struct Log {
     /// The changes that `partition.checksums` has to record.
     checksum_changes: Changes,
     damage: damage::Damage,
+    /// Set once the log has used the journal.
+    journaling: Option<Box<journaling::Journaling>>,
     /// The offset after the last tombstone or transaction marker that compaction has removed, in this
     /// log or in the one that it was copied from.
     tombstones_removed_before: Offset,
@@ -140,6 +143,7 @@ impl Log {
             dir_changes: Changes::default(),
             checksum_changes: Changes::default(),
             damage: damage::Damage::default(),
+            journaling: None,
             tombstones_removed_before: Offset(0),
             needs_recovery_sync: false,
             truncation_count: Arc::default(),
@@ -169,6 +173,7 @@ impl Log {
             snapshots_unsynced: self.snapshots_unsynced.clone(),
             truncation_count: Arc::clone(&self.truncation_count),
             damage: self.damage.clone(),
+            journaling: self.journaling.clone(),
             ..*self
         }
     }
@@ -241,7 +246,7 @@ impl Log {
         self.log_end_offset
     }
 
-    /// The recovery point: all records below this offset survive a power loss.
+    /// The recovery point: all records below this offset are synced in their segments.
     #[must_use]
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point

@@ -21,13 +21,13 @@ use std::{
 };
 
 use protocol::{
-    BrokerEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid,
+    BrokerEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid, bug,
 };
 
 use crate::{
-    Error, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
+    Error, Journal, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
     disk::{
-        Disk, Lock, Space, SyncObserver, TEMPORARY_SUFFIX,
+        Disk, File, Lock, Space, SyncObserver, TEMPORARY_SUFFIX,
         observed::{Observed, ObserverSlot},
         read_file, replace_file,
     },
@@ -72,6 +72,7 @@ pub struct LogDir {
     high_watermarks: Checkpoint,
     cleaner_offsets: Checkpoint,
     checkpoint_errors: Vec<Error>,
+    journal: Journal,
     failure: OnceLock<String>,
 }
 
@@ -80,7 +81,8 @@ impl LogDir {
     /// Removes the leftovers of interrupted deletions.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::Malformed`] for `meta.properties`, [`Error::Io`].
+    /// [`Error::Locked`], [`Error::Malformed`] for `meta.properties` or a journal of a later
+    /// version, [`Error::Io`].
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Arc<Self>, Error> {
         let io_error = |path: &Path, source| Error::Io { path: path.to_owned(), source };
         create_dir(&*disk, path).map_err(|error| io_error(path, error))?;
@@ -102,6 +104,10 @@ impl LogDir {
             checkpoint_errors.extend(damaged);
             Ok(checkpoint)
         };
+        let journal = match marker {
+            Some(_) => Journal::default(),
+            None => Journal::recover(&*disk, path)?,
+        };
         let sync_observer = ObserverSlot::default();
         let dir = Self {
             recovery_points: checkpoint(RECOVERY_POINTS)?,
@@ -114,6 +120,7 @@ impl LogDir {
             previous_broker_epoch,
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
+            journal,
             failure: OnceLock::new(),
             disk: Arc::new(Observed { inner: disk, observer: sync_observer.clone() }),
             sync_observer,
@@ -153,6 +160,12 @@ impl LogDir {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The journal that the logs share.
+    #[must_use]
+    pub fn journal(&self) -> &Journal {
+        &self.journal
     }
 
     /// The content of `meta.properties` when the directory was opened.
@@ -354,6 +367,7 @@ impl LogDir {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn mark_stray(&self, partition: &TopicPartition, unique: Uuid) -> Result<PathBuf, Error> {
         let to = self.path.join(unique_name(partition, unique, STRAY));
+        self.replay_journal(partition)?;
         self.rename_log_dir(partition, &to)?;
         Ok(to)
     }
@@ -432,12 +446,13 @@ impl LogDir {
         Ok(())
     }
 
-    /// Writes the checkpoints and the clean-shutdown marker. Call it after closing every log;
-    /// nothing may be written afterwards.
+    /// Removes the journal, and writes the checkpoints and the clean-shutdown marker. Call it after
+    /// closing every log; nothing may be written afterwards.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn close(&self, broker_epoch: BrokerEpoch) -> Result<(), Error> {
+        self.remove_drained_journal()?;
         self.checkpoint()?;
         let path = self.path.join(clean_shutdown::FILE_NAME);
         let text = clean_shutdown::format(broker_epoch);
@@ -653,6 +668,23 @@ impl LogDir {
                 self.fail(path, &format!("sync failed: {source}"));
             }
             Error::Io { path: path.to_owned(), source }
+        })
+    }
+
+    /// Syncs a file's data. A failure takes the directory offline.
+    pub(crate) fn sync_file(&self, path: &Path, file: &dyn File) -> Result<(), Error> {
+        let synced = file.sync_data();
+        if synced.as_ref().is_err_and(lacks_descriptors) {
+            // The file could not be reopened, so no sync has failed.
+            return self.check(path, synced);
+        }
+        self.check_sync(path, synced).inspect_err(|_| {
+            // After a failed sync, Linux marks the unwritten pages clean and keeps serving them.
+            // Evict them, or the next process would recover them, sync nothing, and append after a
+            // hole. An eviction error is ignored in favour of the sync error.
+            if !bug!(FailedSyncStaysInPageCache) {
+                let _evicted = file.evict();
+            }
         })
     }
 

@@ -9,12 +9,10 @@ use std::{
     },
 };
 
-use protocol::bug;
-
 use crate::{
     Error, LogDir,
     disk::{File, HeldFile, Mode, TEMPORARY_SUFFIX},
-    error::{lacks_descriptors, lacks_space},
+    error::lacks_space,
     page_tracker::{PageTracker, Residency},
 };
 
@@ -260,19 +258,6 @@ impl SegmentFile {
 
     pub(crate) fn sync(&self) -> Result<(), Error> {
         self.dir.ensure_online()?;
-        let handle = self.handle()?;
-        let synced = handle.sync_data();
-        if synced.as_ref().is_err_and(lacks_descriptors) {
-            // The file could not be reopened, so no sync has failed.
-            return self.dir.check(&self.path, synced);
-        }
-        self.dir.check_sync(&self.path, synced).inspect_err(|_| {
-            // After a failed sync, Linux marks the unwritten pages clean and keeps serving them.
-            // Evict them, or the next process would recover them, sync nothing, and append after a
-            // hole. An eviction error is ignored in favour of the sync error.
-            if !bug!(FailedSyncStaysInPageCache) {
-                let _evicted = handle.evict();
-            }
-        })
+        self.dir.sync_file(&self.path, &**self.handle()?)
     }
 }

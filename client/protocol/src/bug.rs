@@ -300,6 +300,10 @@ bugs! {
     SkippedRangeKeepsTransactions,
     /// The leader of a read-only mirror topic writes the markers of a local coordinator.
     MirrorAcceptsLocalMarkers,
+    /// Records count as durable once they are written to the journal, without its sync.
+    JournalNotSynced,
+    /// A truncation leaves the journal's entries valid, so that a replay revives the records.
+    TruncationKeepsJournalEntries,
 }
 
 // `--cfg museum` is the deprecated name of `--cfg planted_bugs`.

@@ -42,6 +42,8 @@ impl MetadataVersion {
     pub const TIERED_STORAGE: Self = Self(5);
     /// The first level with mirrors.
     pub const MIRRORING: Self = Self(5);
+    /// The first level at which log directories have a journal.
+    pub const JOURNAL: Self = Self(5);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

@@ -8,7 +8,10 @@ use std::{
 use anyhow::{Result, anyhow};
 use client::cluster::Pool;
 use protocol::{ErrorCode, Offset, api::scrub_replica::ScrubReplicaRequest};
-use storage::disk::{Disk, Mode};
+use storage::{
+    disk::{Disk, Mode},
+    formats::JOURNAL_FILES,
+};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -67,8 +70,8 @@ pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
     Ok(())
 }
 
-/// A partition's directory, a file in it, or a checkpoint of its log directory. Each kind of file is equally likely,
-/// and the latest file of a kind is the likeliest.
+/// A partition's directory, a file in it, or a checkpoint or the journal of its log directory. Each kind
+/// of file is equally likely, and the latest file of a kind is the likeliest.
 fn pick_file(target: &Machine) -> Option<PathBuf> {
     let mut rng = task_rng();
     let is_partition =
@@ -76,7 +79,9 @@ fn pick_file(target: &Machine) -> Option<PathBuf> {
     let logs: Vec<_> = target.logs().into_iter().filter(is_partition).collect();
     let log = logs.choose(&mut rng)?;
     let files = match rng.gen_range(0..10) {
-        0 => files_in(target, log.parent()?, |name| name.contains("checkpoint")),
+        0 => files_in(target, log.parent()?, |name| {
+            name.contains("checkpoint") || JOURNAL_FILES.contains(&name)
+        }),
         1 if rng.gen_bool(0.5) => return Some(log.clone()),
         1..5 => files_in(target, log, |name| name.ends_with(".log")),
         _ => {

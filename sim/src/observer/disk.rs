@@ -11,6 +11,7 @@ use protocol::{
     records::{BatchHeader, Batches, validate},
 };
 use simdisk::SimDisk;
+use storage::formats::{JOURNAL_FILES, journal_entries, journal_marker_name};
 
 use super::log::{BatchInfo, Log};
 
@@ -28,6 +29,16 @@ pub trait LogFiles: Send + Sync {
         topic: TopicId,
         from: Offset,
     ) -> Option<BTreeMap<String, Vec<u8>>>;
+
+    /// Like [`LogFiles::on_device`], with the journal's durable entries written into their segments.
+    fn on_device_with_journal(
+        &self,
+        directory: &str,
+        topic: TopicId,
+        from: Offset,
+    ) -> Option<BTreeMap<String, Vec<u8>>> {
+        self.on_device(directory, topic, from)
+    }
 
     /// The current content of the segment of this topic's partition that contains `offset`.
     fn segment(&self, directory: &str, topic: TopicId, offset: Offset) -> Option<Vec<u8>> {
@@ -96,6 +107,31 @@ impl LogFiles for DiskFiles {
             Some((name, bytes))
         };
         Some(wanted.into_iter().filter_map(read).collect())
+    }
+
+    fn on_device_with_journal(
+        &self,
+        directory: &str,
+        topic: TopicId,
+        from: Offset,
+    ) -> Option<BTreeMap<String, Vec<u8>>> {
+        let mut files = self.on_device(directory, topic, from)?;
+        let path = self.directories_named(directory).find(|path| self.belongs_to(topic, path))?;
+        let journals = JOURNAL_FILES.map(|name| self.disk.durable(&path.with_file_name(name)));
+        let mut markers = BTreeMap::new();
+        for (entry, _) in journals.iter().flatten().flat_map(|bytes| journal_entries(bytes)) {
+            let is_marked =
+                || self.disk.durable(&path.join(journal_marker_name(entry.id))).is_some();
+            if *markers.entry(entry.id).or_insert_with(is_marked)
+                && let Some(segment) = files.get_mut(&format!("{:020}{LOG}", entry.segment.0))
+            {
+                let start = usize::try_from(entry.position).ok()?;
+                let end = start + entry.batches.len();
+                segment.resize(segment.len().max(end), 0);
+                segment[start..end].copy_from_slice(entry.batches);
+            }
+        }
+        Some(files)
     }
 
     fn segment(&self, directory: &str, topic: TopicId, offset: Offset) -> Option<Vec<u8>> {

@@ -50,6 +50,10 @@ pub(super) fn three_brokers_with_long_lag() -> ClusterSpec {
 
 /// The cluster swarm with many faults that lose or damage data, and few others.
 pub(super) async fn damage_swarm(world: World) -> Result<()> {
+    swarm_with(world, Flush::Sometime).await
+}
+
+pub(super) async fn swarm_with(world: World, flush: Flush) -> Result<()> {
     use FaultKind::{BitRot, Cut, Election, Kill, PowerLoss, Restart, Slowness, Wipe};
     let mut repertoire = vec![BitRot; 4];
     repertoire.extend(
@@ -57,12 +61,8 @@ pub(super) async fn damage_swarm(world: World) -> Result<()> {
             .into_iter()
             .filter(|_| task_rng().gen_bool(0.5)),
     );
-    let faults = FaultSchedule {
-        repertoire,
-        gap_mean: Duration::from_secs(1),
-        at_once_max: 3,
-        flush: Flush::Sometime,
-    };
+    let faults =
+        FaultSchedule { repertoire, gap_mean: Duration::from_secs(1), at_once_max: 3, flush };
     swarm(world, &faults, &Operations::NONE).await
 }
 

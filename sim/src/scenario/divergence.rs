@@ -61,7 +61,11 @@ pub(super) fn three_brokers() -> ClusterSpec {
 }
 
 pub(super) async fn divergence_swarm(world: World) -> Result<()> {
-    let mut swarm = Swarm::start(world.clone()).await?;
+    swarm_with(world, Flush::Sometime).await
+}
+
+pub(super) async fn swarm_with(world: World, flush: Flush) -> Result<()> {
+    let mut swarm = Swarm::start(world.clone(), flush).await?;
     for _ in 0..TURNS {
         let running = swarm.run_other_brokers().await?;
         let cluster = world.client_of(&running[0]).await?;
@@ -84,12 +88,12 @@ pub(super) async fn divergence_swarm(world: World) -> Result<()> {
 }
 
 impl Swarm {
-    async fn start(world: World) -> Result<Self> {
+    async fn start(world: World, flush: Flush) -> Result<Self> {
         world.start().await?;
         let cluster = world.client().await?;
         let topic = |name| {
             let segment_bytes = if task_rng().gen_bool(0.5) { "200" } else { "1000" };
-            small_topic(name, PARTITIONS, Flush::Sometime)
+            small_topic(name, PARTITIONS, flush)
                 .config("internal.segment.bytes", segment_bytes)
                 .config("min.insync.replicas", task_rng().gen_range(1..=2).to_string())
                 .config("unclean.leader.election.enable", "true")

@@ -66,7 +66,10 @@ async fn rolling_restart(fixture: &mut PartitionFixture, level: MetadataVersion)
 }
 
 /// Sends UpdateFeatures with an upgrade or a safe downgrade.
-async fn finalise(fixture: &PartitionFixture, level: MetadataVersion) -> Result<(), Error> {
+pub(super) async fn finalise(
+    fixture: &PartitionFixture,
+    level: MetadataVersion,
+) -> Result<(), Error> {
     let number = level.level();
     let level = match level {
         LOWER => NewLevel::SafeDowngrade(number),

@@ -14,6 +14,7 @@ enum Class {
     /// An index, a producer snapshot or another file in a partition's directory.
     Auxiliary,
     Checkpoint,
+    Journal,
     /// A file of RocksDB: the controller's store, or a coordinator's view.
     Store,
 }
@@ -46,7 +47,28 @@ pub(super) fn damage(disk: &Path, only_replicas: bool, seed: u64) -> Result<Opti
     let file = &candidates[random.index(candidates.len())].1;
 
     let path = disk.join(file);
-    let mut bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
+    let is_replica = matches!(class, Class::Segment | Class::Auxiliary);
+    Ok(Some(Damage {
+        description: format!("{}: {}", file.display(), alter(&path, &mut random)?),
+        replica: path.parent().filter(|_| is_replica).map(Path::to_owned),
+    }))
+}
+
+/// Damages each file of a node's journal. Returns the descriptions.
+pub(super) fn damage_journal(disk: &Path, random: &mut Random) -> Result<Vec<String>> {
+    let mut changes = Vec::new();
+    for file in files_below(disk)?.iter().filter(|it| classify(it, false) == Some(Class::Journal)) {
+        let path = disk.join(file);
+        if fs::metadata(&path)?.len() > 0 {
+            changes.push(format!("{}: {}", file.display(), alter(&path, random)?));
+        }
+    }
+    Ok(changes)
+}
+
+/// Changes a file that is not empty, and describes the change.
+fn alter(path: &Path, random: &mut Random) -> Result<String> {
+    let mut bytes = fs::read(path).with_context(|| format!("reading {}", path.display()))?;
     let (length, at) = (bytes.len(), random.index(bytes.len()));
     let change = if random.one_in(3) {
         bytes.truncate(at);
@@ -56,12 +78,8 @@ pub(super) fn damage(disk: &Path, only_replicas: bool, seed: u64) -> Result<Opti
         bytes[at..end].iter_mut().for_each(|byte| *byte = !*byte);
         format!("bytes {at}..{end} of {length} inverted")
     };
-    fs::write(&path, bytes).with_context(|| format!("writing {}", path.display()))?;
-    let is_replica = matches!(class, Class::Segment | Class::Auxiliary);
-    Ok(Some(Damage {
-        description: format!("{}: {change}", file.display()),
-        replica: path.parent().filter(|_| is_replica).map(Path::to_owned),
-    }))
+    fs::write(path, bytes).with_context(|| format!("writing {}", path.display()))?;
+    Ok(change)
 }
 
 /// `None` for a file that is left alone: a node's identity, Kafka's metadata log, and transaction
@@ -71,6 +89,8 @@ fn classify(file: &Path, is_in_replica: bool) -> Option<Class> {
     let is_top_level = !name.contains('/');
     if name.starts_with("__cluster_metadata") || name.ends_with(".txnindex") {
         None
+    } else if is_top_level && name.starts_with("journal-") {
+        Some(Class::Journal)
     } else if is_top_level {
         name.ends_with("-checkpoint").then_some(Class::Checkpoint)
     } else if !is_in_replica {
@@ -95,6 +115,7 @@ mod tests {
             ("a-0/00000000000000000000.txnindex", true, None),
             ("controller/000013.log", false, Some(Class::Store)),
             ("replication-offset-checkpoint", false, Some(Class::Checkpoint)),
+            ("journal-0.v1", false, Some(Class::Journal)),
             ("meta.properties", false, None),
             ("__cluster_metadata-0/00000000000000000000.log", true, None),
         ] {

@@ -17,6 +17,11 @@ const ALL_FAULTS: &str =
 /// One outage refuses connections, and one hangs. The register workloads store no records.
 const TIERED: &str = "--tiered --passes 2 --workload assign,subscribe,transactions,share";
 
+/// Isolated leaders truncate journaled records, and each power loss also damages one journal. The
+/// journal is so small that its files are reused.
+const JOURNAL: &str = "--nemesis partition,power-loss-all,kill-leader,power-loss --flush --passes 2 \
+                       --workload assign,transactions --set ottla.log.journal.bytes=1000000";
+
 /// The runs that show that the checkers can fail, and whether each must lose writes.
 const DEMONSTRATIONS: [(&str, &str, bool); 4] = [
     ("acks-1", "--nemesis kill-leader --acks 1 --passes 3", true),
@@ -35,6 +40,10 @@ pub(crate) fn all_faults(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 pub(crate) fn tiered(context: &mut StepContext<'_>) -> Result<Outcome> {
     outcome(check(context, "tiered", TIERED, false))
+}
+
+pub(crate) fn journal(context: &mut StepContext<'_>) -> Result<Outcome> {
+    outcome(check(context, "journal", JOURNAL, false))
 }
 
 pub(crate) fn lost_writes(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -100,13 +109,13 @@ fn check(
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL_FAULTS, DEMONSTRATIONS, Options, SLICE, TIERED};
+    use super::{ALL_FAULTS, DEMONSTRATIONS, JOURNAL, Options, SLICE, TIERED};
 
     /// Most of them run only with `--full`.
     #[test]
     fn command_lines_parse() {
         let demonstrations = DEMONSTRATIONS.map(|(_, line, _)| line);
-        for line in demonstrations.into_iter().chain([SLICE, ALL_FAULTS, TIERED]) {
+        for line in demonstrations.into_iter().chain([SLICE, ALL_FAULTS, TIERED, JOURNAL]) {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
             assert!(Options::from_words(&arguments).unwrap().passes().is_some(), "{line}");
         }

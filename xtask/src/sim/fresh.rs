@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 13] = [
+const TURNS: [Option<&str>; 14] = [
     None,
     Some(TRANSACTIONS),
     Some("shares"),
@@ -20,6 +20,7 @@ const TURNS: [Option<&str>; 13] = [
     Some("security"),
     Some(CLIENT_LIBRARY),
     Some("divergence_swarm"),
+    Some("journal"),
     Some("address_swarm"),
     Some("streams_swarm_all_faults"),
 ];

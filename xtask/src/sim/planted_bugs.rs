@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 const BLIND_SEEDS: u64 = 20;
 
 /// The bugs that `cargo xtask test` plants without `--full`: the canary, and those that are detected soonest.
-pub(crate) const QUICK_BUGS: [&str; 27] = [
+pub(crate) const QUICK_BUGS: [&str; 29] = [
     "AckBeforeReplication",
     "TruncateToHighWatermark",
     "ShrinkIsrBeforeCommit",
@@ -43,6 +43,8 @@ pub(crate) const QUICK_BUGS: [&str; 27] = [
     "MirrorKeepsProducerState",
     "PromotionIgnoresLag",
     "MirrorAcceptsLocalMarkers",
+    "JournalNotSynced",
+    "TruncationKeepsJournalEntries",
 ];
 
 /// A planted bug, parsed from one tab-separated line of the simulator's `sim bugs`.

@@ -25,6 +25,9 @@ metadata::config_keys! {
     /// The size from which the batches of one partition go to a plaintext connection with
     /// `sendfile`. Smaller reads are cheaper to copy.
     "ottla.fetch.zero.copy.min.bytes": Int = "65536", at_least(1);
+    /// The size limit of each log directory's journal, through which all partitions with
+    /// `flush.messages=1` share one sync. With 0, each partition syncs its own segment.
+    "ottla.log.journal.bytes": Int = "536870912", at_least(0);
     /// The limit on the bytes per second that a broker sends, and on those that it fetches, for the
     /// replicas that reassignments are adding. The partitions' own produce rate is allowed on top.
     /// -1 is no limit. It does not apply where a `replication.throttled.rate` does.

@@ -26,6 +26,7 @@ use super::{
     append_watch::{Append, Appends},
     delayed_deletes::DelayedDeletes,
     disk_space::{DiskSpace, DiskSpaceState},
+    journal::JournalTasks,
     latency::DeviceLatency,
 };
 use crate::{
@@ -68,6 +69,7 @@ pub(crate) struct LogDirHandle {
     /// The partitions that requested a sync, each at most once.
     sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
     wake: Notify,
+    pub(super) journal: JournalTasks,
     timestamp_lookups: Semaphore,
     consumer_reads: Arc<Semaphore>,
     unreplicated_memory: MemoryBudget,
@@ -124,6 +126,7 @@ impl LogDirHandle {
             signals,
             deletes: DelayedDeletes::default(),
             wake: Notify::new(),
+            journal: JournalTasks::default(),
         }
     }
 
@@ -272,6 +275,7 @@ impl LogDirHandle {
             }
             None => {}
         }
+        self.update_journal_limit();
     }
 
     /// Queues a partition for the next round of the sync loop.

@@ -210,8 +210,8 @@ impl LogManager {
         if !exists && lost_end.is_none() {
             committed_end = Offset(0);
         }
-        let jitter_seed = self.env.entropy.number();
-        let config = partition::log_config(&request.config, jitter_seed);
+        let seed = self.env.entropy.number();
+        let config = partition::log_config(&request.config, seed);
         let mut producers = ProducerStateReplay::new(&config);
         let log = if exists {
             let (name, replay) = (&request.name, &mut producers);
@@ -246,8 +246,7 @@ impl LogManager {
         // An empty log counts as new: an earlier process may have created it and stopped before it
         // reported that to the controller.
         let is_new = !exists || log.log_end_offset() == Offset(0) || log.lost_tail().is_some();
-        let state =
-            PartitionState::new(replica, log, Arc::clone(&request.config), jitter_seed, observer);
+        let state = PartitionState::new(replica, log, Arc::clone(&request.config), seed, observer);
         let metrics = Arc::clone(&self.metrics);
         let name = request.name.clone();
         self.moves.forget_preferred(key);

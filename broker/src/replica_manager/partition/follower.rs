@@ -14,7 +14,6 @@ use protocol::{
     sometimes,
 };
 use replica::{FetchPosition, Truncation};
-use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::{ChangedPartitions, FetchedBatches, Partition, PartitionState, log_offsets};
@@ -251,9 +250,7 @@ impl Partition {
         }
         position.offset = state.log.log_end_offset();
         self.count_replicated(bytes.len());
-        if state.is_sync_due(Instant::now()) {
-            self.log_dir.request_sync(Arc::clone(self));
-        }
+        self.request_syncs_after_append(&state);
         ControlFlow::Continue(true)
     }
 
@@ -277,11 +274,9 @@ impl Partition {
     /// Returns whether the next fetch must wait for a sync, and requests that sync. A sync that
     /// found the disk full is not requested again, because it is retried periodically.
     pub(crate) fn maybe_request_sync(self: &Arc<Self>) -> bool {
-        let (is_needed, has_failed) = {
-            let state = self.state();
-            (state.is_fetch_blocked_on_sync(), state.has_sync_failed())
-        };
-        if is_needed && !has_failed {
+        let state = self.state();
+        let is_needed = state.is_fetch_blocked_on_sync();
+        if is_needed && state.log.offsets_awaiting_sync() > 0 && !state.has_sync_failed() {
             self.log_dir.request_sync(Arc::clone(self));
         }
         is_needed

@@ -16,10 +16,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use protocol::{ErrorCode, Timestamp, Uuid};
 use storage::{AgeLookup, DeletedFiles, Log, Removal, SyncJob};
-use tokio::{
-    sync::{MutexGuard, OwnedMutexGuard},
-    time::Instant,
-};
+use tokio::sync::{MutexGuard, OwnedMutexGuard};
 use tracing::{error, info};
 
 use super::{Partition, PartitionState};
@@ -56,6 +53,35 @@ impl PartitionSync {
 }
 
 impl Partition {
+    /// Requests the syncs that an append has made due: of the journal, or of this log.
+    pub(super) fn request_syncs_after_append(self: &Arc<Self>, state: &PartitionState) {
+        if state.log.awaits_journal() {
+            self.log_dir.request_journal_sync(Arc::clone(self));
+        }
+        if state.is_sync_due() {
+            self.log_dir.request_sync(Arc::clone(self));
+        }
+    }
+
+    /// Acknowledges the records that the journal has made durable, and requests a sync for any that it
+    /// has not taken. A log under truncation is skipped, and calls this afterwards.
+    pub(crate) fn update_durability(self: &Arc<Self>, state: &mut PartitionState) {
+        if !state.is_writable() || state.log.is_truncating() {
+            return;
+        }
+        state.journal_synced();
+        if state.is_acknowledgement_awaiting_sync() {
+            self.log_dir.request_sync(Arc::clone(self));
+        }
+    }
+
+    /// Syncs the log after the running maintenance job. Returns whether that succeeded.
+    pub(crate) async fn sync_now(self: Arc<Self>) -> bool {
+        Arc::clone(&self).sync_after_maintenance().await;
+        let state = self.state();
+        state.is_writable() && !state.has_sync_failed()
+    }
+
     /// Starts a sync of the appended records. Returns `None` if there are none, or if another
     /// maintenance job is running. In that case the partition syncs on its own task afterwards, so
     /// that it delays no other partition.
@@ -163,9 +189,9 @@ impl Partition {
 
     /// Whether records have been unsynced for longer than `flush.ms`, or an acknowledgement waits
     /// for a sync, which may have failed on a full disk.
-    pub(crate) fn is_sync_overdue(&self, now: Instant) -> bool {
+    pub(crate) fn is_sync_overdue(&self) -> bool {
         let state = self.state();
-        state.is_flush_interval_exceeded(now) || state.is_acknowledgement_pending()
+        state.is_flush_interval_exceeded() || state.is_acknowledgement_awaiting_sync()
     }
 
     /// Takes both job locks, so that no other job works on the log while the guards live.

@@ -282,9 +282,7 @@ impl Partition {
         state.followers.progress_in_turn(bytes.len());
         *end = state.log.log_end_offset();
         headers.iter().for_each(|it| self.count_produced(it.size_in_bytes(), it.record_count));
-        if state.is_sync_due(Instant::now()) {
-            self.log_dir.request_sync(Arc::clone(self));
-        }
+        self.request_syncs_after_append(&state);
         Ok(true)
     }
 

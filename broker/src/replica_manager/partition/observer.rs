@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use protocol::Offset;
 use replica::{ProduceWait, Replica};
 
 use crate::runtime::observer::{Event, Observer, ReplicaId};
@@ -20,6 +21,10 @@ impl ReplicaObserver {
 
     pub(super) fn emit(&self, event: &Event<'_>) {
         self.observer.saw(self.replica_id, event);
+    }
+
+    pub(super) fn emit_journaled(&self, synced_end: Offset) {
+        self.observer.journaled(self.replica_id, synced_end);
     }
 
     /// Reports that a produce request is about to be acknowledged.

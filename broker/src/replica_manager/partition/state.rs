@@ -72,7 +72,7 @@ pub(crate) struct PartitionState {
     has_sync_failed: bool,
     /// The time of the first append that no sync has started for. `flush.ms` counts from it.
     unsynced_since: Option<Instant>,
-    jitter_seed: u64,
+    seed: u64,
     /// The log end offset at the last check for expired producers.
     pub(super) producers_expired_at: Offset,
     /// Whether the log is being copied to another log directory.
@@ -84,12 +84,12 @@ pub(crate) struct PartitionState {
 }
 
 impl PartitionState {
-    /// `jitter_seed` is the one that was passed to [`log_config`] when the log was opened.
+    /// `seed` is the one that was passed to [`log_config`] when the log was opened.
     pub(crate) fn new(
         replica: Replica,
         log: Log,
         config: Arc<TopicConfig>,
-        jitter_seed: u64,
+        seed: u64,
         observer: ReplicaObserver,
     ) -> Self {
         let LogOffsets { log_start_offset, log_end_offset, synced_end } = replica.log();
@@ -124,7 +124,7 @@ impl PartitionState {
             sync_ended: Arc::default(),
             has_sync_failed: false,
             unsynced_since: None,
-            jitter_seed,
+            seed,
             producers_expired_at: Offset(0),
             is_compaction_paused: false,
             is_switching: false,
@@ -167,7 +167,6 @@ impl PartitionState {
         let appended = self.replica.appended(header, marker);
         self.index_if_aborted(appended.completed);
         self.on_appended(header, true);
-        self.unsynced_since.get_or_insert_with(Instant::now);
         self.followers.progress_in_turn(batch.len());
         self.complete_delayed_requests(appended.advance);
         Ok(())
@@ -202,7 +201,6 @@ impl PartitionState {
             self.on_appended(header, as_leader);
             self.complete_delayed_requests(appended.advance);
         }
-        self.unsynced_since.get_or_insert_with(Instant::now);
         Ok(())
     }
 
@@ -232,6 +230,9 @@ impl PartitionState {
     }
 
     fn on_appended(&mut self, header: &BatchHeader, as_leader: bool) {
+        if !self.log.awaits_journal() {
+            self.unsynced_since.get_or_insert_with(Instant::now);
+        }
         self.uncommitted.appended(header);
         let leader_epoch = self.replica.leader_epoch();
         self.observer.emit(&Event::Appended { header, as_leader, leader_epoch });
@@ -297,6 +298,11 @@ impl PartitionState {
         pending && self.is_in_use() && !self.is_offline()
     }
 
+    /// Whether an acknowledgement needs a sync of this log, and not only of the journal.
+    pub(super) fn is_acknowledgement_awaiting_sync(&self) -> bool {
+        self.is_acknowledgement_pending() && self.log.offsets_awaiting_sync() > 0
+    }
+
     /// Whether the next fetch must wait, because its offset would acknowledge unsynced records.
     /// Always false on a leader, which does not fetch and may have unsynced records at any time.
     pub(super) fn is_fetch_blocked_on_sync(&self) -> bool {
@@ -307,32 +313,30 @@ impl PartitionState {
         &self.sync_ended
     }
 
-    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, for a closed segment, or to move
-    /// transaction index entries out of memory.
-    pub(super) fn is_sync_due(&self, now: Instant) -> bool {
-        let unsynced = self.log.log_end_offset().0 - self.log.recovery_point().0;
-        let too_many = self
-            .config
-            .flush_messages
-            .is_some_and(|max| u64::try_from(unsynced).is_ok_and(|unsynced| unsynced >= max));
+    /// Whether a sync is due: by `flush.messages`, by `flush.ms`, for a closed segment, for the amount
+    /// of journaled records, or to move transaction index entries out of memory.
+    pub(super) fn is_sync_due(&self) -> bool {
+        let too_many =
+            self.config.flush_messages.is_some_and(|max| self.log.offsets_awaiting_sync() >= max);
         // A closed segment is synced promptly, so that recovery never scans more than one segment.
         too_many
             || self.log.has_unsynced_closed_segment()
             || self.log.is_transaction_index_sync_due()
-            || self.is_flush_interval_exceeded(now)
+            || self.log.is_journaled_sync_due()
+            || self.is_flush_interval_exceeded()
     }
 
     /// Whether the oldest unsynced record is older than `flush.ms` allows.
-    pub(super) fn is_flush_interval_exceeded(&self, now: Instant) -> bool {
+    pub(super) fn is_flush_interval_exceeded(&self) -> bool {
         let (Some(since), Some(max)) = (self.unsynced_since, self.config.flush_interval) else {
             return false;
         };
-        now.saturating_duration_since(since) >= max
+        since.elapsed() >= max
     }
 
     /// Whether the log has records that a power failure would lose.
     pub(super) fn has_unsynced(&self) -> bool {
-        self.log.recovery_point() < self.log.log_end_offset()
+        self.log.durable_end() < self.log.log_end_offset()
     }
 
     /// Returns the sync job, if there is anything to sync.
@@ -363,6 +367,20 @@ impl PartitionState {
         self.observer.emit(&Event::Synced { synced_end });
         self.sync_ended.notify_waiters();
         self.complete_delayed_requests(advance);
+        // The journal may already have the records that follow.
+        self.journal_synced();
+    }
+
+    /// Updates the replica with the records that are durable through the journal.
+    pub(super) fn journal_synced(&mut self) {
+        self.log.update_durable_end();
+        let synced_end = self.log.durable_end();
+        if synced_end > self.replica.log().synced_end {
+            let advance = self.replica.synced(synced_end);
+            self.observer.emit_journaled(synced_end);
+            self.sync_ended.notify_waiters();
+            self.complete_delayed_requests(advance);
+        }
     }
 
     /// Whether the latest assignment has all replicas in the ISR.
@@ -414,7 +432,7 @@ impl PartitionState {
     }
 
     pub(super) fn configure(&mut self, config: Arc<TopicConfig>) {
-        self.log.set_config(log_config(&config, self.jitter_seed));
+        self.log.set_config(log_config(&config, self.seed));
         let advance = self.replica.update_config(replica_config(&config));
         self.config = config;
         self.mark_changed();
@@ -577,13 +595,13 @@ pub(crate) fn log_offsets(log: &Log) -> LogOffsets {
     }
 }
 
-/// The log's part of a topic's configuration. `jitter_seed` is a random number that selects this
-/// log's roll jitter, from 0 to `segment.jitter.ms`.
-pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
+/// The log's part of a topic's configuration. `seed` is a random number that selects this log's
+/// roll jitter, from 0 to `segment.jitter.ms`, and the ids of its journal entries.
+pub(crate) fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
     let jitter_max = config.segment_jitter_ms.min(config.segment_ms);
     let jitter_max = u64::try_from(jitter_max).unwrap_or(0).saturating_add(1);
-    let segment_jitter_ms = i64::try_from(jitter_seed % jitter_max)
-        .expect("the jitter is at most segment.jitter.ms, an i64");
+    let segment_jitter_ms =
+        i64::try_from(seed % jitter_max).expect("the jitter is at most segment.jitter.ms, an i64");
     // The leader applies a tiered topic's retention to both tiers.
     let is_tiered = config.remote_log.is_some();
     LogConfig {
@@ -602,6 +620,7 @@ pub(crate) fn log_config(config: &TopicConfig, jitter_seed: u64) -> LogConfig {
         min_compaction_lag_ms: config.min_compaction_lag_ms,
         max_compaction_lag_ms: config.max_compaction_lag_ms,
         delete_retention_ms: config.delete_retention_ms,
+        journal_seed: (config.flush_messages == Some(1)).then_some(seed),
     }
 }
 

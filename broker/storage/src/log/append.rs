@@ -74,6 +74,7 @@ impl Log {
         for header in headers {
             self.epochs.assign(header.partition_leader_epoch, header.base_offset);
         }
+        self.journal_append(batches, headers, end);
         self.log_end_offset = end;
         Ok(())
     }

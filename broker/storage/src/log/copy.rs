@@ -184,6 +184,7 @@ impl LogCopy {
         let undone = |error| SwitchFailure { error, is_undone: true };
         let in_doubt = |error| SwitchFailure { error, is_undone: false };
         target.ensure_no_log(partition).map_err(undone)?;
+        frozen.drain_journal().map_err(undone)?;
         retired.remove().and_then(|()| self.complete(frozen)).map_err(undone)?;
 
         let withdraw = |error| {
@@ -400,6 +401,7 @@ impl Log {
             }
         }
         log.snapshots_unsynced.clear();
+        log.forget_markers(log.log_end_offset);
         log.dir_changes = Changes::default();
         log.checksum_changes.changed += 1;
         Ok(log)

@@ -1,9 +1,9 @@
 //! Opening an existing log, and log recovery.
 //!
-//! After a clean shutdown only the last segment is read. After an unclean one, the batches above
-//! the recovery point are validated, and the log is truncated at the first that is torn, missing or
-//! has a wrong offset. Data below the recovery point was durable: [`super::salvage`] handles damage
-//! there.
+//! After a clean shutdown only the last segment is read. After an unclean one, the journal is replayed,
+//! the batches above the recovery point are validated, and the log is truncated at the first that is
+//! torn, missing or has a wrong offset. [`super::salvage`] handles damage to data that was durable, by
+//! the recovery point or by the journal.
 //!
 //! Recovery is idempotent, so it may be interrupted at any point. It waits for the device only to
 //! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it: see
@@ -93,11 +93,14 @@ impl Log {
     ) -> Result<Self, Error> {
         let mut clean = dir.was_closed_cleanly();
         let path = dir.log_path(&partition);
+        // The listing removes the journal's markers, with the other temporary files.
+        let journaled_end = dir.replay_journal(&partition)?;
         let mut files = Files::list(dir, &path)?;
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
         let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
+        let durable_end = recovery_point.max(journaled_end);
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
         let mut segments = BTreeMap::new();
         for base_offset in &files.logs {
@@ -119,13 +122,13 @@ impl Log {
                 .or_else(|| is_start_exact.then_some(start));
             let first_scanned =
                 if clean { Offset(i64::MAX) } else { log.first_to_scan(recovery_point) };
-            let durable_end = if clean { Offset(i64::MAX) } else { recovery_point };
-            log.invalidate_txn_indexes(&mut files, durable_end)?;
+            let indexed_end = if clean { Offset(i64::MAX) } else { recovery_point };
+            log.invalidate_txn_indexes(&mut files, indexed_end)?;
             log.rebuild_indexes(files.without_index.range(..first_scanned))?;
             if clean {
                 clean = log.reopen(recovery_point, now)?;
             } else {
-                log.recover(recovery_point, now)?;
+                log.recover(recovery_point, durable_end, now)?;
             }
             log.find_holes(checksums, expected_start)?;
             if !are_epochs_verified {
@@ -133,8 +136,8 @@ impl Log {
             }
         }
         let end = log.log_end_offset.max(log.log_start_offset);
-        if end < recovery_point && !bug!(RecoveryPointAheadOfSync) {
-            log.damage.lost_tail = Some(end..recovery_point);
+        if end < durable_end && !bug!(RecoveryPointAheadOfSync) {
+            log.damage.lost_tail = Some(end..durable_end);
             clean = false;
             dir.before_write()?;
             dir.lower_cleaner_offset(&log.topic_partition, end)?;
@@ -150,6 +153,10 @@ impl Log {
         }
         if !clean {
             dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
+        }
+        if log.log_start_offset > start {
+            // The checkpoint lags the deleted segments. After a clean shutdown, they would count as lost.
+            dir.set_log_start_offset(&log.topic_partition, log.log_start_offset);
         }
         log.drop_epochs_without_records();
         log.epochs.truncate_from_start(log.log_start_offset);
@@ -192,7 +199,8 @@ impl Log {
         // Find the end first: a rebuilt index would make a corrupt base offset look valid.
         let Some(end) = self.find_log_end_offset(recovery_point)? else {
             let base_offset = self.active().base_offset;
-            let end = self.salvage_segment(base_offset, Offset(i64::MAX), now)?.end;
+            let end =
+                self.salvage_segment(base_offset, Offset(i64::MAX), Offset(i64::MAX), now)?.end;
             (self.log_end_offset, self.recovery_point) = (end, recovery_point.min(end));
             return Ok(false);
         };
@@ -234,8 +242,13 @@ impl Log {
     }
 
     /// Validates the batches above the recovery point, and truncates the log at the first invalid
-    /// one.
-    fn recover(&mut self, recovery_point: Offset, now: Timestamp) -> Result<(), Error> {
+    /// one at or above `durable_end`.
+    fn recover(
+        &mut self,
+        recovery_point: Offset,
+        durable_end: Offset,
+        now: Timestamp,
+    ) -> Result<(), Error> {
         self.dir.before_write()?;
         let from = self.first_to_scan(recovery_point);
         let scanned: Vec<Offset> = self.segments.range(from..).map(|(base, _)| *base).collect();
@@ -245,7 +258,7 @@ impl Log {
         // base offset.
         self.epochs.truncate_from_end(recovery_point.max(self.first_base_offset()).plus(1));
 
-        let durable_end = if bug!(RecoveryPointAheadOfSync) { Offset(0) } else { recovery_point };
+        let durable_end = if bug!(RecoveryPointAheadOfSync) { Offset(0) } else { durable_end };
         let mut end = from;
         for base_offset in &scanned {
             if end >= durable_end && !self.may_follow(*base_offset, end) {
@@ -257,7 +270,7 @@ impl Log {
             let recovered =
                 match self.recover_segment(*base_offset, recovery_point, durable_end, now)? {
                     Some(it) if it.end >= durable_end || next == Some(&it.end) => it,
-                    _ => self.salvage_segment(*base_offset, durable_end, now)?,
+                    _ => self.salvage_segment(*base_offset, recovery_point, durable_end, now)?,
                 };
             if !self.has_holes_in(*base_offset) {
                 self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Accepted);

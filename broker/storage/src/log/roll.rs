@@ -160,6 +160,7 @@ impl Log {
             self.forget_snapshot(offset);
         }
         if roll.next.has_files {
+            self.end_run();
             if self.active().size == 0 {
                 self.segments.pop_last();
             }

@@ -123,9 +123,11 @@ impl Log {
 
     /// Recovers a segment that is damaged below `durable_end`: verifies all its batches, rebuilds its
     /// indexes, and truncates it only if nothing follows the damage or the damage is not below that.
+    /// The leader epoch checkpoint covers the batches below `epochs_end`.
     pub(super) fn salvage_segment(
         &mut self,
         base_offset: Offset,
+        epochs_end: Offset,
         durable_end: Offset,
         now: Timestamp,
     ) -> Result<RecoveredSegment, Error> {
@@ -157,7 +159,7 @@ impl Log {
                 }
                 Found::Batch(position, header) => {
                     segment.index_batch(position, &header, self.config.index_interval_bytes)?;
-                    if header.base_offset >= durable_end {
+                    if header.base_offset >= epochs_end {
                         self.epochs.assign(header.partition_leader_epoch, header.base_offset);
                     }
                     end = header.next_offset();

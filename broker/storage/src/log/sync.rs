@@ -8,7 +8,7 @@ use std::{
 
 use protocol::{Offset, ProducerStateEntry, bug};
 
-use super::{ChecksumJob, Log};
+use super::{ChecksumJob, Log, journaling::MarkerChanges};
 use crate::{
     Error, LogDir,
     disk::replace_file_unsynced,
@@ -32,6 +32,7 @@ pub struct SyncJob {
     dir_changes: Option<u64>,
     epochs: Option<LeaderEpochCache>,
     checksums: Option<ChecksumJob>,
+    markers: MarkerChanges,
     end: Offset,
     truncation_count: u64,
     is_first_after_recovery: bool,
@@ -74,6 +75,8 @@ impl SyncJob {
             self.dir.check(&path, replaced)?;
         }
         self.checksums.as_ref().map_or(Ok(()), ChecksumJob::run)?;
+        self.markers.run(&self.dir, &self.path)?;
+        has_new_file |= !self.markers.is_empty();
         if self.dir_changes.is_some() || has_new_file || self.checksums.is_some() {
             self.dir.sync_dir(&self.path)?;
         }
@@ -103,7 +106,9 @@ impl Log {
                 files.extend(segment.written_indexes().cloned());
             }
         }
+        let markers = self.begin_marker_changes();
         let unchanged = logs.is_empty()
+            && markers.is_empty()
             && files.is_empty()
             && names_changed.is_none()
             && self.snapshots_unsynced.is_empty()
@@ -129,6 +134,7 @@ impl Log {
             dir_changes: names_changed,
             epochs,
             checksums,
+            markers,
             end: self.log_end_offset,
             truncation_count: self.truncation_count.load(Ordering::Relaxed),
             is_first_after_recovery: self.needs_recovery_sync,
@@ -178,6 +184,7 @@ impl Log {
             self.recovery_point = job.end;
             self.dir.set_recovery_point(&self.topic_partition, job.end);
         }
+        self.finish_marker_changes(&job.markers);
     }
 
     /// Closes the log: writes and syncs everything, so that reopening it needs no recovery.
@@ -186,6 +193,7 @@ impl Log {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn close(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
         self.dir.ensure_online()?;
+        self.end_run();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.drop_epochs_without_records();
         let is_empty = self.size_in_bytes() == 0;

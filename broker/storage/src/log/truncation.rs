@@ -251,8 +251,8 @@ impl Log {
         (error.is_resource_exhausted() || is_damage) && !self.is_partially_truncated
     }
 
-    /// Lowers the checkpoints. These writes need disk space, so they precede the removal of any
-    /// record.
+    /// Leaves the journal, and lowers the checkpoints. These writes need disk space, so they precede
+    /// the removal of any record.
     fn lower_checkpoints(
         &mut self,
         recovery_point: Offset,
@@ -261,6 +261,7 @@ impl Log {
         self.dir.before_write()?;
         self.sync_recovered()?;
         self.truncation_count.fetch_add(1, Ordering::AcqRel);
+        self.leave_journal(recovery_point)?;
         self.recovery_point = self.recovery_point.min(recovery_point);
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;

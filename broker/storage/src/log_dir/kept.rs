@@ -99,6 +99,7 @@ impl LogDir {
         unique: Uuid,
     ) -> Result<KeptLog, Error> {
         self.before_write()?;
+        self.replay_journal(partition)?;
         let path = self.path.join(unique_name(partition, unique, KEPT));
         let kept = KeptLog { path, partition: partition.clone(), topic_id, extent };
         let file = self.log_path(partition).join(DESCRIPTION);

@@ -211,9 +211,10 @@ impl MoveDir {
 }
 
 impl LogDir {
-    /// Drops the checkpoint entries of a log that is not in this directory.
+    /// Drops the checkpoint and journal entries of a log that is not in this directory.
     pub(crate) fn forget_log(&self, partition: &TopicPartition) {
         self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
+        self.journal.release_all(partition);
     }
 
     /// Fails if the partition has a directory here.

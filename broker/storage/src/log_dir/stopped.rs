@@ -9,13 +9,14 @@ use std::{
 
 use protocol::{
     Offset, TopicId, TopicPartition,
-    records::{self, BatchHeader, HEADER_SIZE},
+    records::{self, BatchHeader, Batches, HEADER_SIZE},
 };
 
 use super::{HIGH_WATERMARKS, LOG_START_OFFSETS, RECOVERY_POINTS};
 use crate::{
     EpochEntry, Error,
     disk::{Disk, File, Mode, read_file},
+    journal::replay::{Location, LogEntries, Unreplayed},
     leader_epoch_cache::{self, LeaderEpochCache},
     offset_checkpoint::{self, Offsets},
     partition_metadata, segment,
@@ -32,6 +33,7 @@ pub struct StoppedLogDir {
     recovery_points: Offsets,
     log_start_offsets: Offsets,
     high_watermarks: Offsets,
+    journal: Unreplayed,
 }
 
 /// The extent of one log.
@@ -51,17 +53,22 @@ pub struct StoppedLog {
 }
 
 impl StoppedLogDir {
-    /// Reads the directory's checkpoints. A malformed one counts as empty.
+    /// Reads the directory's checkpoints and journal. A malformed checkpoint counts as empty.
     ///
     /// # Errors
-    /// [`Error::Io`].
+    /// [`Error::Io`]; [`Error::Malformed`] for a journal of a later version.
     pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, Error> {
         let checkpoint = |name: &str| -> Result<Offsets, Error> {
             let path = path.join(name);
             let bytes = read(&*disk, &path)?.unwrap_or_default();
             Ok(offset_checkpoint::parse(&path, &bytes).unwrap_or_default())
         };
+        let journal = match Unreplayed::find(&*disk, path) {
+            Err(error) if error.is_not_found() => None,
+            found => found?,
+        };
         Ok(Self {
+            journal: journal.unwrap_or_default(),
             recovery_points: checkpoint(RECOVERY_POINTS)?,
             log_start_offsets: checkpoint(LOG_START_OFFSETS)?,
             high_watermarks: checkpoint(HIGH_WATERMARKS)?,
@@ -103,7 +110,9 @@ impl StoppedLogDir {
         for base in &bases[unsynced..] {
             end = end.max(*base);
             let path = dir.join(segment::file_name(*base, segment::LOG));
-            let scanned = scan(disk, &path, recovery_point, is_cancelled, |header| {
+            let journaled =
+                self.journal.of(partition).and_then(|it| Some((it, &it.segments.get(base)?[..])));
+            let scanned = scan(disk, &path, journaled, recovery_point, is_cancelled, |header| {
                 epochs.assign(header.partition_leader_epoch, header.base_offset);
                 end = end.max(header.next_offset());
             });
@@ -134,11 +143,12 @@ fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Vec<u8>>, Error> {
     read_file(disk, path).map_err(|source| Error::Io { path: path.to_owned(), source })
 }
 
-/// Visits the valid batches of a segment, and returns whether they fill it. Only batches beyond the
-/// recovery point can be torn, so only their CRC is verified.
+/// Visits the valid batches of a segment with its journal entries, and returns whether they fill it.
+/// Only batches beyond the recovery point can be torn, so only their CRC is verified.
 fn scan(
     disk: &dyn Disk,
     path: &Path,
+    journaled: Option<(&LogEntries, &[Location])>,
     recovery_point: Offset,
     is_cancelled: &dyn Fn() -> bool,
     mut visit: impl FnMut(&BatchHeader),
@@ -147,7 +157,18 @@ fn scan(
     let len = file.len()?;
     let mut window = Window { file, len, start: 0, bytes: Vec::new(), is_cancelled };
     let mut position = 0;
-    while position < len {
+    loop {
+        if let Some((entries, locations)) = journaled
+            && let Ok(at) = locations.binary_search_by_key(&position, |it| it.position)
+        {
+            let batches = entries.read(&locations[at])?;
+            Batches::new(&batches).map_while(Result::ok).for_each(|(header, _)| visit(&header));
+            position += locations[at].len as u64;
+            continue;
+        }
+        if position >= len {
+            return Ok(true);
+        }
         let Ok(header) = BatchHeader::parse(window.read(position, HEADER_SIZE)?) else {
             return Ok(false);
         };
@@ -161,7 +182,6 @@ fn scan(
         visit(&header);
         position += size as u64;
     }
-    Ok(true)
 }
 
 /// The buffered part of a file that is read forwards.

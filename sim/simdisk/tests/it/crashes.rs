@@ -1,11 +1,14 @@
 //! A model-based test of recovery: random operations, a crash at any write or a failed sync, and
 //! more crashes during recovery.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    sync::Arc,
+};
 
 use protocol::{BrokerEpoch, LeaderEpoch, Offset, Timestamp, records::BatchHeader};
 use simdisk::{Call, Crash, Rng, SimDisk};
-use storage::{Error, Log};
+use storage::{Error, Log, LogConfig};
 
 use crate::model::{Model, append, config, open_log, open_log_unsynced};
 
@@ -28,13 +31,21 @@ struct Run {
     /// The state at the last crash. Until the recovered log is synced, another crash may leave any
     /// state that the last one could.
     at_last_crash: (Model, InFlight),
+    uses_journal: bool,
 }
 
 impl Run {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, uses_journal: bool) -> Self {
         let model = Model { epoch: LeaderEpoch(0), ..Model::default() };
         let (rng, disk, in_flight) = (Rng::new(seed), SimDisk::new(seed), InFlight::Nothing);
-        Self { rng, disk, at_last_crash: (model.clone(), in_flight), model, in_flight }
+        Self {
+            rng,
+            disk,
+            at_last_crash: (model.clone(), in_flight),
+            model,
+            in_flight,
+            uses_journal,
+        }
     }
 
     fn offset_below(&mut self, end: Offset) -> Offset {
@@ -49,7 +60,12 @@ impl Run {
             let segments: Vec<i64> = log.segment_base_offsets().map(|base| base.0).collect();
             eprintln!("{start}..{end} synced {synced} segments {segments:?}: step {choice}");
         }
+        if self.uses_journal {
+            self.journal_step(log)?;
+        }
         match choice {
+            // Most records should depend on the journal.
+            55..70 if self.uses_journal && log.offsets_awaiting_sync() == 0 && choice > 57 => {}
             0..50 => append(log, &mut self.model, &mut self.rng)?,
             50..55 => self.append_fetched(log)?,
             55..70 => self.sync(log)?,
@@ -68,6 +84,42 @@ impl Run {
             93..95 => self.disk.evict(),
             95..99 => self.model.check(log, &mut self.rng),
             _ => self.restart(log)?,
+        }
+        Ok(())
+    }
+
+    fn journal_step(&mut self, log: &mut Log) -> Result<(), Error> {
+        let dir = Arc::clone(log.log_dir());
+        if log.config().journal_seed.is_none() {
+            let journal_seed = Some(self.rng.below(u64::MAX));
+            let (segment_bytes, segment_index_bytes) = (12_000, 600);
+            log.set_config(LogConfig {
+                journal_seed,
+                segment_bytes,
+                segment_index_bytes,
+                ..config()
+            });
+            dir.journal().set_bytes_max(2000 + self.rng.below(30_000));
+        }
+        match self.rng.below(20) {
+            0 => dir.journal().request_switch(),
+            1 => dir.remove_drained_journal()?,
+            2..14 => {
+                let Some(mut sync) = dir.begin_journal_sync() else { return Ok(()) };
+                match self.rng.below(10) {
+                    0..3 => append(log, &mut self.model, &mut self.rng)?,
+                    3 => self.truncate(log)?,
+                    _ => {}
+                }
+                // A round that does not run stands for one that found the disk full.
+                if self.rng.percent(95) {
+                    sync.run()?;
+                }
+                sync.finish();
+                log.update_durable_end();
+                self.model.durable_end = self.model.durable_end.max(log.durable_end());
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -98,7 +150,7 @@ impl Run {
             self.truncate(log)?;
         }
         log.finish_sync(job);
-        self.model.durable_end = log.recovery_point();
+        self.model.durable_end = log.durable_end();
         Ok(())
     }
 
@@ -196,6 +248,7 @@ impl Run {
             !is_synced || log.recovery_point() == log.log_end_offset(),
             "the recovered log must be synced"
         );
+        assert!(log.lost_tail().is_none() && !log.needs_repair(), "a crash is no damage");
         self.accept(&log);
         self.model.check(&log, &mut self.rng);
         self.model.check_producers(&log, &producers);
@@ -243,8 +296,8 @@ impl Run {
     }
 }
 
-fn run(seed: u64) {
-    let mut run = Run::new(seed);
+fn run(seed: u64, uses_journal: bool) {
+    let mut run = Run::new(seed, uses_journal);
     let mut log = open_log(&run.disk, config()).unwrap().0;
     for _ in 0..4 {
         let changes = 1 + run.rng.below(150);
@@ -271,12 +324,21 @@ fn run(seed: u64) {
 
 #[test]
 fn recovered_log_is_a_prefix_with_all_synced_records() {
+    run_seeds(false);
+}
+
+#[test]
+fn recovered_log_is_a_prefix_with_all_journaled_records() {
+    run_seeds(true);
+}
+
+fn run_seeds(uses_journal: bool) {
     let seeds = std::env::var("SEEDS").map_or(0..300, |seeds| {
         let (from, to) = seeds.split_once("..").expect("SEEDS=from..to");
         from.parse().unwrap()..to.parse().unwrap()
     });
     for seed in seeds {
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(seed))) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(seed, uses_journal))) {
             eprintln!("reproduce: SEEDS={seed}..{} cargo test -p simdisk crashes", seed + 1);
             resume_unwind(panic);
         }

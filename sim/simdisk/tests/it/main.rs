@@ -7,6 +7,7 @@ mod cleaning;
 mod crashes;
 mod disk;
 mod faults;
+mod journal;
 mod model;
 mod moves;
 mod read_committed;

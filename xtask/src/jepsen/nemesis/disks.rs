@@ -3,7 +3,7 @@
 use super::{During, Effect, Nemesis, node_id};
 use crate::cluster::NODES;
 use crate::jepsen::cluster::RESERVE_BYTES;
-use crate::jepsen::damage::damage;
+use crate::jepsen::damage::{damage, damage_journal};
 use crate::jepsen::power_loss::{self, Loss};
 use crate::jepsen::preload::{Counter, Setting};
 use anyhow::{Context, Result, bail};
@@ -152,11 +152,15 @@ impl Nemesis<'_> {
             let loss = power_loss::restore(&node.disk, &node.image, tears.then_some(&mut random))?;
             total = Loss { files: total.files + loss.files, bytes: total.bytes + loss.bytes };
         }
+        // The other nodes have synced their own copies, so one journal may be damaged on top.
+        let target = nodes[random.index(nodes.len())];
+        let changes = damage_journal(&self.cluster.node(target).disk, &mut random)?;
+        let damage: String = changes.iter().map(|it| format!("; node {target}'s {it}")).collect();
         during(self)?;
         nodes.iter().try_for_each(|node| self.cluster.start(*node))?;
         // With flush.messages=1 there may be nothing to lose, and the disk was still rebuilt.
         let Loss { files, bytes } = total;
-        Ok(Effect::proven(format!("{bytes} unsynced bytes lost in {files} files")))
+        Ok(Effect::proven(format!("{bytes} unsynced bytes lost in {files} files{damage}")))
     }
 
     /// Returns the number of calls that the setting has affected.

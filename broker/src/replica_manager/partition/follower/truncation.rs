@@ -172,6 +172,7 @@ impl Partition {
                 if let Some(assignment) = state.deferred_assignment.take() {
                     partition.apply_assignment(&mut state, &assignment);
                 }
+                partition.update_durability(&mut state);
                 (outcome, old_log)
             };
             partition.on_pool(move || drop(old_log)).await?;

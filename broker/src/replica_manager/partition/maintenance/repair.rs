@@ -203,6 +203,7 @@ impl Partition {
                 if let Some(assignment) = state.deferred_assignment.take() {
                     partition.apply_assignment(&mut state, &assignment);
                 }
+                partition.update_durability(&mut state);
                 partition.report_holes(&state, &[]);
                 old_log
             };

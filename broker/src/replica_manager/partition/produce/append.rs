@@ -9,7 +9,6 @@ use protocol::{
     records::{set_base_offset, set_partition_leader_epoch},
 };
 use replica::{Acks, Append as AppendDecision, AppendOrigin, VerificationGuard};
-use tokio::time::Instant;
 
 use crate::replica_manager::log_dirs::DiskSpaceState;
 use crate::replica_manager::partition::{
@@ -174,9 +173,7 @@ impl Partition {
                     .append_as_leader(bytes, &header, batch.marker, now)
                     .map_err(|error| self.handle_storage_error(state, &error))?;
                 self.count_produced(bytes.len(), header.record_count);
-                if state.is_sync_due(Instant::now()) {
-                    self.log_dir.request_sync(Arc::clone(self));
-                }
+                self.request_syncs_after_append(state);
             }
             AppendDecision::Duplicate { batch, .. } => {
                 appended.log_append_time = log_append_time.map(|_| batch.timestamp);
