@@ -161,8 +161,8 @@ async fn delete_old_segments(broker: Arc<Broker>, dir: Arc<LogDirHandle>) {
 }
 
 fn checkpoint_high_watermarks(broker: &Broker, dir: &LogDirHandle) {
-    let hosted = broker.replicas.partitions.all();
-    hosted
+    let changed = broker.replicas.log_dirs.signals.partitions_to_check();
+    changed
         .iter()
         .filter(|it| it.log_dir().id() == dir.id())
         .for_each(|it| it.stage_high_watermark());
@@ -170,7 +170,9 @@ fn checkpoint_high_watermarks(broker: &Broker, dir: &LogDirHandle) {
 }
 
 fn sync_overdue(broker: &Broker) {
-    for partition in broker.replicas.partitions.all() {
+    let signals = &broker.replicas.log_dirs.signals;
+    signals.prune_partitions_to_check();
+    for partition in signals.partitions_to_check() {
         if partition.is_sync_overdue() {
             partition.log_dir().request_sync(Arc::clone(&partition));
         }

@@ -171,12 +171,9 @@ impl ReplicaManager {
     /// elects other leaders.
     pub(crate) fn report_failed_replicas(&self) {
         let image = self.cluster.metadata.image();
-        for partition in self
-            .partitions
-            .hosted
-            .load()
-            .values()
-            .filter(|hosted| hosted.is_offline_in_healthy_dir())
+        let changed = self.log_dirs.signals.partitions_to_check();
+        for partition in
+            changed.iter().filter(|it| it.is_offline_in_healthy_dir() && it.is_in_use())
         {
             let (id, index) = partition.key();
             let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));

@@ -21,7 +21,7 @@ mod tier;
 
 use std::{
     ops::{Deref, DerefMut},
-    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
+    sync::{Arc, Mutex, MutexGuard, Weak, atomic::AtomicBool},
 };
 
 use metadata::config::TopicConfig;
@@ -73,6 +73,7 @@ use crate::{
 /// A partition of which this broker hosts a replica.
 #[derive(Debug)]
 pub(crate) struct Partition {
+    this: Weak<Self>,
     name: TopicPartition,
     is_new: bool,
     topic_id: TopicId,
@@ -95,7 +96,18 @@ pub(crate) struct Partition {
 /// The locked state of a partition.
 pub(crate) struct StateGuard<'a> {
     state: MutexGuard<'a, PartitionState>,
+    partition: &'a Partition,
     _no_wait: NoWaitScope,
+}
+
+impl Drop for StateGuard<'_> {
+    /// Every change of the state ends here, so none can escape the periodic checks.
+    fn drop(&mut self) {
+        if !self.state.has_requested_checks && self.state.needs_periodic_check() {
+            self.state.has_requested_checks = true;
+            self.partition.log_dir.signals().request_checks(Weak::clone(&self.partition.this));
+        }
+    }
 }
 
 impl Deref for StateGuard<'_> {
@@ -120,7 +132,8 @@ impl Partition {
         metrics: Arc<Metrics>,
         is_new: bool,
     ) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
+            this: Weak::clone(this),
             name,
             is_new,
             topic_id: state.observer.replica_id.topic,
@@ -252,7 +265,15 @@ impl Partition {
             state.take_offline();
             state
         });
-        StateGuard { state, _no_wait: NoWaitScope::enter() }
+        StateGuard { state, partition: self, _no_wait: NoWaitScope::enter() }
+    }
+
+    /// Returns whether the partition still needs the periodic checks. If not, it requests them again
+    /// when it does.
+    pub(super) fn renew_check_request(&self) -> bool {
+        let mut state = self.state();
+        state.has_requested_checks = state.needs_periodic_check();
+        state.has_requested_checks
     }
 
     /// Takes the replica offline after a panic outside the state lock.

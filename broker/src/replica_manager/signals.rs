@@ -1,16 +1,16 @@
 //! The state that replicas share with the tasks which work for all of them: the repairer, the log
-//! reporter and the heartbeats.
+//! reporter, the heartbeats and the periodic checks.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
 
 use protocol::api::broker_heartbeat::LoadingPartition;
 use tokio::{sync::Notify, time::Instant};
 
-use super::Key;
+use super::{Key, partition::Partition};
 
 /// A view counts as being rebuilt once it has been catching up with its log for this long.
 const VIEW_LAG_MAX: Duration = Duration::from_secs(2);
@@ -32,9 +32,30 @@ struct State {
     unreported: BTreeSet<Key>,
     /// Since when the view of each coordinator's partition has been catching up.
     loading_views: BTreeMap<Key, Instant>,
+    /// The partitions that the frequent periodic checks look at, so that idle ones cost nothing.
+    to_check: Vec<Weak<Partition>>,
 }
 
 impl ReplicaSignals {
+    /// Adds a partition that is not among [`ReplicaSignals::partitions_to_check`].
+    pub(super) fn request_checks(&self, partition: Weak<Partition>) {
+        self.state().to_check.push(partition);
+    }
+
+    /// The partitions that may be offline, wait for a sync, or have a new high watermark.
+    pub(crate) fn partitions_to_check(&self) -> Vec<Arc<Partition>> {
+        self.state().to_check.iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Removes the partitions that need no further check. Calls must not overlap.
+    pub(crate) fn prune_partitions_to_check(&self) {
+        // A partition's lock comes before this one. Additions meanwhile go to the end of the list.
+        let mut kept = self.state().to_check.clone();
+        let count = kept.len();
+        kept.retain(|partition| partition.upgrade().is_some_and(|it| it.renew_check_request()));
+        self.state().to_check.splice(..count, kept);
+    }
+
     /// Wakes the repairer for a partition.
     pub(crate) fn request_work(&self, key: Key) {
         self.state().with_work.insert(key);

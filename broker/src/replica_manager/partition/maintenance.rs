@@ -173,9 +173,10 @@ impl Partition {
     /// Sets the high watermark for the next checkpoint. Skips a deleted log, whose name another
     /// topic may reuse, and a log under truncation, which lowers the checkpoint.
     pub(crate) fn stage_high_watermark(&self) {
-        let state = self.state();
+        let mut state = self.state();
         if state.is_in_use() && !state.log.is_truncating() {
-            self.log_dir.set_high_watermark(&self.name, state.replica.high_watermark());
+            state.staged_high_watermark = state.replica.high_watermark();
+            self.log_dir.set_high_watermark(&self.name, state.staged_high_watermark);
         }
     }
 

@@ -61,6 +61,10 @@ pub(crate) struct PartitionState {
     pub(super) opened_at: Instant,
     observed_high_watermark: Offset,
     observed_last_stable_offset: Offset,
+    /// The high watermark that the log directory has for its next checkpoint; -1 if it is unknown.
+    pub(super) staged_high_watermark: Offset,
+    /// Whether the partition is listed for the periodic checks.
+    pub(super) has_requested_checks: bool,
     /// On a follower: the high watermark in the leader's latest response.
     pub(super) leader_high_watermark: Option<Offset>,
     /// The same with that leader's epoch, kept after a leader change: it bounds the loss of an
@@ -99,6 +103,8 @@ impl PartitionState {
         Self {
             observed_high_watermark: high_watermark,
             observed_last_stable_offset: replica.last_stable_offset(),
+            staged_high_watermark: Offset(-1),
+            has_requested_checks: false,
             leader_high_watermark: None,
             last_leader_high_watermark: None,
             tier: config.remote_log.as_ref().map(Tier::new),
@@ -245,6 +251,7 @@ impl PartitionState {
             Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
         };
         self.observer.emit(&Event::Truncating { from });
+        self.staged_high_watermark = Offset(-1);
         self.mark_changed();
         self.log.begin_truncation()
     }
@@ -324,6 +331,15 @@ impl PartitionState {
             || self.log.is_transaction_index_sync_due()
             || self.log.is_journaled_sync_due()
             || self.is_flush_interval_exceeded()
+    }
+
+    /// Whether a periodic task has to checkpoint the high watermark, report a failure, or start a sync.
+    pub(super) fn needs_periodic_check(&self) -> bool {
+        self.is_in_use()
+            && (self.staged_high_watermark != self.replica.high_watermark()
+                || self.is_offline()
+                || self.is_acknowledgement_pending()
+                || (self.unsynced_since.is_some() && self.config.flush_interval.is_some()))
     }
 
     /// Whether the oldest unsynced record is older than `flush.ms` allows.

@@ -185,10 +185,10 @@ impl Checkpoint {
         disk: &dyn Disk,
         written: &mut Option<Offsets>,
     ) -> std::io::Result<()> {
-        let current = lock(&self.current).clone();
-        if written.as_ref() == Some(&current) {
-            return Ok(());
-        }
+        let current = match &*lock(&self.current) {
+            current if written.as_ref() == Some(current) => return Ok(()),
+            current => current.clone(),
+        };
         let replaced = self.replace(disk, &current);
         match &replaced {
             Ok(()) => *written = Some(current),

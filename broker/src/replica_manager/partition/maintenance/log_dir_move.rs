@@ -85,6 +85,7 @@ impl Partition {
                 Ok(moved) => {
                     let former = state.log.finish_switch(Some(moved));
                     self.log_dir.switch_to(target);
+                    state.staged_high_watermark = Offset(-1);
                     // The coordinator's view follows its log.
                     state.consumers.wake_all();
                     (Switch::Done { pause: started_at.elapsed() }, former)
