@@ -26,7 +26,7 @@ jobs:
     # The binary needs the glibc that it was linked with, or a newer one. This image has 2.35, and a
     # GCC with the C++20 that RocksDB needs.
     container: ubuntu:22.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     env:
       DEBIAN_FRONTEND: noninteractive
       OTTLA_COMMIT: ${{ github.sha }}
@@ -38,11 +38,15 @@ jobs:
         run: |
           apt-get update
           apt-get install -y --no-install-recommends build-essential libclang-dev git ca-certificates curl procps
-          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --component llvm-tools
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
       - uses: actions/checkout@v4
       - run: cargo xtask dist
       - run: 'cargo xtask test "install: packages"'
+        env:
+          OTTLA_PACKAGED: target/pgo/ottla
+      - name: Check that libstdc++ is linked statically
+        run: "! ldd target/pgo/ottla | grep -F libstdc++"
       - uses: actions/upload-artifact@v4
         with:
           name: packages
@@ -53,7 +57,7 @@ jobs:
     # Nothing is pushed unless the packages work.
     needs: packages
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
     permissions:
       contents: read
       packages: write

@@ -6,19 +6,21 @@
 FROM docker.io/library/rust:1.95-bookworm AS build
 
 # RocksDB's bindings need libclang; AWS-LC needs only the image's C compiler.
+# Profile-guided optimisation needs llvm-tools.
 # Debian removes old package versions, so none is pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev \
-    && rm -rf /var/lib/apt/lists/*
+    && rm -rf /var/lib/apt/lists/* \
+    && rustup component add llvm-tools
 
 WORKDIR /src
 COPY . .
 ARG OTTLA_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
-    OTTLA_COMMIT="$OTTLA_COMMIT" cargo build --locked --profile production --package broker --bin ottla \
-    && install -D target/production/ottla /rootfs/usr/local/bin/ottla \
+    OTTLA_COMMIT="$OTTLA_COMMIT" cargo xtask pgo \
+    && install -D target/pgo/ottla /rootfs/usr/local/bin/ottla \
     && objcopy --only-keep-debug /rootfs/usr/local/bin/ottla /ottla-image.debug \
     && objcopy --strip-all --add-gnu-debuglink /ottla-image.debug /rootfs/usr/local/bin/ottla \
     && install -d /rootfs/usr/share/doc/ottla \

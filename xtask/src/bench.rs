@@ -1,6 +1,6 @@
-//! `cargo xtask bench`: builds the `bench` program, and `ottla` as it is packaged, and runs the
-//! benchmarks.
+//! `cargo xtask bench`: builds the `bench` program and `ottla`, and runs the benchmarks.
 
+use crate::dist::run_build as build;
 use crate::kafka::Kafka;
 use crate::project::{Missing, Project};
 use crate::step::{Level, StepContext};
@@ -36,6 +36,9 @@ pub(crate) struct Options {
     /// Measure this binary instead of building one.
     #[arg(long, value_name = "FILE")]
     ottla: Option<PathBuf>,
+    /// Measure the profile-guided build of the packages, instead of the plain production build.
+    #[arg(long, conflicts_with = "ottla")]
+    pgo: bool,
     /// The time of each benchmark of compare and growth.
     #[arg(long, value_name = "N")]
     seconds: Option<String>,
@@ -76,10 +79,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     }
     let ottla = match &options.ottla {
         Some(file) => file.clone(),
-        None => {
-            build(&mut dist::build_command(&project, &toolchain)?)?;
-            dist::binary(&project)
-        }
+        None if options.pgo => dist::pgo::build(&project, &toolchain)?,
+        None => dist::build_plain(&project, &toolchain)?,
     };
 
     let directory = project.target.join("bench");
@@ -164,13 +165,6 @@ fn rdkafka(project: &Project) -> Result<Option<PathBuf>> {
     };
     build(&mut command)?;
     Ok(Some(program))
-}
-
-fn build(command: &mut Command) -> Result<()> {
-    if !command.status().context("running cargo build")?.success() {
-        bail!("the build failed");
-    }
-    Ok(())
 }
 
 fn run_for_exit_code(command: &mut Command) -> Result<ExitCode> {

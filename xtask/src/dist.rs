@@ -6,6 +6,7 @@ mod debian;
 pub(crate) mod files;
 pub(crate) mod fixtures;
 mod notices;
+pub(crate) mod pgo;
 
 use crate::project::{Missing, Project, installed};
 use crate::toolchain::{BuildMode, Toolchain};
@@ -46,15 +47,12 @@ impl Packages {
     }
 }
 
-pub(crate) fn run(ottla: Option<PathBuf>) -> Result<ExitCode> {
+pub(crate) fn run(ottla: Option<PathBuf>, no_pgo: bool) -> Result<ExitCode> {
     let project = Project::locate()?;
     let binary = match ottla {
         Some(file) => file.canonicalize().with_context(|| format!("--ottla {}", file.display()))?,
-        None => {
-            let mut build = build_command(&project, &Toolchain::prepare(&project)?)?;
-            ensure!(build.status().context("running cargo build")?.success(), "the build failed");
-            binary(&project)
-        }
+        None if no_pgo => build_plain(&project, &Toolchain::prepare(&project)?)?,
+        None => pgo::build(&project, &Toolchain::prepare(&project)?)?,
     };
     let packages = build(&project, binary, &project.target.join("dist"))?;
     if packages.debian.is_none() {
@@ -77,10 +75,25 @@ pub(crate) fn binary(project: &Project) -> PathBuf {
     project.target.join("production/ottla")
 }
 
-/// The command that builds the fully optimised binary.
+/// Runs [`build_command`], and returns the binary.
+pub(crate) fn build_plain(project: &Project, toolchain: &Toolchain) -> Result<PathBuf> {
+    run_build(&mut build_command(project, toolchain)?).map(|()| binary(project))
+}
+
+/// Runs a build with its output on the terminal.
+pub(crate) fn run_build(command: &mut Command) -> Result<()> {
+    ensure!(command.status().context("running cargo build")?.success(), "the build failed");
+    Ok(())
+}
+
+/// The command that builds the production binary, without profile-guided optimisation.
 pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Result<Command> {
+    build_command_with(project, toolchain, &["--profile=production"])
+}
+
+fn build_command_with(project: &Project, toolchain: &Toolchain, flags: &[&str]) -> Result<Command> {
     let mut build = toolchain.cargo(BuildMode::Real, "rustc");
-    build.args(["--profile=production", "--locked", "--package", "broker", "--bin", "ottla"]);
+    build.args(flags).args(["--locked", "--package", "broker", "--bin", "ottla"]);
     if cfg!(target_os = "linux") {
         build.args(["--", "-L"]).arg(static_libstdcxx(project)?);
     }

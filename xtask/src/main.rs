@@ -87,7 +87,12 @@ enum Command {
         /// Package this binary instead of building one.
         #[arg(long, value_name = "FILE")]
         ottla: Option<PathBuf>,
+        /// Package the plain production build, without profile-guided optimisation.
+        #[arg(long, conflicts_with = "ottla")]
+        no_pgo: bool,
     },
+    /// Build target/pgo/ottla as it is packaged: with fat LTO, and a profile from a training run.
+    Pgo,
     /// Print the licences of the crates in the binary, as the packages have them.
     Notices,
     /// Generate the part of xtask/released-api for the latest release.
@@ -115,7 +120,8 @@ fn dispatch(command: Command) -> Result<ExitCode> {
         Command::Jepsen(_) => jepsen::execute(&arguments(), None).map(ExitCode::from),
         Command::JepsenRun(options) => jepsen::run::run(&options),
         Command::Soak(options) => soak::run(options),
-        Command::Dist { ottla } => dist::run(ottla),
+        Command::Dist { ottla, no_pgo } => dist::run(ottla, no_pgo),
+        Command::Pgo => dist::pgo::run(),
         Command::Notices => dist::print_notices(),
         Command::ApiSnapshot => api_snapshot::run(),
         Command::Fix => fix::run(),
