@@ -24,6 +24,9 @@ const REPEATS_QUICK: usize = 1;
 /// The topic that most cells use.
 pub(crate) const TOPIC: &str = "load";
 
+/// The topic config with which only synced records are acknowledged.
+pub(crate) const SYNC_CONFIG: (&str, &str) = ("flush.messages", "1");
+
 /// The prefix of a run's data directory. The process id follows it.
 const DATA_DIR_PREFIX: &str = "data-";
 
@@ -294,7 +297,7 @@ impl Bench {
                 bail!("only a comparison starts {}", side.name())
             }
         };
-        let configs: &[(&str, &str)] = if setup.sync { &[("flush.messages", "1")] } else { &[] };
+        let configs: &[(&str, &str)] = if setup.sync { &[SYNC_CONFIG] } else { &[] };
         server.create_topic(&TopicName::from(TOPIC), setup.partitions, configs)?;
         Ok(server)
     }
@@ -322,6 +325,11 @@ impl Bench {
     pub(crate) fn pretouch_memory(&self, bytes: u64) -> Result<()> {
         control::touch_memory(&self.directory, bytes + bytes / 4)?;
         Ok(())
+    }
+
+    /// `--quick` divides the sizes and times of the long cells by this.
+    pub(crate) fn divisor(&self) -> u8 {
+        if self.quick { 10 } else { 1 }
     }
 
     /// Converts gigabytes to bytes. `--quick` uses a quarter of the size.

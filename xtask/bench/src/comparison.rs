@@ -61,12 +61,14 @@ pub(crate) struct Comparison {
     pub(crate) quantities: Vec<Quantity>,
     /// Whether a turn is long, or changes the node so that it cannot be repeated.
     pub(crate) is_single_turn: bool,
+    /// Whether the clusters end with the cell, instead of serving the next one.
+    pub(crate) stops_clusters: bool,
 }
 
 /// The options of all comparisons, and the state that passes from one cell to the next.
 #[derive(Debug)]
 pub(crate) struct Comparisons {
-    cell_time: Duration,
+    pub(crate) cell_time: Duration,
     warm_up_allowance: Duration,
     shared: Mutex<Shared>,
 }
@@ -115,7 +117,13 @@ impl Contender<'_> {
 
 impl Comparison {
     pub(crate) fn new(topology: Topology, sides: Sides, quantities: &[Quantity]) -> Self {
-        Self { topology, sides, quantities: quantities.to_vec(), is_single_turn: false }
+        Self {
+            topology,
+            sides,
+            quantities: quantities.to_vec(),
+            is_single_turn: false,
+            stops_clusters: sides == Sides::Builds,
+        }
     }
 
     /// A cell in which `prepare` is called once for each side.
@@ -128,11 +136,40 @@ impl Comparison {
             let mut shared = bench.comparisons.shared();
             let results = self.run(bench, &mut shared, &prepare);
             // After a failure the state of the clusters is unknown.
-            if results.is_err() || self.sides == Sides::Builds {
+            if results.is_err() || self.stops_clusters {
                 shared.targets.clear();
             }
             results
         })
+    }
+
+    /// Runs `rounds` in which each side has the machine to itself: `turn` starts its nodes. These
+    /// loads may exceed another side's limits, so only Ottla's failure fails the cell.
+    pub(crate) fn run_alone(
+        &self,
+        bench: &Bench,
+        rounds: usize,
+        turn: impl Fn(Side) -> Result<Sample>,
+    ) -> Result<CellResults> {
+        bench.comparisons.stop_clusters();
+        let measures: Vec<_> = self.quantities.iter().copied().map(Measure::new).collect();
+        let (mut results, mut sides) = (CellResults::from(measures), self.sides(bench));
+        for _ in 0..rounds {
+            for &side in &sides {
+                match turn(side) {
+                    Ok(Sample { values, usage }) => {
+                        results.marks.extend(meter::marks(usage.as_slice()).map(|it| (side, it)));
+                        for (measure, value) in results.measures.iter_mut().zip(values) {
+                            measure.add(side, value);
+                        }
+                    }
+                    Err(error) if side == Side::Ottla => return Err(error),
+                    Err(error) => results.notes.push(format!("{} failed: {error:#}", side.name())),
+                }
+            }
+            sides.reverse();
+        }
+        Ok(results)
     }
 
     fn sides(&self, bench: &Bench) -> Vec<Side> {
@@ -189,7 +226,7 @@ impl Comparison {
                     measure.add(target.side, value);
                 }
             }
-            if self.sides != Sides::Builds {
+            if !self.stops_clusters {
                 target.running(Target::delete_topic)?;
             }
         }

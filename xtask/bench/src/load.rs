@@ -1,5 +1,6 @@
 //! Load generators: closed loops that saturate a broker, and an open loop that follows a schedule.
 
+pub(crate) mod batching;
 pub(crate) mod commands;
 pub(crate) mod leaders;
 
@@ -21,8 +22,9 @@ pub(crate) const DEPTH: usize = 5;
 /// Longer latencies are clamped to this value.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
 
-/// The limit for a node that has just started, or just become a leader, to serve a request.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The limit for a node that has just started, or just become a leader, to serve a request. It may
+/// have thousands of replicas to create first.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The limit for reading a whole topic.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -302,6 +304,24 @@ mod tests {
     use crate::stub::{Options, Stub};
     use std::net::Ipv4Addr;
     use std::time::{Duration, Instant};
+
+    #[test]
+    fn batching_loop_delivers_each_record_once_to_durable_stubs() {
+        let start = |copy_to| {
+            let directory = tempfile::tempdir().unwrap();
+            let options = Options { partitions: 2, wrap_bytes: 1 << 30, sync: true, copy_to };
+            let port = Stub::start(directory.path(), &options).unwrap();
+            (directory, (Ipv4Addr::LOCALHOST, port).into())
+        };
+        let (_follower_directory, follower) = start(Vec::new());
+        let (_leader_directory, leader) = start(vec![follower]);
+        let (leaders, shape) =
+            ([(leader, vec![0, 1])].into(), Shape { acks: -1, ..Shape::default() });
+        let latencies = super::batching::paced(&leaders, &shape, 50_000, 7..307).unwrap();
+        assert_eq!(latencies.count(), 300);
+        let mut fetcher = Fetcher::open(follower, shape.topic, 0..2).unwrap();
+        assert_eq!(read_all(&mut fetcher).unwrap().records, 300);
+    }
 
     #[test]
     fn records_of_closed_and_open_loops_are_read_back() {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use protocol::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::{BatchBuilder, BatchOptions, Compression};
 use protocol::{Timestamp, TopicName};
+use std::collections::BTreeMap;
 
 /// The last Produce version that identifies topics by name.
 pub(crate) const PRODUCE_VERSION: i16 = 12;
@@ -56,18 +57,23 @@ impl Shape {
         let (batch, records) = self.batch();
         partitions
             .chunks(self.batches_per_request)
-            .map(|group| self.request(group, &batch, records))
+            .map(|group| self.request(group.iter().map(|&index| (index, (batch.clone(), records)))))
             .collect()
     }
 
-    fn request(&self, partitions: &[i32], batch: &Bytes, records: u64) -> Prepared {
-        let partition_data = partitions
-            .iter()
-            .map(|&index| PartitionProduceData {
-                index: index.into(),
-                records: Some(batch.clone()),
-            })
-            .collect();
+    /// Builds one request with the given number of records for each partition.
+    pub(crate) fn request_of(&self, counts: &BTreeMap<i32, usize>) -> Prepared {
+        self.request(
+            counts.iter().map(|(&index, &count)| (index, self.batch_within(count, usize::MAX))),
+        )
+    }
+
+    fn request(&self, batches: impl Iterator<Item = (i32, (Bytes, u64))>) -> Prepared {
+        let (mut partition_data, mut records) = (Vec::new(), 0);
+        for (index, (batch, count)) in batches {
+            partition_data.push(PartitionProduceData { index: index.into(), records: Some(batch) });
+            records += count;
+        }
         let request = ProduceRequest {
             acks: self.acks,
             timeout_ms: 30_000,
@@ -78,20 +84,23 @@ impl Shape {
             }],
             ..ProduceRequest::default()
         };
-        let records = records * u64::try_from(partitions.len()).expect("count fits in u64");
         let record_bytes = records * u64::try_from(self.record_bytes).expect("size fits in u64");
         Prepared { frame: encode(&request, PRODUCE_VERSION, 0), records, record_bytes }
     }
 
     /// Builds the batch of every request. Returns it with its number of records.
     pub(crate) fn batch(&self) -> (Bytes, u64) {
+        self.batch_within(usize::MAX, self.batch_bytes)
+    }
+
+    fn batch_within(&self, records_max: usize, bytes_max: usize) -> (Bytes, u64) {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let now = now.expect("the clock is after 1970").as_millis();
         let timestamp = Timestamp(i64::try_from(now).expect("timestamp fits in i64"));
         let mut builder = BatchBuilder::new();
-        for value in self.payload.values(self.record_bytes) {
+        for value in self.payload.values(self.record_bytes).take(records_max) {
             let more = BatchBuilder::size_in_bytes_max(None, Some(&value), &[]);
-            if !builder.is_empty() && builder.size_in_bytes() + more > self.batch_bytes {
+            if !builder.is_empty() && builder.size_in_bytes() + more > bytes_max {
                 break;
             }
             builder.append(timestamp, None, Some(&value), &[]);

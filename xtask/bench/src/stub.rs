@@ -5,6 +5,7 @@
 //! sent from there. The stub has no recovery, and all topic names share the same partitions.
 
 mod followers;
+mod journal;
 mod partition;
 mod response_buffer;
 
@@ -12,6 +13,7 @@ use crate::frame::Frames;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use followers::Followers;
+use journal::{DelayedResponse, Journal};
 use partition::{AppendSignal, Partition};
 use protocol::api::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use protocol::api::fetch::FetchRequest;
@@ -33,7 +35,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A partition's file wraps around at this size, so that writes hit pages that are already cached.
-const WRAP_MIB: u64 = 256;
+pub(crate) const WRAP_MIB: u64 = 256;
+
+/// With a journal, a small frame wakes a follower only once, so that its sync starts sooner.
+const FORWARD_BUFFER_BYTES: usize = 16 * 1024;
 
 /// The only Fetch version that the stub encodes. It also advertises older versions, or librdkafka
 /// would treat it as an old broker.
@@ -47,7 +52,7 @@ const ACKS_ALL: i16 = -1;
 pub(crate) struct Options {
     pub(crate) partitions: usize,
     pub(crate) wrap_bytes: u64,
-    /// Whether every batch is synced before it is acknowledged.
+    /// Whether every batch is synced to the journal before it is acknowledged.
     pub(crate) sync: bool,
     /// The follower stubs that must have a batch before an acks=all response.
     pub(crate) copy_to: Vec<SocketAddr>,
@@ -57,6 +62,7 @@ pub(crate) struct Options {
 pub(crate) struct Stub {
     copy_to: Vec<SocketAddr>,
     partitions: Vec<Partition>,
+    journal: Option<Arc<Journal>>,
     append_signal: AppendSignal,
     port: u16,
 }
@@ -69,6 +75,7 @@ pub(crate) struct Flags {
     partitions: usize,
     #[arg(long, default_value_t = WRAP_MIB)]
     wrap_mib: u64,
+    /// Acknowledge only after a sync, which all partitions share.
     #[arg(long)]
     sync: bool,
     /// Replicate acks=all batches to these stubs before responding.
@@ -105,7 +112,8 @@ impl Stub {
             .map(|index| Partition::create(directory, index, options))
             .collect::<Result<_>>()?;
         let (append_signal, copy_to) = (AppendSignal::default(), options.copy_to.clone());
-        let stub = Arc::new(Self { copy_to, partitions, append_signal, port });
+        let journal = options.sync.then(|| Journal::create(directory)).transpose()?;
+        let stub = Arc::new(Self { copy_to, partitions, journal, append_signal, port });
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let stub = Arc::clone(&stub);
@@ -123,27 +131,37 @@ impl Stub {
         stream.set_nodelay(true).context("setting no-delay")?;
         let mut frames = Frames::new(stream.try_clone().context("cloning the socket")?);
         let mut buffer = ResponseBuffer::default();
-        let mut followers = Followers::open(&self.copy_to)?;
+        let buffer_bytes = if self.journal.is_some() { FORWARD_BUFFER_BYTES } else { 0 };
+        let mut followers = Followers::open(&self.copy_to, buffer_bytes)?;
+        let responder = match self.journal.clone() {
+            Some(journal) => Some(journal.responder(stream.try_clone()?, followers.try_clone()?)),
+            None => None,
+        };
         // A client disconnect is not an error.
         while let Ok(frame) = frames.next() {
             let mut reader = Reader::new(frame.clone());
             let header = RequestHeader::read(&mut reader).context("decoding a request header")?;
             buffer.start(header.correlation_id);
+            let (mut entry, mut is_replicated) = (0, false);
             match ApiKey::try_from(header.api_key) {
                 Ok(ApiKey::Produce) => {
                     let request: ProduceRequest = read(&header, &mut reader)?;
                     let acks = request.acks;
                     let batches = Batches::locate(&request, &frame)?;
-                    if acks == ACKS_ALL {
+                    is_replicated = acks == ACKS_ALL;
+                    if is_replicated {
                         followers.send(&frame)?;
                     }
+                    let length = frame.len();
                     drop((request, reader, frame));
                     let response = frames.last_mut(|bytes| self.append(batches, bytes))?;
-                    if acks == ACKS_ALL {
-                        followers.wait()?;
-                    }
                     if acks == 0 {
                         continue;
+                    }
+                    if let Some(journal) = &self.journal {
+                        entry = frames.last_mut(|bytes| journal.append(&bytes[..length]));
+                    } else if is_replicated {
+                        followers.wait()?;
                     }
                     buffer.put_message(&response, header.api_version);
                 }
@@ -170,7 +188,10 @@ impl Stub {
                 }
                 _ => bail!("API {} is not served", header.api_key),
             }
-            if stream.write_all(buffer.finish()).is_err() {
+            if let Some(responder) = &responder {
+                let frame = buffer.finish().to_vec();
+                responder.send(DelayedResponse { frame, entry, is_replicated })?;
+            } else if stream.write_all(buffer.finish()).is_err() {
                 break;
             }
         }
@@ -321,7 +342,7 @@ mod tests {
 
     fn start(wrap_bytes: u64) -> (tempfile::TempDir, SocketAddr) {
         let directory = tempfile::tempdir().unwrap();
-        let options = Options { partitions: 2, wrap_bytes, sync: true, copy_to: Vec::new() };
+        let options = Options { partitions: 2, wrap_bytes, sync: false, copy_to: Vec::new() };
         let port = Stub::start(directory.path(), &options).unwrap();
         (directory, (Ipv4Addr::LOCALHOST, port).into())
     }

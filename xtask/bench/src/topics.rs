@@ -156,10 +156,7 @@ pub(crate) fn wait_for_full_isr(
     topics: &[TopicName],
     layout: TopicLayout,
 ) -> Result<()> {
-    let is_in_sync = |partition: &MetadataResponsePartition| {
-        has_leader(partition) && partition.isr_nodes.len() == partition.replica_nodes.len()
-    };
-    wait(connection, topics, layout, is_in_sync).context("waiting for a full ISR")
+    wait(connection, topics, layout, has_full_isr).context("waiting for a full ISR")
 }
 
 /// Waits until each partition of the topics has a leader, and `broker` is in none of their ISRs.
@@ -312,7 +309,7 @@ fn wait(
     })
 }
 
-fn is_ready(
+pub(crate) fn is_ready(
     metadata: &MetadataResponse,
     partitions: i32,
     predicate: impl Fn(&MetadataResponsePartition) -> bool + Copy,
@@ -321,6 +318,10 @@ fn is_ready(
         let ready = topic.partitions.iter().filter(|partition| predicate(partition)).count();
         i32::try_from(ready).is_ok_and(|ready| ready >= partitions)
     })
+}
+
+pub(crate) fn has_full_isr(partition: &MetadataResponsePartition) -> bool {
+    has_leader(partition) && partition.isr_nodes.len() == partition.replica_nodes.len()
 }
 
 fn has_leader(partition: &MetadataResponsePartition) -> bool {

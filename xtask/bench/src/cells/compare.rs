@@ -3,9 +3,11 @@
 
 mod cold;
 mod consume;
+mod durable;
 mod produce;
 pub(super) mod requests;
 mod share;
+mod sustained;
 
 use crate::bench::{Bench, Side};
 use crate::cell::{Cell, CellResults};
@@ -36,8 +38,9 @@ enum Client {
 pub(super) fn cells() -> Vec<Cell> {
     use Client::{BuiltIn, FranzGo};
     let produce = |name: &str, comparison: Comparison, client, batch_bytes, compression| {
-        comparison
-            .cell(name, move |bench, _| produce::workload(bench, client, batch_bytes, compression))
+        comparison.cell(name, move |bench, _| {
+            produce::workload(bench, client, batch_bytes, compression, PARTITIONS, &[])
+        })
     };
     let plain = |name, times, client, batch_bytes| {
         let comparison = bulk(Cluster, Sides::All, better_than_kafka(times));
@@ -62,13 +65,18 @@ pub(super) fn cells() -> Vec<Cell> {
         with_go(plain("franz-go: produce, 16 KB batches", 10.0, FranzGo, SMALL_BATCH_BYTES)),
         with_go(plain("franz-go: produce, 1 MB batches", 4.0, FranzGo, LARGE_BATCH_BYTES)),
         with_go(consume("franz-go: consume from the page cache", cached(Cluster, 3.0), FranzGo)),
-        // These come last, because they leave internal topics of 50 partitions behind.
+        // These come late, because they leave internal topics of 50 partitions behind.
         requests::commits_cell(),
         with_go(requests::transactions_cell()),
         with_go(share::drain_cell(50, share::Mode::RecordByRecord)),
         with_go(share::drain_cell(1, share::Mode::RecordByRecord)),
         with_go(share::drain_cell(50, share::Mode::Batches)),
         with_go(share::drain_cell(1, share::Mode::Batches)),
+        durable::records_cell(PARTITIONS),
+        durable::records_cell(500),
+        with_go(durable::batches_cell()),
+        durable::records_cell(5000),
+        sustained::cell(),
         with_go(share::failover_cell()),
         consume("single node: consume from the page cache", cached(SingleNode, 1.5), BuiltIn),
         compressed("single node: produce, validated lz4 batches", Compression::Lz4),

@@ -2,10 +2,11 @@
 //! also run on a baseline build.
 
 mod resources;
+mod scale;
 mod tenfold;
 
 use crate::cell::Cell;
 
 pub(super) fn cells() -> Vec<Cell> {
-    [tenfold::cells(), resources::cells()].into_iter().flatten().collect()
+    [tenfold::cells(), resources::cells(), scale::cells()].into_iter().flatten().collect()
 }

@@ -1,6 +1,6 @@
 //! One side's cluster, which is started once and serves many cells, one topic at a time.
 
-use crate::bench::{Bench, Setup, Side, TOPIC};
+use crate::bench::{Bench, SYNC_CONFIG, Setup, Side, TOPIC};
 use crate::cluster::{Cluster, Leaders, NODES};
 use crate::connection::Connection;
 use crate::control;
@@ -34,6 +34,8 @@ const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A deleted topic's memory is free before the next side's turn.
 const DELETION_SETTING: &str = "log.segment.delete.delay.ms=100";
 
+const RETENTION_SETTING: &str = "log.retention.check.interval.ms=1000";
+
 const CONNECTIONS_PER_NODE: usize = 2;
 const PARTITIONS_PER_REQUEST: usize = 500;
 
@@ -43,6 +45,8 @@ pub(crate) enum Topology {
     Cluster,
     /// Like `Cluster`, but Kafka is never frozen, so that it can detect a failure.
     FailoverCluster,
+    /// Like `Cluster`, with a retention check every second.
+    RetentionCluster,
     SingleNode,
     /// A single node whose loads use TLS.
     TlsNode,
@@ -50,7 +54,7 @@ pub(crate) enum Topology {
 
 impl Topology {
     fn nodes(self) -> i16 {
-        if matches!(self, Self::Cluster | Self::FailoverCluster) { NODES } else { 1 }
+        if matches!(self, Self::SingleNode | Self::TlsNode) { 1 } else { NODES }
     }
 
     fn freezes_kafka(self) -> bool {
@@ -106,6 +110,8 @@ impl Target {
         let key_store = directory.join("key-store.pem");
         let tls = (topology == Topology::TlsNode).then(|| prepare_tls(&key_store)).transpose()?;
         let start = |layout: Layout| {
+            let layout =
+                layout.with((topology == Topology::RetentionCluster).then_some(RETENTION_SETTING));
             Cluster::start(layout.with([DELETION_SETTING]).with(share_groups::SETTINGS), |node| {
                 if node.program.is_kafka() {
                     node.wrapper = DIE_WITH_PARENT.map(Into::into).to_vec();
@@ -142,7 +148,7 @@ impl Target {
 
     /// Runs `work`. At all other times Kafka is frozen, so that its compilers and timers take no
     /// CPU from another side. Ottla's nodes keep running with their default failure detection.
-    pub(super) fn running<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    pub(crate) fn running<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.side == Side::Kafka {
             self.signal_kafka(Signal::CONT)?;
             thread::sleep(THAW_TIME);
@@ -187,7 +193,8 @@ impl Target {
         let name = TopicName::from(format!("{TOPIC}-{}", self.topics_created));
         let replicas = self.topology.nodes();
         if self.side == Side::Ceiling {
-            let setup = Setup { keep_all: true, ..Setup::partitions(partitions) };
+            let keep_all = configs.iter().all(|(key, _)| *key != "retention.bytes");
+            let setup = Setup { partitions, sync: configs.contains(&SYNC_CONFIG), keep_all };
             self.cluster = Cluster::stubs(&self.directory.join(name.as_str()), replicas, setup)?;
         } else {
             topics::create_topic(
@@ -238,9 +245,13 @@ impl Target {
         let volume =
             LeaderRequests::new(leaders, shape).saturate(&connect, self.connections(), bytes)?;
         // The kernel would otherwise write them back during a measurement.
-        let directory = std::fs::File::open(&self.directory).context("opening a directory")?;
-        rustix::fs::syncfs(directory).context("syncing the data")?;
+        self.sync_file_system()?;
         Ok(volume)
+    }
+
+    pub(crate) fn sync_file_system(&self) -> Result<()> {
+        let directory = std::fs::File::open(&self.directory).context("opening a directory")?;
+        rustix::fs::syncfs(directory).context("syncing the data")
     }
 }
 

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// The time allowed for connecting before the first paced request is due.
-const START_DELAY: Duration = Duration::from_millis(20);
+pub(super) const START_DELAY: Duration = Duration::from_millis(20);
 
 /// The encoded requests for each leader.
 #[derive(Debug)]

@@ -16,7 +16,6 @@ use std::time::Instant;
 pub(super) struct Partition {
     file: File,
     wrap_bytes: u64,
-    sync: bool,
     log: Mutex<Log>,
 }
 
@@ -58,7 +57,6 @@ impl Partition {
         Ok(Self {
             file: file.context("creating a partition's file")?,
             wrap_bytes: options.wrap_bytes,
-            sync: options.sync,
             log: Mutex::default(),
         })
     }
@@ -71,9 +69,6 @@ impl Partition {
         set_base_offset(batch, Offset(stored.base_offset));
         set_partition_leader_epoch(batch, LeaderEpoch(0));
         self.file.write_all_at(batch, stored.position).context("writing a batch")?;
-        if self.sync {
-            self.file.sync_data().context("syncing a batch")?;
-        }
         log.next_offset += i64::from(header.record_count);
         Ok(stored.base_offset)
     }

@@ -1,6 +1,6 @@
 //! Produce at full speed with `acks=all`.
 
-use super::{Client, PARTITIONS, RECORD_BYTES, bulk_sample};
+use super::{Client, RECORD_BYTES, bulk_sample};
 use crate::bench::Bench;
 use crate::comparison::Workload;
 use crate::comparison::meter::{Generator, metered};
@@ -24,12 +24,14 @@ pub(super) fn workload(
     client: Client,
     batch_bytes: usize,
     compression: Compression,
+    partitions: i32,
+    configs: &'static [(&str, &str)],
 ) -> Result<Workload> {
     let program = client.program(bench)?;
     let payload = if compression == Compression::None { Payload::Noise } else { Payload::Json };
     let mut records = RECORDS_MIN;
     Ok(Box::new(move |target| {
-        let topic = target.create_topic(PARTITIONS, &[])?;
+        let topic = target.create_topic(partitions, configs)?;
         let shape = Shape { payload, compression, ..topic.shape(batch_bytes) };
         let bytes = records * RECORD_BYTES;
         let (written, usage) = if let Some(program) = &program {
