@@ -78,8 +78,7 @@ fn saturation_cell(name: &str, shape: &Shape, gigabytes: u64) -> Cell {
     })
 }
 
-/// Each producer waits for its record to be synced before it sends the next. The stub syncs every
-/// record separately.
+/// Each producer waits for its record to be synced before it sends the next.
 fn synced(producers: usize, shape: Shape) -> impl Fn(&Bench) -> Result<CellResults> {
     move |bench| {
         let requests = Shape { batch_bytes: 0, acks: -1, ..shape.clone() }.requests();
