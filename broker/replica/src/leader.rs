@@ -29,7 +29,8 @@ pub struct Leader {
     isr: BTreeSet<BrokerId>,
     /// The ISR proposed through AlterPartition, until the controller commits or rejects it.
     pending_isr: Option<BTreeSet<BrokerId>>,
-    followers: BTreeMap<BrokerId, Follower>,
+    /// Boxed, because the map allocates room for eleven.
+    followers: BTreeMap<BrokerId, Box<Follower>>,
     replication_factor: usize,
 }
 
@@ -41,8 +42,11 @@ impl Leader {
         epoch_start_offset: Offset,
         now: Duration,
     ) -> Self {
-        let followers =
-            assignment.isr.iter().map(|broker| (*broker, Follower::in_sync(now))).collect();
+        let followers = assignment
+            .isr
+            .iter()
+            .map(|broker| (*broker, Box::new(Follower::in_sync(now))))
+            .collect();
         let isr = BTreeSet::new();
         let mut leader = Self {
             local,
@@ -61,18 +65,18 @@ impl Leader {
         assert!(assignment.isr.contains(&self.local), "the ISR must contain the leader");
         let isr: BTreeSet<_> = assignment.isr.iter().copied().collect();
         for dropped in self.isr.difference(&isr) {
-            self.followers.entry(*dropped).and_modify(Follower::on_excluded_from_isr);
+            self.followers.entry(*dropped).and_modify(|it| it.on_excluded_from_isr());
         }
         self.isr = isr;
         self.pending_isr = None;
         self.replication_factor =
             assignment.replicas.len().saturating_sub(assignment.adding_replicas.len());
-        let previous = std::mem::take(&mut self.followers);
+        let mut previous = std::mem::take(&mut self.followers);
         self.followers = assignment
             .replicas
             .iter()
             .filter(|broker| **broker != self.local)
-            .map(|broker| (*broker, previous.get(broker).copied().unwrap_or_default()))
+            .map(|broker| (*broker, previous.remove(broker).unwrap_or_default()))
             .collect();
     }
 
@@ -108,7 +112,7 @@ impl Leader {
     #[must_use]
     pub fn is_confirmed_since(&self, since: Duration, min_insync_replicas: usize) -> bool {
         let has_fetched = |broker: BrokerId| {
-            let confirmed_at = self.followers.get(&broker).and_then(Follower::confirmed_at);
+            let confirmed_at = self.followers.get(&broker).and_then(|it| it.confirmed_at());
             broker == self.local || confirmed_at >= Some(since)
         };
         self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(has_fetched)

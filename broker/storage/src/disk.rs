@@ -139,6 +139,19 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
     /// Any I/O error. The durability of the entries is then unknown, so the caller must not retry.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
+    /// Whether [`Disk::sync_file_system`] works for `dir`. A disk that wraps another may forward both.
+    fn can_sync_file_system(&self, _dir: &Path) -> bool {
+        false
+    }
+
+    /// Syncs all files and directories of the file system that holds `dir`.
+    ///
+    /// # Errors
+    /// `Unsupported`, or an I/O error, which may be that of any file.
+    fn sync_file_system(&self, _dir: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Takes an exclusive inter-process lock, held until the returned value is dropped or the
     /// process exits.
     ///
@@ -335,7 +348,10 @@ pub(crate) fn write_temporary(
     temporary.push(TEMPORARY_SUFFIX);
     let temporary = PathBuf::from(temporary);
     let file = disk.open(&temporary, Mode::Write)?;
-    file.truncate(0)?;
+    // After a truncation to 0, even of an empty file, ext4 writes the file back when it is closed.
+    if !file.is_empty()? {
+        file.truncate(0)?;
+    }
     file.write_all_at(bytes, 0)?;
     Ok((temporary, file))
 }

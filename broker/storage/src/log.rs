@@ -74,8 +74,9 @@ pub struct Log {
     topic_partition: TopicPartition,
     topic_id: Option<TopicId>,
     config: LogConfig,
-    /// Keyed by base offset, and never empty. The last is the active segment.
-    segments: BTreeMap<Offset, Segment>,
+    /// Keyed by base offset, and never empty. The last is the active segment. Boxed, because the map
+    /// allocates room for eleven, and most logs have one.
+    segments: BTreeMap<Offset, Box<Segment>>,
     log_start_offset: Offset,
     log_end_offset: Offset,
     recovery_point: Offset,
@@ -132,7 +133,7 @@ impl Log {
             topic_partition,
             topic_id,
             config,
-            segments: BTreeMap::from([(start, segment)]),
+            segments: BTreeMap::from([(start, Box::new(segment))]),
             log_start_offset: start,
             log_end_offset: start,
             recovery_point: start,
@@ -181,7 +182,7 @@ impl Log {
     /// Drops the file handles of a log that is about to be deleted. The last close of an unlinked
     /// file frees its blocks, and must not be left to the thread that happens to drop the log.
     pub fn close_files(&mut self) {
-        self.segments.values_mut().for_each(Segment::close_files);
+        self.segments.values_mut().for_each(|segment| segment.close_files());
         self.snapshots_unsynced.clear();
     }
 
@@ -255,7 +256,7 @@ impl Log {
     /// The size of all segments, in bytes.
     #[must_use]
     pub fn size_in_bytes(&self) -> u64 {
-        self.segments.values().map(|segment| segment.size).sum()
+        self.all_segments().map(|segment| segment.size).sum()
     }
 
     /// The base offsets of the segments, ascending.
@@ -267,7 +268,7 @@ impl Log {
     /// not compacted. Its indexes need a sync even if its records were synced before the roll.
     #[must_use]
     pub fn has_unsynced_closed_segment(&self) -> bool {
-        let last_closed = self.segments.values().nth_back(1);
+        let last_closed = self.all_segments().nth_back(1);
         self.recovery_point < self.active().base_offset
             || last_closed.is_some_and(|segment| !segment.is_durable())
     }
@@ -326,6 +327,10 @@ impl Log {
     /// the epochs of their batches themselves.
     pub fn assign_epoch(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
         self.epochs.assign(epoch, start_offset);
+    }
+
+    fn all_segments(&self) -> impl DoubleEndedIterator<Item = &Segment> {
+        self.segments.values().map(Box::as_ref)
     }
 
     fn active(&self) -> &Segment {

@@ -4,6 +4,7 @@
 //! space or file descriptors, it serves no more reads or writes ([`Error::LogDirOffline`]). After a
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
+mod bulk_creation;
 pub(crate) mod checkpoint;
 mod kept;
 mod latency_probe;

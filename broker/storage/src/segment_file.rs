@@ -37,7 +37,7 @@ pub(crate) enum ReadMode {
 #[derive(Debug)]
 pub(crate) struct SegmentFile {
     dir: Arc<LogDir>,
-    path: PathBuf,
+    path: Box<Path>,
     mode: Mode,
     handle: OnceLock<Arc<dyn File>>,
     used: AtomicBool,
@@ -75,19 +75,21 @@ impl SegmentFile {
         pages: Option<Arc<PageTracker>>,
     ) -> Arc<Self> {
         let (dir, handle, used) = (Arc::clone(dir), OnceLock::new(), AtomicBool::new(true));
+        // A joined path has twice the capacity that it needs, and shrinking may keep its allocation.
+        let path = Box::from(path.as_path());
         Arc::new(Self { dir, path, mode, handle, used, pages, is_uncached: false })
     }
 
     /// A handle to the same file whose reads come from the device, and leave the page cache alone.
     pub(crate) fn uncached(&self) -> Arc<Self> {
-        let mut file = Self::readable(&self.dir, self.path.clone());
+        let mut file = Self::readable(&self.dir, self.path.to_path_buf());
         Arc::get_mut(&mut file).expect("the handle is new").is_uncached = true;
         file
     }
 
     /// A new, unopened handle to the same file. Existing readers keep the old handle.
     pub(crate) fn reopened(&self, mode: Mode) -> Arc<Self> {
-        Self::new(&self.dir, self.path.clone(), mode, self.pages.clone())
+        Self::new(&self.dir, self.path.to_path_buf(), mode, self.pages.clone())
     }
 
     /// An unopened handle to the file of the same name in the partition directory `path` of `dir`.
@@ -98,7 +100,7 @@ impl SegmentFile {
 
     /// Creates an empty temporary file that will replace this one.
     pub(crate) fn temporary(&self) -> Result<Arc<Self>, Error> {
-        let mut path = self.path.clone().into_os_string();
+        let mut path = self.path.to_path_buf().into_os_string();
         path.push(TEMPORARY_SUFFIX);
         let temporary = Self::writable(&self.dir, path.into());
         temporary.truncate(0)?;

@@ -364,6 +364,15 @@ impl Disk for SimDisk {
         result
     }
 
+    fn can_sync_file_system(&self, _: &Path) -> bool {
+        true
+    }
+
+    fn sync_file_system(&self, _: &Path) -> io::Result<()> {
+        self.begin(Call::Sync)?.tree.sync_all();
+        Ok(())
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.open(path, Mode::Write)?;
         if !self.lock_if_alive()?.locks.insert(path.to_owned()) {

@@ -163,6 +163,15 @@ impl Tree {
         }
     }
 
+    pub(crate) fn sync_all(&mut self) {
+        for inode in self.inodes.values_mut() {
+            match inode {
+                Inode::File(image, _) => image.sync(),
+                Inode::Directory(directory) => directory.sync(),
+            }
+        }
+    }
+
     /// Marks all files as not cached.
     pub(crate) fn evict(&mut self) {
         for inode in self.inodes.values_mut() {

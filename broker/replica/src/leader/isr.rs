@@ -8,7 +8,7 @@ use std::{
 
 use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, bug};
 
-use super::{ActiveBrokers, Leader, follower::Follower};
+use super::{ActiveBrokers, Leader};
 
 /// A proposed ISR change: the content of an AlterPartition request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl Leader {
         self.maybe_shrink_isr(&mut isr, log_end_offset, (now, lag_time_max));
         self.maybe_expand_isr(&mut isr, high_watermark, active);
         let with_epoch = |broker: &BrokerId| {
-            (*broker, self.followers.get(broker).copied().unwrap_or_default().broker_epoch)
+            (*broker, self.followers.get(broker).map(|it| **it).unwrap_or_default().broker_epoch)
         };
         (isr != self.isr).then(|| isr.iter().map(with_epoch).collect())
     }
@@ -165,7 +165,7 @@ impl Leader {
         log_end_offset: Offset,
         (now, lag_time_max): (Duration, Duration),
     ) -> bool {
-        let follower = self.followers.get(&broker).copied().unwrap_or_default();
+        let follower = self.followers.get(&broker).map(|it| **it).unwrap_or_default();
         !follower.is_caught_up(log_end_offset, now, lag_time_max)
     }
 
@@ -182,7 +182,7 @@ impl Leader {
     pub(crate) fn clear_pending_isr(&mut self) {
         let rejected = self.pending_isr.take().unwrap_or_default();
         for broker in rejected.difference(&self.isr) {
-            self.followers.entry(*broker).and_modify(Follower::on_excluded_from_isr);
+            self.followers.entry(*broker).and_modify(|it| it.on_excluded_from_isr());
         }
     }
 

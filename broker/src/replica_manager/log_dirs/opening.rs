@@ -30,11 +30,22 @@ const LOGS_PER_JOB_MAX: usize = 32;
 /// Each thread's share of the existing logs is split into at least this many jobs.
 const JOBS_PER_THREAD_MIN: usize = 8;
 
+/// From this many new logs on, syncing the whole file system is likely to be faster than syncing each.
+const BULK_CREATION_LOGS_MIN: usize = 1000;
+
 /// The result of each request.
 pub(crate) type Opened = Vec<(OpenRequest, Result<Arc<Partition>, Retry>)>;
 
-/// A request, and whether its log exists.
-type Placed = (OpenRequest, bool);
+/// The state of a log's directory before it is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Directory {
+    Existing,
+    Missing,
+    /// It was just created, together with many others.
+    Created,
+}
+
+type Placed = (OpenRequest, Directory);
 
 impl LogManager {
     /// Opens or creates logs in parallel on the blocking pool. Failures are logged. The logs on a stalled
@@ -52,7 +63,8 @@ impl LogManager {
             } else if self.busy().insert(request.name.clone()) {
                 let (dir_index, exists) =
                     self.locate_or_assign(&request.name, self.moves.preferred(key));
-                by_dir.entry(dir_index).or_default().push((request, exists));
+                let directory = if exists { Directory::Existing } else { Directory::Missing };
+                by_dir.entry(dir_index).or_default().push((request, directory));
             } else {
                 opened.push((request, Err(Retry::Later)));
             }
@@ -103,8 +115,9 @@ impl LogManager {
         opened
     }
 
-    async fn open_in_dir(self: Arc<Self>, dir_index: usize, requests: Vec<Placed>) -> Opened {
-        let are_new = requests.iter().all(|(_, exists)| !exists);
+    async fn open_in_dir(self: Arc<Self>, dir_index: usize, mut requests: Vec<Placed>) -> Opened {
+        let are_new = requests.iter().all(|(_, directory)| *directory == Directory::Missing);
+        self.create_in_bulk(dir_index, &mut requests).await;
         // Opening a clean log is faster than dispatching a job, so each job opens several. A log
         // that needs recovery delays the rest of its job, so each thread's share is split into
         // several jobs.
@@ -141,14 +154,37 @@ impl LogManager {
         opened
     }
 
+    /// Creates the missing directories together, if they are many.
+    async fn create_in_bulk(&self, dir_index: usize, requests: &mut [Placed]) {
+        let missing = requests.iter().filter(|(_, directory)| *directory == Directory::Missing);
+        let logs: Vec<_> = missing.map(|(it, _)| (it.name.clone(), it.topic_id)).collect();
+        if logs.len() < BULK_CREATION_LOGS_MIN {
+            return;
+        }
+        let dir = Arc::clone(&self.dirs[dir_index].dir);
+        match blocking::spawn(move || dir.create_logs(&logs))
+            .await
+            .expect("creating logs does not panic")
+        {
+            Ok(created) => {
+                for (_, directory) in
+                    requests.iter_mut().filter(|(it, _)| created.contains(&it.name))
+                {
+                    *directory = Directory::Created;
+                }
+            }
+            Err(error) => warn!(%error, "failed to create logs together; creating them one by one"),
+        }
+    }
+
     /// Opens or creates logs sequentially. Blocks.
     fn open_sequentially(&self, dir_index: usize, requests: Vec<Placed>) -> Opened {
         let mut has_created = false;
         let mut opened = Vec::with_capacity(requests.len());
-        for (request, exists) in requests {
+        for (request, directory) in requests {
             // A log that is not yet open shares no state, so a panic affects only that log.
             let open = AssertUnwindSafe(|| {
-                self.open_partition(&request, dir_index, exists, &mut has_created)
+                self.open_partition(&request, dir_index, directory, &mut has_created)
             });
             let partition = match catch_unwind(open) {
                 Ok(Ok(partition)) => Ok(partition),
@@ -180,15 +216,15 @@ impl LogManager {
         &self,
         request: &OpenRequest,
         dir_index: usize,
-        mut exists: bool,
+        directory: Directory,
         has_created: &mut bool,
     ) -> Result<Arc<Partition>, storage::Error> {
-        let now = self.env.clock.now();
+        let (now, mut exists) = (self.env.clock.now(), directory == Directory::Existing);
         let key = (request.topic_id, request.name.partition);
         let handle = &self.dirs[dir_index];
         handle.begin_writing().inspect_err(|_| {
             // No log was created, so a retry may choose another directory.
-            if !exists {
+            if directory == Directory::Missing {
                 self.locations().remove(&request.name);
             }
         })?;
@@ -223,6 +259,8 @@ impl LogManager {
             };
             log.assign_topic_id(request.topic_id)?;
             log
+        } else if directory == Directory::Created {
+            handle.dir.open_created_log(&request.name, request.topic_id, config, now)
         } else {
             let (name, topic_id) = (&request.name, Some(request.topic_id));
             let log = handle.dir.create_log_unsynced(name, topic_id, config, now);

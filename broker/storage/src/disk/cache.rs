@@ -198,6 +198,14 @@ impl Disk for CachedDisk {
         self.with_descriptor(|disk| disk.sync_dir(dir))
     }
 
+    fn can_sync_file_system(&self, dir: &Path) -> bool {
+        self.disk.can_sync_file_system(dir)
+    }
+
+    fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
+        self.with_descriptor(|disk| disk.sync_file_system(dir))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.with_descriptor(|disk| disk.lock(path))
     }

@@ -102,6 +102,14 @@ impl Disk for Observed<dyn Disk> {
         self.observer.run(&|| self.inner.sync_dir(dir))
     }
 
+    fn can_sync_file_system(&self, dir: &Path) -> bool {
+        self.inner.can_sync_file_system(dir)
+    }
+
+    fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
+        self.observer.run(&|| self.inner.sync_file_system(dir))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.inner.lock(path)
     }

@@ -130,6 +130,21 @@ impl Disk for OsDisk {
         fs::File::open(dir)?.sync_all()
     }
 
+    #[cfg(target_os = "linux")]
+    fn can_sync_file_system(&self, dir: &Path) -> bool {
+        // Elsewhere, as with FUSE, `syncfs` may succeed without reaching the device.
+        const EXT4_AND_XFS: [rustix::fs::FsWord; 2] = [0xef53, 0x5846_5342];
+        rustix::fs::statfs(dir).is_ok_and(|stat| EXT4_AND_XFS.contains(&stat.f_type))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
+        let dir = fs::File::open(dir)?;
+        rustix::fs::syncfs(&dir)?;
+        // ext4 without its own journal writes some blocks after it has flushed the device's cache.
+        dir.sync_all()
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         let file = fs::OpenOptions::new()
             .read(true)

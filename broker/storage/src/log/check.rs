@@ -155,7 +155,7 @@ impl Log {
         SegmentCheck {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
-            segment: segment.clone(),
+            segment: Segment::clone(segment),
             end_offset,
             walk: Walk::new(segment, log, end_offset, self.end_gap_of(segment))
                 .with_epochs(&self.epochs, STEP_BYTES),
@@ -190,7 +190,8 @@ impl Log {
         else {
             return false;
         };
-        (check.segment, check.end_offset) = (segment.clone(), self.segment_end_offset(base_offset));
+        (check.segment, check.end_offset) =
+            (Segment::clone(segment), self.segment_end_offset(base_offset));
         if check.outcome.holes.is_empty() && check.near.is_none() {
             check.walk.extend(segment.size, check.end_offset, &self.epochs);
         }

@@ -81,7 +81,7 @@ impl Log {
                     || segment.base_offset == active)
         };
         let mut segments = Vec::new();
-        for segment in self.segments.values() {
+        for segment in self.all_segments() {
             match self.damage.recorded.iter().find(|it| it.base_offset == segment.base_offset) {
                 // The former entry is the evidence of the damage.
                 Some(former) => segments.push(*former),
@@ -110,7 +110,7 @@ impl Log {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
             checksums,
-            unread: self.segments.values().filter(is_recorded).filter(is_unread).cloned().collect(),
+            unread: self.all_segments().filter(is_recorded).filter(is_unread).cloned().collect(),
             changes: self.checksum_changes.changed,
             written: OnceLock::new(),
         }

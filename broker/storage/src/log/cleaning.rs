@@ -56,7 +56,8 @@ impl Log {
             last_stable_offset
         };
         let mut segments = Vec::new();
-        for segment in self.segments.range(..self.active().base_offset).map(|(_, segment)| segment)
+        for segment in
+            self.segments.range(..self.active().base_offset).map(|(_, segment)| &**segment)
         {
             let end_offset = self.segment_end_offset(segment.base_offset);
             // Only durable segments are cleaned: recovery assumes that the segments it scans were
@@ -105,7 +106,7 @@ impl Log {
             return None;
         }
         let (first_dirty_offset, active) = (self.first_dirty_offset(), self.active().base_offset);
-        let closed = self.segments.range(..active).map(|(_, segment)| segment);
+        let closed = self.segments.range(..active).map(|(_, segment)| &**segment);
         let dirty = closed
             .filter(|segment| self.segment_end_offset(segment.base_offset) > first_dirty_offset);
         AgeLookup::for_segments(&self.dir, dirty)
@@ -182,7 +183,7 @@ impl Log {
     /// have finished first, and merged more segments into a file of the same name.
     fn has_originals(&self, cleaned: &CleanedSegment) -> bool {
         let current = self.segments.range(cleaned.base_offset..cleaned.end_offset);
-        let current = current.map(|(_, segment)| segment).filter(|segment| segment.size > 0);
+        let current = current.map(|(_, segment)| &**segment).filter(|segment| segment.size > 0);
         let originals = cleaned.originals.iter().map(|original| &original.content);
         current.map(|segment| &segment.content).eq(originals)
     }

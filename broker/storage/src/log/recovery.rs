@@ -106,7 +106,8 @@ impl Log {
         for base_offset in &files.logs {
             let path = log.path.join(file_name(*base_offset, LOG));
             let size = dir.check(&path, dir.disk().file_len(&path))?;
-            segments.insert(*base_offset, Segment::closed(dir, &log.path, *base_offset, size, now));
+            let segment = Segment::closed(dir, &log.path, *base_offset, size, now);
+            segments.insert(*base_offset, Box::new(segment));
         }
         log.snapshots = std::mem::take(&mut files.snapshots);
         if !segments.is_empty() {

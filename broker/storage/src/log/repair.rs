@@ -118,7 +118,7 @@ impl Log {
                 RepairPlan::CatchUp
             });
         };
-        let originals = || self.segments.range(start..end).map(|(_, segment)| segment);
+        let originals = || self.segments.range(start..end).map(|(_, segment)| &**segment);
         if end > self.recovery_point || !originals().all(Segment::is_durable) {
             return Some(RepairPlan::Sync);
         }

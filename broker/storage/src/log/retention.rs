@@ -109,7 +109,7 @@ impl Log {
     #[must_use]
     pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
         self.config.retention_ms.filter(|_| self.config.delete)?;
-        let oldest = self.segments.values().take(DELETED_AT_ONCE_MAX);
+        let oldest = self.all_segments().take(DELETED_AT_ONCE_MAX);
         let active = self.active_base();
         let candidates = oldest.filter(|segment| {
             (segment.size > 0 || segment.base_offset != active)
@@ -142,7 +142,7 @@ impl Log {
         last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, Error> {
         let count = self.deletable_segments(now, last_stable_offset)?.min(self.segments.len() - 1);
-        let segments: Vec<Segment> = self.segments.values().take(count).cloned().collect();
+        let segments: Vec<Segment> = self.all_segments().take(count).cloned().collect();
         let Some(last) = segments.last() else {
             self.close_idle_files();
             return Ok(None);
@@ -219,7 +219,7 @@ impl Log {
             }
             _ => 0,
         };
-        for segment in self.segments.values().take(DELETED_AT_ONCE_MAX) {
+        for segment in self.all_segments().take(DELETED_AT_ONCE_MAX) {
             let end = self.segment_end_offset(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
             if (end > last_stable_offset && !bug!(RetentionAboveHighWatermark))

@@ -164,7 +164,7 @@ impl Log {
             if self.active().size == 0 {
                 self.segments.pop_last();
             }
-            self.segments.insert(roll.next.base_offset, roll.next);
+            self.segments.insert(roll.next.base_offset, Box::new(roll.next));
             self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
             self.checksum_changes.changed += 1;
         }

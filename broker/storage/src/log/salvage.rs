@@ -79,7 +79,7 @@ impl Log {
             it.end_gap == EndGap::Lost || (it.size == 0 && it.end_gap != EndGap::Accepted)
         };
         for base_offset in
-            self.segments.values().filter(is_in_doubt).map(|it| it.base_offset).collect::<Vec<_>>()
+            self.all_segments().filter(is_in_doubt).map(|it| it.base_offset).collect::<Vec<_>>()
         {
             let (segment, end_offset) =
                 (&self.segments[&base_offset], self.segment_end_offset(base_offset));

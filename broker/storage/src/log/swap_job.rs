@@ -139,7 +139,11 @@ impl Log {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
             parts,
-            originals: self.segments.range(offsets.clone()).map(|(_, it)| it.clone()).collect(),
+            originals: self
+                .segments
+                .range(offsets.clone())
+                .map(|(_, it)| Segment::clone(it))
+                .collect(),
             checksums,
             clean_end: None,
             repair: None,
@@ -170,7 +174,7 @@ impl Log {
                 Segment::closed(&self.dir, &self.path, part.base_offset, part.size, created);
             segment.txn_index.adopt(part.txn_index.clone());
             segment.txn_index.is_verified = job.repair.is_none();
-            self.segments.insert(part.base_offset, segment);
+            self.segments.insert(part.base_offset, Box::new(segment));
         }
         self.dir_changes.changed += 1;
         self.inherit_tombstones_removed_before(job.checksums.tombstones_removed_before);

@@ -56,7 +56,7 @@ impl Log {
     #[must_use]
     pub fn age_lookup_for_tiering(&self) -> Option<AgeLookup> {
         let has_age = |it: &&Segment| it.size > 0 && !self.has_holes_in(it.base_offset);
-        AgeLookup::for_segments(&self.dir, self.segments.values().filter(has_age))
+        AgeLookup::for_segments(&self.dir, self.all_segments().filter(has_age))
     }
 
     /// The segments that have offsets from the log start offset on, oldest first. Does no I/O.
@@ -78,7 +78,7 @@ impl Log {
                 offsets,
             }
         };
-        let summaries = self.segments.values().map(summarize);
+        let summaries = self.all_segments().map(summarize);
         summaries
             .filter(|it| it.offsets.end > it.offsets.start.max(self.log_start_offset))
             .collect()

@@ -63,7 +63,7 @@ impl Log {
         // segments.
         let first = self.segments.range(..=log_start_offset).next_back();
         let from = first.map_or(log_start_offset, |(base_offset, _)| *base_offset);
-        let segments = self.segments.range(from..).map(|(_, segment)| segment);
+        let segments = self.segments.range(from..).map(|(_, segment)| &**segment);
         let views = segments.filter(|segment| segment.size > 0).cloned().collect();
         let holes = self.holes().map(|hole| (hole.offsets.end, self.path_of(&hole), hole.position));
         TimestampSearch { target, log_start_offset, segments: views, holes: holes.collect() }

@@ -168,7 +168,7 @@ impl Log {
         let segment = Segment::new(&self.dir, &self.path, offset, now);
         segment.log.truncate(0)?;
         self.dir_changes.changed += 1;
-        self.segments.insert(offset, segment);
+        self.segments.insert(offset, Box::new(segment));
         self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.clear();

@@ -97,6 +97,13 @@ impl Checkpoint {
         self.lock_written().as_ref()?.get(partition).copied()
     }
 
+    /// Whether the partition may have an entry, in memory or in the file. Blocks like [`Self::written`].
+    pub(super) fn may_list(&self, partition: &TopicPartition) -> bool {
+        self.get(partition).is_some()
+            || lock(&self.unconfirmed).contains_key(partition)
+            || self.lock_written().as_ref().is_none_or(|written| written.contains_key(partition))
+    }
+
     /// Sets the offset in memory, for the next write.
     pub(super) fn set(&self, partition: &TopicPartition, offset: Offset) {
         lock(&self.current).insert(partition.clone(), offset);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr)] // This crate contains only tests.
 
 mod bit_flips;
+mod bulk_creation;
 mod cleaning;
 mod crashes;
 mod disk;
