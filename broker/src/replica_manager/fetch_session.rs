@@ -29,7 +29,8 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 /// sends full fetch requests.
 const PARTITIONS_MAX: usize = 1_000_000;
 
-/// The most partitions in one session. A small request may have to read all of them.
+/// The most partitions in a consumer's session. A small request may have to read all of them. A
+/// follower has no such limit: without a session, each record would cost it a fetch of all partitions.
 const SESSION_PARTITIONS_MAX: usize = 20_000;
 
 /// The special session epochs: see [`FetchSessionCache::new_context`].
@@ -286,7 +287,8 @@ impl FetchSessionCache {
         let source = session.begin_request(request.partitions, &request.forgotten, now);
         let size = session.size;
         self.cached_partitions = self.cached_partitions + size - size_before;
-        if size > SESSION_PARTITIONS_MAX || self.cached_partitions > PARTITIONS_MAX {
+        let is_oversized = size > SESSION_PARTITIONS_MAX && !request.is_follower;
+        if is_oversized || self.cached_partitions > PARTITIONS_MAX {
             self.remove(request.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -345,7 +347,7 @@ impl FetchSessionCache {
         now: Instant,
     ) -> Result<(), SessionLimit> {
         let cached = self.cached_partitions + partitions;
-        if partitions > SESSION_PARTITIONS_MAX {
+        if partitions > SESSION_PARTITIONS_MAX && !is_follower {
             Err(SessionLimit::SessionPartitions(partitions))
         } else if cached > PARTITIONS_MAX {
             Err(SessionLimit::CachedPartitions(cached))

@@ -120,6 +120,17 @@ fn forgotten_partition_is_not_read_again() {
 }
 
 #[test]
+fn followers_session_may_exceed_the_limit_for_consumers() {
+    let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
+    let mut sessions = FetchSessionCache::new(10);
+    for (id, epoch, indexes) in [(0, 0, 0..many + 1), (9, 1, many + 1..many + 2)] {
+        let request = request(id, epoch, indexes.map(|it| partition(it, 0)).collect());
+        let request = SessionRequest { is_follower: true, ..request };
+        assert_eq!(sessions.new_context(request, now, || 9).unwrap().session_id, 9);
+    }
+}
+
+#[test]
 fn oversized_session_is_refused_or_closed() {
     let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
     let partitions = |indexes: std::ops::Range<i32>| indexes.map(|it| partition(it, 0)).collect();
