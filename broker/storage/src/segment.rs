@@ -184,7 +184,8 @@ impl Segment {
             file.open()?;
         }
         self.has_files = true;
-        if self.size == 0 { self.log.truncate(0) } else { Ok(()) }
+        // A needless truncation to 0 would make ext4 write the file back when it is closed.
+        if self.size == 0 && self.log.len()? > 0 { self.log.truncate(0) } else { Ok(()) }
     }
 
     /// Takes over the files that a clone has created, and the index entries that it has written.
