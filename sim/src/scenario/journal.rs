@@ -111,7 +111,7 @@ async fn start(world: &World) -> Result<PartitionFixture> {
     let topic = topic(FLUSH).config("internal.segment.bytes", "1000000");
     let mut fixture = PartitionFixture::start_with(world.clone(), topic).await?;
     while world.brokers().any(|broker| journal_files(broker).is_empty()) {
-        ensure!(fixture.acked.len() < 100, "a broker does not use its journal");
+        ensure!(fixture.end().0 < 100, "a broker does not use its journal");
         fixture.write(2).await?;
     }
     fixture.write(20).await?;
