@@ -101,6 +101,7 @@ mod update_mirror;
 mod voter_changes;
 mod write_txn_markers;
 
+pub(crate) use self::metadata::is_internal;
 pub(crate) use broker::Broker;
 pub(crate) use dispatch::RequestHandler;
 use request_context::RequestContext;

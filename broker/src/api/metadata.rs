@@ -250,7 +250,7 @@ impl ResponseBuilder<'_> {
 }
 
 /// Whether a topic is one of Kafka's internal topics.
-pub(super) fn is_internal(topic: &TopicName) -> bool {
+pub(crate) fn is_internal(topic: &TopicName) -> bool {
     matches!(topic.as_str(), "__consumer_offsets" | "__share_group_state" | "__transaction_state")
 }
 

@@ -7,7 +7,11 @@ use std::sync::Arc;
 use metadata::ClusterImage;
 use tokio::sync::Mutex;
 
-use crate::{api::Broker, cluster::MetadataPublisher, replica_manager::KeptLogs};
+use crate::{
+    api::{Broker, is_internal},
+    cluster::MetadataPublisher,
+    replica_manager::KeptLogs,
+};
 
 /// Serializes all changes to the set of hosted partitions.
 #[derive(Debug)]
@@ -53,7 +57,7 @@ impl BrokerMetadataPublisher {
     }
 
     fn update_coordinators(&self) {
-        let hosted = self.broker.replicas.partitions.all();
+        let hosted = self.broker.replicas.partitions.of_topics(|it| is_internal(it.topic()));
         self.broker.groups.update_partitions(&hosted);
         self.broker.transactions.update_partitions(&hosted);
         self.broker.share_coordinator.update_partitions(&hosted);

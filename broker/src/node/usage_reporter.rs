@@ -51,11 +51,7 @@ fn measure(broker: &Broker) -> Option<ReportDiskUsageRequest> {
     if image.metadata_version() < MetadataVersion::REASSIGNMENT || broker_epoch.0 < 0 {
         return None;
     }
-    let mut partitions = broker.replicas.partitions.all();
-    partitions.retain(|partition| {
-        let (topic_id, index) = partition.key();
-        image.topics().partition(topic_id, index).is_some_and(|it| it.leader == Some(broker_id))
-    });
+    let partitions = broker.replicas.partitions.led_by(broker_id, &image);
     let mut topics: BTreeMap<TopicId, Vec<PartitionUsage>> = BTreeMap::new();
     for partition in partitions.iter().take(PARTITIONS_PER_REPORT_MAX) {
         let (topic_id, partition_index) = partition.key();

@@ -80,7 +80,7 @@ impl AlterPartitionManager {
 /// The unresolved ISR proposal of each partition.
 type Proposals = BTreeMap<Key, (Arc<Partition>, IsrProposal)>;
 
-/// The sender loop. Checks the scheduled partitions when woken, and all partitions twice per
+/// The sender loop. Checks the scheduled partitions when woken, and all that it leads twice per
 /// `replica.lag.time.max.ms`.
 async fn run(
     manager: &AlterPartitionManager,
@@ -108,7 +108,7 @@ async fn run(
             std::mem::take(&mut *manager.candidates()).into_values().collect();
         if Instant::now() >= next_full_check {
             next_full_check = Instant::now() + lag_time_max / 2;
-            to_check = partitions.all();
+            to_check.extend(partitions.led_by(cluster.node_id, &cluster.metadata.image()));
         }
         for partition in to_check {
             if let Some(proposal) = partition.propose_isr(lag_time_max) {

@@ -9,7 +9,7 @@ use metadata::{
     ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
     ResourceType, config::TopicConfig,
 };
-use protocol::{BrokerId, DirectoryId, TopicPartition, bug};
+use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug};
 use replica::{ActiveBrokers, Assignment};
 use tracing::info;
 
@@ -37,10 +37,11 @@ impl ReplicaManager {
             strays.await.expect("renaming stray logs does not panic");
         }
         let delta = self.cluster.metadata.image().delta(newer);
-        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        // The map is copied only if it changes.
+        let mut hosted = self.partitions.hosted.load_full();
         self.remove_partitions(newer, &delta, &mut hosted).await;
         self.open_partitions(newer, &delta, &mut hosted).await;
-        self.partitions.hosted.store(Arc::new(hosted));
+        self.partitions.hosted.store(hosted);
         self.apply_assignments(newer, &delta);
         assignment_log::log_changes(self.cluster.node_id, &delta);
         self.apply_configs(newer, &delta);
@@ -52,7 +53,7 @@ impl ReplicaManager {
         &self,
         image: &ClusterImage,
         delta: &Delta,
-        hosted: &mut BTreeMap<Key, Arc<Partition>>,
+        hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
     ) {
         let mut keys = self.resign_removed_replicas(image, delta, hosted);
         for topic in delta.removed_topics.values() {
@@ -60,7 +61,7 @@ impl ReplicaManager {
         }
         let (mut removed, mut unopened) = (Vec::new(), Vec::new());
         for key in keys {
-            removed.extend(hosted.remove(&key));
+            removed.extend(Arc::make_mut(hosted).remove(&key));
             self.fetchers.remove_partition(key);
             let missing = self.partitions.missing().remove(&key);
             unopened.extend(missing.map(|(request, _)| request));
@@ -70,7 +71,7 @@ impl ReplicaManager {
             return;
         }
         // Unpublish the partitions first, so that no request finds one that is being deleted.
-        self.partitions.hosted.store(Arc::new(hosted.clone()));
+        self.partitions.hosted.store(Arc::clone(hosted));
         self.log_dirs.delete_all(removed).await;
     }
 
@@ -99,7 +100,7 @@ impl ReplicaManager {
         &self,
         image: &Arc<ClusterImage>,
         delta: &Delta,
-        hosted: &mut BTreeMap<Key, Arc<Partition>>,
+        hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
     ) {
         let (mut requests, is_first) = (Vec::new(), self.cluster.metadata.index() < 0);
         for (id, topic) in &delta.topics {
@@ -135,7 +136,9 @@ impl ReplicaManager {
                 }
             }
         }
-        self.open_all(requests, hosted).await;
+        if !requests.is_empty() {
+            self.open_all(requests, Arc::make_mut(hosted)).await;
+        }
     }
 
     async fn open_all(
@@ -143,9 +146,6 @@ impl ReplicaManager {
         requests: Vec<OpenRequest>,
         hosted: &mut BTreeMap<Key, Arc<Partition>>,
     ) {
-        if requests.is_empty() {
-            return;
-        }
         let opened = self.log_dirs.open_all(requests).await;
         self.host(opened, hosted);
     }
@@ -277,7 +277,7 @@ impl ReplicaManager {
     fn apply_assignments(&self, image: &ClusterImage, delta: &Delta) {
         let (node_id, hosted) = (self.cluster.node_id, self.partitions.hosted.load());
         self.throttles.update(image, delta);
-        let configs = ChangedConfigs::new(&self.config, image, delta);
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
         if !delta.brokers.is_empty() {
             for partition in hosted.values().filter(|hosted| hosted.brokers_changed(&active)) {
@@ -307,7 +307,7 @@ impl ReplicaManager {
                         &assignment,
                         &change.newer,
                         compares_logs,
-                        config.as_ref(),
+                        config.as_deref(),
                         &active,
                     ) {
                         self.alter_partition.schedule_isr_check(partition);
@@ -335,10 +335,10 @@ impl ReplicaManager {
         {
             return;
         }
-        let configs = ChangedConfigs::new(&self.config, image, delta);
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
         for partition in self.partitions.hosted.load().values() {
             if let Some(config) = configs.get(partition) {
-                partition.configure(Arc::new(config));
+                partition.configure(config);
                 self.attach_remote_log(partition);
             }
         }
@@ -357,17 +357,27 @@ struct ChangedConfigs<'a> {
     image: &'a ClusterImage,
     delta: &'a Delta,
     all_topics: bool,
+    /// The result for the last topic, which its further partitions share.
+    last: Option<(TopicId, Option<Arc<TopicConfig>>)>,
 }
 
 impl<'a> ChangedConfigs<'a> {
     fn new(config: &'a BrokerConfig, image: &'a ClusterImage, delta: &'a Delta) -> Self {
         let affects_all = |resource| affects_all_topics(resource, config.node_id);
         let all_topics = delta.configs.keys().any(affects_all);
-        Self { config, image, delta, all_topics }
+        Self { config, image, delta, all_topics, last: None }
     }
 
     /// The configuration of a partition's topic, if it may have changed.
-    fn get(&self, partition: &Partition) -> Option<TopicConfig> {
+    fn get(&mut self, partition: &Partition) -> Option<Arc<TopicConfig>> {
+        let id = partition.key().0;
+        if self.last.as_ref().is_none_or(|(last, _)| *last != id) {
+            self.last = Some((id, self.resolve(partition).map(Arc::new)));
+        }
+        self.last.as_ref()?.1.clone()
+    }
+
+    fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
         let has_changed = self.all_topics
             || self.delta.remote_logs.contains(&partition.key().0)

@@ -110,7 +110,7 @@ impl LogCleaner {
     /// Claims the log with the highest dirty ratio among those that are due for cleaning.
     async fn claim_dirtiest_log(&self) -> Option<(Arc<Partition>, LogToClean)> {
         let mut dirtiest: Option<(Arc<Partition>, LogToClean)> = None;
-        for partition in self.partitions.all() {
+        for partition in self.partitions.of_topics(|it| it.state().config.cleanup_policy.compact) {
             if self.with_claimed(|claimed| claimed.contains(&partition.key()))
                 || partition.log_dir().is_stalled()
             {

@@ -2,12 +2,13 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Bound,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use arc_swap::ArcSwap;
 use metadata::ClusterImage;
-use protocol::{ErrorCode, PartitionIndex, TopicId, TopicName};
+use protocol::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
 
 use super::{
     Key,
@@ -63,6 +64,34 @@ impl Partitions {
     /// All hosted partitions, ordered by topic id.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         self.hosted.load().values().cloned().collect()
+    }
+
+    /// The partitions of the topics for whose first hosted partition `is_selected` holds. The others
+    /// are not visited.
+    pub(crate) fn of_topics(
+        &self,
+        is_selected: impl Fn(&Partition) -> bool,
+    ) -> Vec<Arc<Partition>> {
+        let (hosted, mut selected) = (self.hosted.load_full(), Vec::new());
+        let mut next = hosted.iter().next();
+        while let Some((first, partition)) = next {
+            let last = (first.0, PartitionIndex(i32::MAX));
+            if is_selected(partition) {
+                selected.extend(hosted.range(*first..=last).map(|(_, it)| Arc::clone(it)));
+            }
+            next = hosted.range((Bound::Excluded(last), Bound::Unbounded)).next();
+        }
+        selected
+    }
+
+    /// The hosted partitions that `leader` leads in the image. The others are not visited.
+    pub(crate) fn led_by(&self, leader: BrokerId, image: &ClusterImage) -> Vec<Arc<Partition>> {
+        let hosted = self.hosted.load_full();
+        let keys = image.topics().iter().flat_map(|topic| {
+            let led = topic.partitions().filter(|(_, it)| it.leader == Some(leader));
+            led.map(|(index, _)| (topic.id, index))
+        });
+        keys.filter_map(|key| hosted.get(&key).cloned()).collect()
     }
 
     /// The number of assigned partitions whose logs could not be opened.

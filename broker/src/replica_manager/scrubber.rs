@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use super::{Partitions, log_dirs::LogDirHandle, partition::Partition};
 use crate::config::ScrubConfig;
 
-/// The longest pause between two searches for segments that are due.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The longest pause between two searches for segments that are due. A search locks every partition.
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// The pause after each segment, which limits the rate of small ones.
 const SEGMENT_PAUSE: Duration = Duration::from_millis(10);
