@@ -18,7 +18,8 @@ const QUANTITIES: [Quantity; 3] = [
     Quantity::new("growth of the cost", "times").aim(Aim::AtMost(1.2)),
 ];
 
-const SEGMENT_BYTES: u64 = 1 << 20;
+/// Both sizes have the same bytes. Ten times the data would measure the caches, and not the segments.
+const LOG_BYTES: u64 = 1000 << 20;
 const BATCH_BYTES: u16 = 16_384;
 
 /// A prime step between the offsets of two reads, which is larger than any segment.
@@ -63,9 +64,10 @@ fn partitions(target: &mut Target, count: u16) -> Result<Workload> {
 
 /// Appends a record to a partition of `count` segments, and reads a batch from any of them.
 fn segments(target: &mut Target, count: u16) -> Result<Workload> {
-    let topic = target.create_topic(1, &[("segment.bytes", &SEGMENT_BYTES.to_string())])?;
+    let topic = target
+        .create_topic(1, &[("segment.bytes", &(LOG_BYTES / u64::from(count)).to_string())])?;
     let shape = topic.shape(BATCH_BYTES.into());
-    let records = target.fill(&topic.leaders, &shape, u64::from(count) * SEGMENT_BYTES)?.records;
+    let records = target.fill(&topic.leaders, &shape, LOG_BYTES)?.records;
     let mut request = topic.shape(0).requests().remove(0);
     let mut connection = Connection::open(target.address())?;
     let mut fetcher = Fetcher::open(target.address(), topic.name, 0..1)?;
