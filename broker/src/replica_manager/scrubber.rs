@@ -14,6 +14,9 @@ use crate::config::ScrubConfig;
 /// The longest pause between two searches for segments that are due. A search locks every partition.
 const PAUSE_MAX: Duration = Duration::from_mins(5);
 
+/// The same before the first search, which finds the logs that have no checksums yet.
+const FIRST_PAUSE_MAX: Duration = Duration::from_secs(30);
+
 /// The pause after each segment, which limits the rate of small ones.
 const SEGMENT_PAUSE: Duration = Duration::from_millis(10);
 
@@ -28,8 +31,10 @@ pub(super) struct Scrubber {
 impl Scrubber {
     /// Never returns.
     pub(super) async fn run(self) {
+        let mut pause_max = FIRST_PAUSE_MAX;
         loop {
-            sleep((self.config.interval / 10).min(PAUSE_MAX)).await;
+            sleep((self.config.interval / 10).min(pause_max)).await;
+            pause_max = PAUSE_MAX;
             for partition in self.partitions.all() {
                 self.scrub(&partition).await;
             }
