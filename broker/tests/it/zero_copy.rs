@@ -7,7 +7,7 @@ use protocol::{ErrorCode, api::fetch::FetchRequest};
 use storage::disk::{Disk as _, Mode, OsDisk};
 
 use crate::{
-    client::{Client, Topic, fetch_request, produce_request},
+    client::{Client, Topic, fetch_request, only_partition, produce_request},
     node::{Host, TestNode, files},
     operators::{http, open_admin_port},
     records::batch_of_size,
@@ -123,4 +123,28 @@ async fn stalled_response_survives_the_eviction_and_removal_of_its_file() {
     }
     let response = fixture.client.receive::<FetchRequest>(18, id).await;
     assert!(response.responses[0].partitions[0].records == Some(expected));
+}
+
+#[tokio::test]
+async fn cold_read_verifies_ahead_and_still_stops_at_damage() {
+    let mut fixture = Fixture::start(&[], &[8]).await;
+    let (path, log) = (fixture.log_path(0), fixture.log(0));
+    let (fetch_bytes, is_zero_copy) = (log.len() / 4, is_cached(&path));
+    let file = fs::OpenOptions::new().write(true).open(&path).unwrap();
+    file.write_all_at(b"damage", log.len() as u64 - 1000).unwrap();
+    file.sync_all().unwrap();
+    while is_cached(&path) {
+        OsDisk.open(&path, Mode::Read).unwrap().evict().unwrap();
+    }
+    for (fetch, expected) in (0..).zip(log.chunks(fetch_bytes)) {
+        let mut request = fetch_request(&fixture.topic, &[(0, 2 * fetch)]);
+        request.topics[0].partitions[0].partition_max_bytes = fetch_bytes.try_into().unwrap();
+        let data = only_partition(fixture.client.call(18, &request).await);
+        match fetch {
+            3 => assert_ne!(data.error_code, ErrorCode::None),
+            _ => assert!(data.records.as_deref() == Some(expected), "fetch {fetch}"),
+        }
+    }
+    let expected = if is_zero_copy { 2 * fetch_bytes } else { 0 };
+    assert_eq!(fixture.zero_copy_bytes().await, expected, "only the first fetch is copied");
 }

@@ -48,6 +48,9 @@ const TIMESTAMP_LOOKUPS_MAX: usize = 4;
 /// device's queue for syncs and followers, and take threads from them.
 const CONSUMER_READS_MAX: usize = 8;
 
+/// The most concurrent reads ahead of consumers. Each keeps a core busy, which producers may need.
+const READS_AHEAD_MAX: usize = 1;
+
 /// The memory for the uncommitted batches that this directory's leaders keep for their followers.
 const UNREPLICATED_BYTES_MAX: usize = 64 << 20;
 
@@ -73,6 +76,7 @@ pub(crate) struct LogDirHandle {
     timestamp_lookups: Semaphore,
     consumer_reads: Arc<Semaphore>,
     unreplicated_memory: MemoryBudget,
+    reads_ahead: Semaphore,
     rolls: Semaphore,
     checks: Semaphore,
     scrubs: Semaphore,
@@ -118,6 +122,7 @@ impl LogDirHandle {
             timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
             consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
             unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX),
+            reads_ahead: Semaphore::new(READS_AHEAD_MAX),
             rolls: Semaphore::new(ROLLS_MAX),
             checks: Semaphore::new(CHECKS_MAX),
             scrubs: Semaphore::new(CHECKS_MAX),
@@ -212,6 +217,11 @@ impl LogDirHandle {
     pub(crate) async fn consumer_read_permit(&self) -> OwnedSemaphorePermit {
         let acquiring = Arc::clone(&self.consumer_reads).acquire_owned();
         acquiring.await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to read ahead of a consumer, on the blocking pool.
+    pub(crate) async fn read_ahead_permit(&self) -> SemaphorePermit<'_> {
+        self.reads_ahead.acquire().await.expect("the semaphore is never closed")
     }
 
     /// The budget for the uncommitted batches that leaders keep in memory.

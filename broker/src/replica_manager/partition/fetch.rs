@@ -2,6 +2,7 @@
 
 pub(super) mod list_offsets;
 pub(super) mod read;
+pub(super) mod read_ahead;
 pub(super) mod records;
 pub(super) mod session_watch;
 pub(super) mod stored_batches;

@@ -19,7 +19,7 @@ use tokio::{sync::Notify, time::Instant};
 use super::{
     FetchIsolation, ReplicaObserver,
     fetch::{
-        session_watch::IdleFollowers, tail_cache::UnreplicatedBatches,
+        read_ahead::ReadAhead, session_watch::IdleFollowers, tail_cache::UnreplicatedBatches,
         uncommitted_sizes::UncommittedBatches, waiter::FetchWaiters,
     },
     follower::changed_partitions::Fetchers,
@@ -58,6 +58,7 @@ pub(crate) struct PartitionState {
     pub(super) fetchers: Fetchers,
     uncommitted: UncommittedBatches,
     pub(super) unreplicated: UnreplicatedBatches,
+    pub(super) read_ahead: Option<ReadAhead>,
     pub(super) opened_at: Instant,
     observed_high_watermark: Offset,
     observed_last_stable_offset: Offset,
@@ -126,6 +127,7 @@ impl PartitionState {
             fetchers: Fetchers::default(),
             uncommitted: UncommittedBatches::default(),
             unreplicated: UnreplicatedBatches::default(),
+            read_ahead: None,
             opened_at: Instant::now(),
             sync_ended: Arc::default(),
             has_sync_failed: false,

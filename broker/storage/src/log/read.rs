@@ -56,7 +56,7 @@ pub enum Fetched {
 pub struct Slice {
     pub(super) from: Offset,
     pub(super) up_to: Offset,
-    max_bytes: usize,
+    pub(super) max_bytes: usize,
     first_batch: FirstBatch,
     /// The segment that contains the offset, and the next non-empty one. In a compacted log, the
     /// first may have no batch at or after the offset.

@@ -69,6 +69,16 @@ impl Log {
 }
 
 impl Slice {
+    /// The size limit and the conditions of a read that could have yielded a [`FileRange`], had its
+    /// batches been verified. `None` also if the disk cannot tell which pages are cached.
+    #[must_use]
+    pub fn zero_copy_terms(&self) -> Option<(usize, ZeroCopy)> {
+        let segment = self.segments[0].as_ref()?;
+        let conditions = segment.range_finder.as_ref()?.conditions;
+        segment.log.hold_open()?.file().is_cached(&(0..1))?;
+        Some((self.max_bytes, conditions))
+    }
+
     /// The batches from `first`, which is at `position`, if they can be sent from the file.
     /// `scanned_from` is the position from which a scan of unchecked headers has led there.
     pub(super) fn find_file_range(

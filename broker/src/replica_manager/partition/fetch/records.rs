@@ -7,6 +7,7 @@ use std::{ops::Range, sync::Arc};
 use protocol::{ErrorCode, Offset, api::fetch::AbortedTransaction, bug, records::Batches};
 use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
+use super::read_ahead::ReadAhead;
 use crate::replica_manager::partition::{
     FetchIsolation, Partition, PartitionState, ReadSpec, RemoteRead, StoredBatches,
 };
@@ -49,6 +50,8 @@ pub(crate) struct SliceRead {
     /// Set for `read_committed`.
     aborted: Option<AbortedLookup>,
     is_for_follower: bool,
+    /// The job that verifies these batches, if the previous fetch has started one.
+    read_ahead: Option<ReadAhead>,
 }
 
 /// Batches as stored.
@@ -92,7 +95,9 @@ impl Partition {
             let conditions = ZeroCopy { bytes_min, high_watermark, is_for_follower };
             state.log.allow_zero_copy(&mut slice, conditions);
         }
-        Ok(LocatedRecords::InLog(SliceRead { slice, aborted, is_for_follower }))
+        let read_ahead =
+            state.read_ahead.take_if(|it| it.from == offsets.start && !is_for_follower);
+        Ok(LocatedRecords::InLog(SliceRead { slice, aborted, is_for_follower, read_ahead }))
     }
 
     /// Continues a consumer's read in `offsets`, which end at the bound of its first read.
@@ -130,11 +135,11 @@ impl Partition {
     }
 
     async fn read_log(&self, read: SliceRead) -> Result<Records, ErrorCode> {
-        let SliceRead { slice, aborted, is_for_follower } = read;
+        let SliceRead { slice, aborted, is_for_follower, read_ahead } = read;
         let from = slice.offsets().start;
-        let fetched = self.fetch_slice(slice, is_for_follower).await?;
-        let aborted = match (aborted, &fetched) {
-            (Some(lookup), Fetched::Bytes(bytes)) if !lookup.is_verified() => {
+        let batches = self.fetch_slice(slice, is_for_follower, read_ahead).await?;
+        let aborted = match (aborted, &batches) {
+            (Some(lookup), StoredBatches::Buffer(bytes)) if !lookup.is_verified() => {
                 let mut batches = Batches::new(bytes).map_while(Result::ok);
                 if batches.any(|(header, _)| header.attributes.is_transactional()) {
                     // The consumer fetches again, and gets the batches once the index is verified.
@@ -146,7 +151,6 @@ impl Partition {
             }
             (aborted, _) => aborted,
         };
-        let batches = StoredBatches::from(fetched);
         let Some(lookup) = aborted else { return Ok(Records { batches, aborted: Vec::new() }) };
         let Some(next_offset) = batches.next_offset() else { return Ok(Records::default()) };
         let offsets = from..next_offset;
@@ -168,10 +172,19 @@ impl Partition {
         Ok(Records { batches, aborted: found.into_iter().map(describe).collect() })
     }
 
-    async fn fetch_slice(&self, slice: Slice, is_for_follower: bool) -> Result<Fetched, ErrorCode> {
+    async fn fetch_slice(
+        &self,
+        slice: Slice,
+        is_for_follower: bool,
+        read_ahead: Option<ReadAhead>,
+    ) -> Result<StoredBatches, ErrorCode> {
         let from = slice.offsets().start;
-        let fetched = match slice.fetch_cached().transpose() {
-            Some(fetched) => fetched,
+        let was_cold = match read_ahead {
+            Some(read_ahead) => read_ahead.finish().await,
+            None => false,
+        };
+        let (fetched, next_terms) = match slice.fetch_cached().transpose() {
+            Some(fetched) => (fetched, was_cold.then(|| slice.zero_copy_terms()).flatten()),
             None => {
                 // Producers wait for followers, so those never queue behind consumers.
                 let permit = match is_for_follower {
@@ -180,13 +193,25 @@ impl Partition {
                 };
                 let fetching = blocking::spawn(move || {
                     let _permit = permit;
-                    (slice.fetch(), slice.compare_indexes())
+                    let fetched = slice.fetch();
+                    let is_cold = was_cold || matches!(fetched, Ok(Fetched::Bytes(_)));
+                    let terms = (is_cold && !is_for_follower).then(|| slice.zero_copy_terms());
+                    (fetched, terms.flatten(), slice.compare_indexes())
                 });
-                let (fetched, compared) = fetching.await.expect("reading a slice does not panic");
+                let (fetched, terms, compared) =
+                    fetching.await.expect("reading a slice does not panic");
                 self.ok_or_report(compared);
-                fetched
+                (fetched, terms)
             }
         };
-        fetched.map_err(|error| self.handle_read_error(&error, from))
+        let batches =
+            StoredBatches::from(fetched.map_err(|error| self.handle_read_error(&error, from))?);
+        if let Some((bytes_max, conditions)) = next_terms
+            && batches.size_in_bytes() >= conditions.bytes_min
+            && let Some(next_offset) = batches.next_offset()
+        {
+            self.read_ahead(next_offset, bytes_max, conditions);
+        }
+        Ok(batches)
     }
 }
