@@ -1,8 +1,9 @@
 //! The file `partition.checksums`, which describes the other files of a partition. Kafka's formats have
 //! no checksum for indexes and the leader epoch checkpoint, and no record of which segments exist.
 //!
-//! The file only saves work. If it is missing, damaged or stale, as after a rollback to a build that
-//! does not write it, the files that it does not confirm are checked against the log.
+//! If the file is missing, damaged or stale, as after a rollback to a build that does not write it, the
+//! files that it does not confirm are checked against the log. A missing segment then goes unnoticed if it
+//! was the first, or if the log is compacted.
 
 use std::path::Path;
 
@@ -52,6 +53,14 @@ protocol::wire_struct! {
     }
 }
 
+impl SegmentChecksums {
+    /// Keeps only the offsets and the size, so that the entry confirms no file.
+    pub(crate) fn forget_content(&mut self) {
+        (self.indexes_crc, self.txn_index_checksum) = (encode(None), encode(None));
+        (self.max_timestamp_offset, self.verified_at) = (Offset(-1), Timestamp::default());
+    }
+}
+
 impl Checksums {
     /// Reads the file in a partition directory. `None` if it is missing or damaged. Blocks.
     pub(crate) fn read(dir: &LogDir, path: &Path) -> Result<Option<Self>, Error> {
@@ -68,8 +77,11 @@ impl Checksums {
     pub(crate) fn write(&self, dir: &LogDir, path: &Path) -> Result<bool, Error> {
         let (path, body) = (path.join(FILE_NAME), self.to_bytes());
         let bytes = [&body[..], &crc32c(&body).to_be_bytes()].concat();
-        // Without closed segments, checking the log costs less than a sync for every partition.
-        let needs_sync = self.segments.len() > 1 || self.tombstones_removed_before > Offset(0);
+        // Without closed segments, checking the log costs less than a sync for every partition. Closed
+        // segments that are missing or being replaced have no entry, and only this file shows the former.
+        let has_closed_segments = self.segments.len() > 1
+            || self.segments.iter().any(|segment| segment.base_offset > self.log_start_offset);
+        let needs_sync = has_closed_segments || self.tombstones_removed_before > Offset(0);
         let replaced = write_temporary(dir.disk(), &path, &bytes).and_then(|(temporary, file)| {
             if needs_sync {
                 file.sync_data()?;

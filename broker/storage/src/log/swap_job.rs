@@ -23,7 +23,7 @@ pub struct SwapJob {
     pub(super) offsets: Range<Offset>,
     pub(super) parts: Vec<Part>,
     pub(super) originals: Vec<Segment>,
-    /// The checksums without the originals, which are valid before and after the swap.
+    /// The checksums without those of the originals, which are valid before and after the swap.
     pub(super) checksums: Checksums,
     /// The log's new first dirty offset.
     pub(super) clean_end: Option<Offset>,
@@ -132,7 +132,15 @@ impl Log {
         tombstones_removed_before: Offset,
     ) -> SwapJob {
         let mut checksums = self.known_checksums();
-        checksums.segments.retain(|segment| !offsets.contains(&segment.base_offset));
+        checksums.segments.retain_mut(|segment| {
+            if !offsets.contains(&segment.base_offset) {
+                return true;
+            }
+            // If the swap is not committed, a damaged segment's recorded size and end offset may be the
+            // only evidence of its hole.
+            segment.forget_content();
+            self.has_holes_in(segment.base_offset)
+        });
         checksums.tombstones_removed_before =
             self.tombstones_removed_before.max(tombstones_removed_before);
         SwapJob {
