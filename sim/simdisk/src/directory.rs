@@ -68,6 +68,17 @@ impl Directory {
         self.has_lost_changes = true;
     }
 
+    pub(crate) fn unsynced_changes(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(crate) fn lose_power_keeping(&mut self, kept: &mut impl Iterator<Item = bool>) {
+        self.pending.retain(|_| kept.next() == Some(true));
+        self.has_lost_changes = false;
+        self.sync();
+        self.current.clone_from(&self.durable);
+    }
+
     /// Models a power loss: a random prefix or a random subset of the unsynced changes survives.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let pending = std::mem::take(&mut self.pending);

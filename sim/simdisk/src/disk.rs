@@ -13,6 +13,7 @@ use std::{
 use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 use crate::{
+    crash_points::{self, CrashOutcome},
     fault::{Call, Faults, Outcome, device_error, machine_is_down},
     rng::Rng,
     sent_pages::{References, SentPages},
@@ -52,14 +53,20 @@ struct State {
     /// The process that may use the disk. An odd number means that the machine is down.
     incarnation: u64,
     changes: u64,
+    /// The state before each mutating call, during [`SimDisk::crash_outcomes`].
+    crash_points: Option<Vec<Tree>>,
 }
 
 impl SimDisk {
     /// Creates an empty disk. The seed decides the effects of power losses.
     #[must_use]
     pub fn new(seed: u64) -> Self {
+        Self::with_tree(Tree::default(), seed)
+    }
+
+    pub(crate) fn with_tree(tree: Tree, seed: u64) -> Self {
         let state = State {
-            tree: Tree::default(),
+            tree,
             rng: Rng::new(seed),
             faults: Faults::default(),
             locks: BTreeSet::new(),
@@ -67,6 +74,7 @@ impl SimDisk {
             capacity_bytes: CAPACITY_BYTES,
             incarnation: 0,
             changes: 0,
+            crash_points: None,
         };
         Self { state: Arc::new(Mutex::new(state)), incarnation: 0 }
     }
@@ -110,6 +118,17 @@ impl SimDisk {
     /// must then call [`SimDisk::crash`], which decides whether power is lost too.
     pub fn crash_after(&self, changes: u64) {
         self.lock_state().faults.crash_after(changes);
+    }
+
+    /// Runs `operations` without a crash, and returns the states that a crash may have left before
+    /// any of their mutating calls, or after the last.
+    pub fn crash_outcomes(&self, operations: impl FnOnce()) -> Vec<CrashOutcome> {
+        self.lock_state().crash_points = Some(Vec::new());
+        operations();
+        let mut state = self.lock_state();
+        let mut points = state.crash_points.take().unwrap_or_default();
+        points.push(state.tree.fork());
+        crash_points::outcomes(points, state.rng.clone())
     }
 
     /// Fails one call of this kind with `EIO`, after `calls` more have succeeded. As on Linux, a
@@ -227,6 +246,9 @@ impl State {
     fn begin(&mut self, call: Call) -> io::Result<()> {
         if call != Call::Read {
             self.changes += 1;
+            if let Some(points) = &mut self.crash_points {
+                points.push(self.tree.fork());
+            }
         }
         match self.faults.on_call(call) {
             Outcome::Succeed => Ok(()),

@@ -111,6 +111,17 @@ impl Image {
         self.cache.evict(&(bit / 8..bit / 8 + 1));
     }
 
+    pub(crate) fn unsynced_changes(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(crate) fn lose_power_keeping(&mut self, kept: &mut impl Iterator<Item = bool>) {
+        self.pending.retain(|_| kept.next() == Some(true));
+        self.sync();
+        self.current.clone_from(&self.durable);
+        self.mark_uncached();
+    }
+
     /// Models a power loss: `rng` decides which unsynced changes reached the device.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) {
         let pending = std::mem::take(&mut self.pending);

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod crash_points;
 mod deprecated;
 mod directory;
 mod disk;
@@ -10,6 +11,7 @@ mod rng;
 mod sent_pages;
 mod tree;
 
+pub use crash_points::CrashOutcome;
 pub use disk::{Crash, SimDisk};
 pub use fault::Call;
 pub use rng::Rng;

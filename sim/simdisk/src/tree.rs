@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    hash::{DefaultHasher, Hash, Hasher},
     io::{self, ErrorKind},
     path::{Component, Path},
     sync::Arc,
@@ -161,6 +162,52 @@ impl Tree {
                 Inode::Directory(directory) => directory.lose_power(rng),
             }
         }
+    }
+
+    /// A copy without open files.
+    pub(crate) fn fork(&self) -> Self {
+        let copy = |inode: &Inode| match inode {
+            Inode::File(image, _) => Inode::File(image.clone(), Arc::default()),
+            Inode::Directory(directory) => Inode::Directory(directory.clone()),
+        };
+        let mut fork =
+            Self { inodes: self.inodes.iter().map(|(id, it)| (*id, copy(it))).collect(), ..*self };
+        fork.collect_garbage();
+        fork
+    }
+
+    pub(crate) fn unsynced_changes(&self) -> usize {
+        let changes = self.inodes.values().map(|inode| match inode {
+            Inode::File(image, _) => image.unsynced_changes(),
+            Inode::Directory(directory) => directory.unsynced_changes(),
+        });
+        changes.sum()
+    }
+
+    /// Models a power loss: `kept` says of each unsynced change whether it reached the device.
+    pub(crate) fn lose_power_keeping(&mut self, kept: &mut impl Iterator<Item = bool>) {
+        for inode in self.inodes.values_mut() {
+            match inode {
+                Inode::File(image, _) => image.lose_power_keeping(kept),
+                Inode::Directory(directory) => directory.lose_power_keeping(kept),
+            }
+        }
+    }
+
+    /// A hash of the names and contents that a process sees.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        let (mut hasher, mut found) = (DefaultHasher::new(), vec![ROOT]);
+        while let Some(id) = found.pop() {
+            match &self.inodes[&id] {
+                Inode::File(image, _) => image.bytes().hash(&mut hasher),
+                Inode::Directory(directory) => {
+                    let (names, children): (Vec<_>, Vec<_>) = directory.names().unzip();
+                    names.hash(&mut hasher);
+                    found.extend(children);
+                }
+            }
+        }
+        hasher.finish()
     }
 
     pub(crate) fn sync_all(&mut self) {

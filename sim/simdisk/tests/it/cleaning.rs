@@ -15,7 +15,7 @@ use storage::{
     disk::{Disk as _, read_file},
 };
 
-use crate::model::{DIR, open_log, split};
+use crate::model::{DIR, check_each, open_log, split};
 
 const DELETE_RETENTION_MS: i64 = 100;
 
@@ -506,6 +506,33 @@ proptest! {
         }
         run.clean_twice(log);
     }
+}
+
+/// Two segments become one. After a crash of the process, the power also fails at every point of
+/// the recovery.
+#[test]
+fn swap_leaves_the_old_or_the_new_segments_after_a_crash_at_every_point() {
+    let mut run = Run::new(1, false);
+    let (mut log, _) = open_log(&run.disk, run.config.clone()).unwrap();
+    let write = |key, is_deleted| Step::Write(vec![(key, is_deleted)], Compression::None, Some(0));
+    let steps = [write(0, false), write(1, false), Step::Roll, write(0, true), write(2, false)];
+    let closing = [Step::Roll, write(2, false), Step::Sync, Step::Replicate(0), Step::Checkpoint];
+    steps.iter().chain(&closing).for_each(|step| run.step(&mut log, step).unwrap());
+    let old = run.batches.clone();
+    let outcomes =
+        run.disk.clone().crash_outcomes(|| run.clean(&mut log, usize::MAX, 10_000, None).unwrap());
+    assert_eq!(log.segment_base_offsets().count(), 2);
+    let check = |disk: &SimDisk| {
+        let (log, _) = open_log(disk, run.config.clone()).unwrap();
+        assert!(log.lost_tail().is_none() && !log.needs_repair(), "a crash is no damage");
+        assert!([&old, &run.batches].contains(&&read_all(&log)));
+    };
+    check_each(outcomes, |first| match first.kept_power() {
+        true => check_each(first.disk.crash_outcomes(|| check(&first.disk)), |second| {
+            check(&second.disk)
+        }),
+        false => check(&first.disk),
+    });
 }
 
 /// An unclean election can truncate a log at any offset, even in its clean section.

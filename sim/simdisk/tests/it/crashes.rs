@@ -1,6 +1,8 @@
 //! A model-based test of recovery: random operations, a crash at any write or a failed sync, and
 //! more crashes during recovery.
 
+mod every_point;
+
 use std::{
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::Arc,
@@ -23,6 +25,7 @@ enum InFlight {
     TruncatingFully,
 }
 
+#[derive(Clone)]
 struct Run {
     rng: Rng,
     disk: SimDisk,
@@ -174,6 +177,11 @@ impl Run {
         } else {
             start.plus(self.offset_below(Offset(end.0 - start.0)).0)
         };
+        self.truncate_to(log, target)
+    }
+
+    fn truncate_to(&mut self, log: &mut Log, target: Offset) -> Result<(), Error> {
+        let (start, end) = (log.log_start_offset(), log.log_end_offset());
         if target > end || target < start {
             self.in_flight = InFlight::TruncatingFully;
             log.truncate_fully_and_start_at(target, Timestamp(0))?;

@@ -86,3 +86,21 @@ fn power_loss_is_deterministic_per_seed() {
     };
     assert!((0..50).all(|seed| image(seed) == image(seed)));
 }
+
+#[test]
+fn crash_outcomes_have_every_subset_of_the_unsynced_writes_and_all_synced_ones() {
+    let (disk, path) = (SimDisk::new(1), Path::new("/file"));
+    let file = disk.open(path, Mode::Write).unwrap();
+    file.write_all_at(&[0; 8], 0).unwrap();
+    disk.sync_file_system(path).unwrap();
+    let outcomes = disk.crash_outcomes(|| {
+        (0..8).for_each(|position| file.write_all_at(&[1], position).unwrap());
+        file.sync_data().unwrap();
+    });
+    let contents = |is_after_last| -> std::collections::BTreeSet<_> {
+        let selected = outcomes.iter().filter(|it| it.is_after_last == is_after_last);
+        selected.map(|it| it.disk.look_at(path).unwrap()).collect()
+    };
+    assert_eq!(contents(false).len(), 256);
+    assert_eq!(contents(true), [vec![1; 8]].into());
+}

@@ -14,7 +14,7 @@ use storage::{
     formats::{JOURNAL_FILES, journal_entries, segment_file_name},
 };
 
-use crate::model::{DIR, Model, Replayed, append, partition};
+use crate::model::{DIR, Model, Replayed, append, partition, sync};
 
 struct Fixture {
     disk: SimDisk,
@@ -115,12 +115,6 @@ fn open_dir(disk: &SimDisk) -> Arc<LogDir> {
 
 fn segment(partition: &TopicPartition) -> PathBuf {
     Path::new(DIR).join(partition.to_string()).join(segment_file_name(Offset(0), "log"))
-}
-
-fn sync(log: &mut Log) {
-    let job = log.begin_sync().unwrap();
-    job.run().unwrap();
-    log.finish_sync(job);
 }
 
 #[test]

@@ -1,6 +1,11 @@
 //! A reference model of a log, and the checks that compare a real log with it.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use protocol::{
@@ -8,7 +13,7 @@ use protocol::{
     Timestamp, TopicPartition,
     records::{Batch, BatchBuilder, BatchHeader, BatchOptions, Compression},
 };
-use simdisk::{Rng, SimDisk};
+use simdisk::{CrashOutcome, Rng, SimDisk};
 use storage::{
     CheckOutcome, Error, FirstBatch, Log, LogConfig, LogDir, Replay, SegmentCheck, TimestampOffset,
 };
@@ -317,4 +322,23 @@ pub(crate) fn append(log: &mut Log, model: &mut Model, rng: &mut Rng) -> Result<
     // A failed append may still be in the log after a crash.
     model.insert(&batch);
     result
+}
+
+/// Checks each outcome, and names the one that fails with its files.
+pub(crate) fn check_each(outcomes: Vec<CrashOutcome>, mut check: impl FnMut(&CrashOutcome)) {
+    eprintln!("{} crash outcomes", outcomes.len());
+    assert!(outcomes.iter().any(|it| !it.is_after_last), "the operations changed no file");
+    let dir = Path::new(DIR).join(partition().to_string());
+    for outcome in outcomes {
+        let files = outcome.disk.look_at_names(&dir, |names| names.collect::<Vec<_>>().join(" "));
+        let result = catch_unwind(AssertUnwindSafe(|| check(&outcome)));
+        assert!(result.is_ok(), "{outcome}, which leaves {files:?}");
+    }
+}
+
+pub(crate) fn sync(log: &mut Log) {
+    if let Some(job) = log.begin_sync() {
+        job.run().unwrap();
+        log.finish_sync(job);
+    }
 }

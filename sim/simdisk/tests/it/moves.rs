@@ -14,7 +14,7 @@ use storage::{
     disk::{CachedDisk, Disk as _},
 };
 
-use crate::model::{Model, Replayed, append, config, partition};
+use crate::model::{Model, Replayed, append, check_each, config, partition, sync};
 
 const TOPIC_ID: TopicId = Uuid([7; 16]);
 const DIRS: [&str; 2] = ["/source", "/target"];
@@ -29,13 +29,6 @@ fn open_dirs(disk: &SimDisk, paths: &[&str]) -> Vec<Arc<LogDir>> {
 fn files(disk: &SimDisk, path: &Path) -> BTreeMap<String, Vec<u8>> {
     let names = disk.list(path).unwrap().into_iter().map(|entry| entry.name);
     names.map(|name| (name.clone(), disk.look_at(&path.join(name)).unwrap())).collect()
-}
-
-fn sync(log: &mut Log) {
-    if let Some(job) = log.begin_sync() {
-        job.run().unwrap();
-        log.finish_sync(job);
-    }
 }
 
 struct Run {
@@ -116,27 +109,20 @@ impl Run {
     }
 }
 
-/// Calls `check` after a crash at each change that a switch makes, and after its end.
-fn after_crash_at_every_step(check: impl Fn(Run, Crash, bool)) {
-    for (seed, crash) in [(0, Crash::Process), (1, Crash::Power)] {
-        for changes in 0.. {
-            let (mut run, copy) = Run::before_switch(seed);
-            run.disk.crash_after(changes);
-            let has_switched = run.switch(copy).is_ok();
-            assert!(has_switched || run.disk.is_down());
-            check(run, crash, has_switched);
-            if has_switched {
-                assert!(changes > 20, "the switch made only {changes} changes");
-                break;
-            }
-        }
-    }
+/// Calls `check` with every outcome of a crash during a switch, and after its end.
+fn after_crash_at_every_step(check: impl Fn(&mut Run, bool)) {
+    let (mut run, copy) = Run::before_switch(1);
+    let model = run.model.clone();
+    check_each(run.disk.clone().crash_outcomes(|| run.switch(copy).unwrap()), |outcome| {
+        (run.disk, run.model) = (outcome.disk.clone(), model.clone());
+        check(&mut run, outcome.is_after_last);
+    });
 }
 
 #[test]
 fn crash_at_any_step_of_the_switch_leaves_one_complete_log() {
-    after_crash_at_every_step(|mut run, crash, has_switched| {
-        let (found, log) = run.restart(crash, &DIRS);
+    after_crash_at_every_step(|run, has_switched| {
+        let (found, log) = run.restart(Crash::Process, &DIRS);
         let is_in_target = log.unwrap().log_dir().path() == Path::new(DIRS[1]);
         assert!(is_in_target || !has_switched);
         // The move either resumes or has only its former log left to remove.
@@ -150,8 +136,8 @@ fn crash_at_any_step_of_the_switch_leaves_one_complete_log() {
 
 #[test]
 fn start_without_the_target_has_the_log_or_knows_that_it_moved() {
-    after_crash_at_every_step(|mut run, crash, _| {
-        match run.restart(crash, &DIRS[..1]) {
+    after_crash_at_every_step(|run, _| {
+        match run.restart(Crash::Process, &DIRS[..1]) {
             (_, Some(log)) => {
                 run.log = log;
                 run.append(2);

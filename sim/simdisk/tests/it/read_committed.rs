@@ -22,10 +22,10 @@ use storage::{
     read_marker,
 };
 
-use crate::model::{DIR, config, open_dir, partition, split};
+use crate::model::{DIR, check_each, config, open_dir, partition, split, sync};
 
 /// A replica's producer state, connected to the log as the broker does it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Producers(ProducerStates);
 
 impl Producers {
@@ -75,7 +75,7 @@ enum Entry {
 }
 
 /// All entries that were appended and not truncated; the index is the offset.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct History(Vec<Entry>);
 
 impl History {
@@ -115,6 +115,7 @@ impl History {
     }
 }
 
+#[derive(Clone)]
 struct Run {
     rng: Rng,
     disk: SimDisk,
@@ -412,15 +413,21 @@ fn consumer_reads_exactly_the_committed_records() {
     }
 }
 
-/// A stopped log of several segments with aborted transactions, from which all indexes are deleted.
-fn log_without_indexes(seed: u64, is_clean: bool) -> Run {
-    let (mut run, producer_id) = (Run::new(seed, false), ProducerId(0));
+/// A log of several segments with seven transactions, most of them aborted.
+fn log_with_aborts(is_compacted: bool) -> (Run, Log) {
+    let (mut run, producer_id) = (Run::new(1, is_compacted), ProducerId(0));
     let mut log = run.open().unwrap();
     for key in 0..7 {
         run.append(&mut log, Entry::Record { key, transaction_of: Some(producer_id) }).unwrap();
         run.append(&mut log, Entry::Marker { producer_id, committed: key == 2 }).unwrap();
     }
     assert!(log.segment_base_offsets().count() > 1);
+    (run, log)
+}
+
+/// That log after a stop, with all indexes deleted.
+fn log_without_indexes(is_clean: bool) -> Run {
+    let (mut run, mut log) = log_with_aborts(false);
     log.close(&run.producers.snapshot_entries()).unwrap();
     let dir = log.log_dir();
     dir.set_high_watermark(&partition(), log.log_end_offset());
@@ -436,27 +443,34 @@ fn log_without_indexes(seed: u64, is_clean: bool) -> Run {
     run
 }
 
+/// Opens the log of [`log_with_aborts`] on this disk, and reads it.
+fn check_on(disk: &SimDisk, run: &Run) {
+    let mut run = Run { disk: disk.clone(), ..run.clone() };
+    let log = run.open().unwrap();
+    assert!(log.lost_tail().is_none() && !log.needs_repair(), "a crash is no damage");
+    assert_eq!(log.log_start_offset()..run.last_stable_offset(&log), Offset(0)..Offset(14));
+    run.check(&log).unwrap();
+}
+
 #[test]
-fn transaction_indexes_are_rebuilt_despite_a_crash_at_any_write() {
-    for (is_clean, crash) in [
-        (true, Crash::Process),
-        (true, Crash::Power),
-        (false, Crash::Process),
-        (false, Crash::Power),
-    ] {
-        for changes in 0.. {
-            let mut run = log_without_indexes(changes, is_clean);
-            run.disk.crash_after(changes);
-            let is_complete = run.open().is_ok();
-            assert!(is_complete || run.disk.is_down(), "recovery failed without a crash");
-            run.disk.crash(crash);
-            run.disk = run.disk.reopen();
-            let log = run.open().unwrap();
-            assert_eq!(run.last_stable_offset(&log), Offset(14));
-            run.check(&log).unwrap();
-            if is_complete {
-                break;
-            }
-        }
+fn transaction_indexes_are_rebuilt_despite_a_crash_at_every_point() {
+    for is_clean in [true, false] {
+        let run = log_without_indexes(is_clean);
+        let outcomes = run.disk.crash_outcomes(|| drop(run.clone().open().unwrap()));
+        check_each(outcomes, |outcome| check_on(&outcome.disk, &run));
     }
+}
+
+#[test]
+fn compaction_shows_no_aborted_record_after_a_crash_at_every_point() {
+    let (mut run, mut log) = log_with_aborts(true);
+    sync(&mut log);
+    let (end, size) = (log.log_end_offset(), log.size_in_bytes());
+    (run.high_watermark, run.committed_end) = (end, end);
+    run.producers.0.on_high_watermark_updated(end);
+    log.log_dir().set_high_watermark(&partition(), end);
+    log.log_dir().checkpoint_high_watermarks().unwrap();
+    let outcomes = run.disk.clone().crash_outcomes(|| run.clean(&mut log).unwrap());
+    assert!(log.size_in_bytes() < size);
+    check_each(outcomes, |outcome| check_on(&outcome.disk, &run));
 }

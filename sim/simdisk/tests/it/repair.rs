@@ -3,13 +3,13 @@
 use protocol::{LeaderEpoch, Offset};
 use simdisk::{Crash, Rng, SimDisk};
 use storage::{
-    Error, Log, RepairPlan, RepairStep,
+    Error, Log, LogConfig, RepairPlan, RepairStep,
     disk::{Disk, Mode},
 };
 
 use crate::{
     bit_flips::{log_file, write_closed_log},
-    model::{Model, config, open_log, read, run_check},
+    model::{DIR, Model, check_each, config, open_log, read, run_check},
 };
 
 /// Scrubs the whole log, and returns the number of rebuilt files.
@@ -71,39 +71,77 @@ fn reopened(disk: &SimDisk, crash: Crash) -> (SimDisk, Log) {
     (disk, log)
 }
 
-#[test]
-fn repair_survives_a_crash_at_any_change() {
-    for seed in 0..200 {
-        let (disk, mut rng) = (SimDisk::new(seed), Rng::new(seed));
-        let (model, segments) = write_closed_log(&disk, 40);
-        let path =
-            log_file(segments[usize::try_from(rng.below(segments.len() as u64 - 1)).unwrap()]);
-        let size = disk.file_len(&path).unwrap();
-        match seed % 3 {
-            0 => disk.remove_file(&path).and_then(|()| disk.sync_dir(path.parent().unwrap())),
-            1 => disk.flip_bit(&path, usize::try_from(rng.below(8 * size)).unwrap()),
-            _ => disk
-                .open(&path, Mode::Write)
-                .and_then(|file| file.truncate(rng.below(size)).and_then(|()| file.sync_data())),
-        }
-        .unwrap();
-        let (disk, mut log) = reopened(&disk, Crash::Power);
-        scrub(&mut log).unwrap();
-        assert!(log.needs_repair(), "seed {seed}: the damage is not found");
-        let before = readable_batches(&log, &model);
-
-        disk.crash_after(rng.below(25));
-        let is_interrupted = repair(&mut log, &model).is_err();
-        assert!(!is_interrupted || disk.is_down(), "seed {seed}");
-        drop(log);
-        let (_disk, mut log) =
-            reopened(&disk, if rng.percent(50) { Crash::Power } else { Crash::Process });
-        scrub(&mut log).unwrap();
-        let after = readable_batches(&log, &model);
-        assert!(before.iter().all(|offset| after.contains(offset)), "seed {seed}");
-        repair(&mut log, &model).unwrap();
-        assert_eq!(readable_batches(&log, &model).len(), model.batches.len(), "seed {seed}");
+/// A log with a closed segment that is deleted, has a flipped bit, or is cut short.
+fn damaged_log(seed: u64, batches: usize) -> (SimDisk, Log, Model) {
+    let (disk, mut rng) = (SimDisk::new(seed), Rng::new(seed));
+    let (model, segments) = write_closed_log(&disk, batches);
+    let path = log_file(segments[usize::try_from(rng.below(segments.len() as u64 - 1)).unwrap()]);
+    let size = disk.file_len(&path).unwrap();
+    match seed % 3 {
+        0 => disk.remove_file(&path).and_then(|()| disk.sync_dir(path.parent().unwrap())),
+        1 => disk.flip_bit(&path, usize::try_from(rng.below(8 * size)).unwrap()),
+        _ => disk
+            .open(&path, Mode::Write)
+            .and_then(|file| file.truncate(rng.below(size)).and_then(|()| file.sync_data())),
     }
+    .unwrap();
+    let (disk, mut log) = reopened(&disk, Crash::Power);
+    scrub(&mut log).unwrap();
+    assert!(log.needs_repair(), "seed {seed}: the damage is not found");
+    (disk, log, model)
+}
+
+/// Asserts that the batches that were readable `before` still are, and that a repair restores the others.
+fn check_after_crash(mut log: Log, model: &Model, before: &[Offset]) {
+    scrub(&mut log).unwrap();
+    let after = readable_batches(&log, model);
+    assert!(before.iter().all(|offset| after.contains(offset)), "{before:?} became {after:?}");
+    repair(&mut log, model).unwrap();
+    assert_eq!(readable_batches(&log, model).len(), model.batches.len());
+}
+
+#[test]
+fn repair_of_any_damage_survives_a_crash() {
+    for seed in 0..200 {
+        eprintln!("seed {seed}");
+        let ((disk, mut log, model), mut rng) = (damaged_log(seed, 40), Rng::new(!seed));
+        let before = readable_batches(&log, &model);
+        disk.crash_after(rng.below(25));
+        assert!(repair(&mut log, &model).is_ok() || disk.is_down());
+        drop(log);
+        let (_disk, log) =
+            reopened(&disk, if rng.percent(50) { Crash::Power } else { Crash::Process });
+        check_after_crash(log, &model, &before);
+    }
+}
+
+fn check_every_point(disk: &SimDisk, mut log: Log, model: &Model) {
+    let before = readable_batches(&log, model);
+    let all: Vec<_> = model.batches.keys().copied().collect();
+    check_each(disk.crash_outcomes(|| repair(&mut log, model).unwrap()), |outcome| {
+        let (opened, _) = open_log(&outcome.disk, log.config().clone()).unwrap();
+        check_after_crash(opened, model, if outcome.is_after_last { &all } else { &before });
+    });
+}
+
+#[test]
+fn repair_of_the_only_closed_segment_survives_a_crash_at_every_point() {
+    for seed in 0..3 {
+        let (disk, log, model) = damaged_log(seed, 20);
+        check_every_point(&disk, log, &model);
+    }
+}
+
+/// Only `partition.checksums` tells this gap from one that Kafka's cleaner has left.
+#[test]
+fn missing_segment_of_a_compacted_log_is_remembered_at_every_point_of_its_repair() {
+    let disk = SimDisk::new(1);
+    let (model, segments) = write_closed_log(&disk, 21);
+    disk.remove_file(&log_file(segments[1])).unwrap();
+    let (log, _) = open_log(&disk, LogConfig { compact: true, ..config() }).unwrap();
+    disk.sync_file_system(DIR.as_ref()).unwrap();
+    assert!(log.needs_repair());
+    check_every_point(&disk, log, &model);
 }
 
 #[test]

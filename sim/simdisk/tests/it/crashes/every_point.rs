@@ -1,0 +1,221 @@
+//! Each sequence of a log's file operations, with every outcome of a crash after each of them.
+
+use protocol::{BrokerEpoch, Offset, Timestamp, Uuid};
+use simdisk::{Crash, CrashOutcome};
+use storage::{Log, LogConfig, formats::JOURNAL_FILES};
+
+use super::{InFlight, Run};
+use crate::model::{DIR, append, check_each, config, open_dir, open_log, partition, sync};
+
+struct Fixture {
+    run: Run,
+    log: Log,
+}
+
+impl Fixture {
+    /// A checkpointed log of three segments, each with its own leader epoch and two batches.
+    fn new() -> Self {
+        let run = Run::new(1, false);
+        let mut fixture = Self { log: open_log(&run.disk, large_segments()).unwrap().0, run };
+        fixture.append(2);
+        for _ in 0..2 {
+            fixture.roll();
+            fixture.append(2);
+        }
+        fixture.sync();
+        fixture.log.log_dir().checkpoint().unwrap();
+        fixture
+    }
+
+    /// The same log, with two more batches that are durable only in the journal.
+    fn journaled() -> Self {
+        let mut fixture = Self::new();
+        fixture.log.set_config(LogConfig { journal_seed: Some(1), ..large_segments() });
+        fixture.log.log_dir().journal().set_bytes_max(20_000);
+        fixture.append(1);
+        fixture.sync();
+        (0..2).for_each(|_| fixture.append_through_journal());
+        assert!(fixture.log.durable_end() > fixture.log.recovery_point());
+        fixture
+    }
+
+    fn append(&mut self, batches: usize) {
+        for _ in 0..batches {
+            append(&mut self.log, &mut self.run.model, &mut self.run.rng).unwrap();
+        }
+    }
+
+    fn append_through_journal(&mut self) {
+        self.append(1);
+        let mut sync = self.log.log_dir().begin_journal_sync().unwrap();
+        sync.run().unwrap();
+        sync.finish();
+        self.log.update_durable_end();
+        self.run.model.durable_end = self.log.durable_end();
+    }
+
+    fn roll(&mut self) {
+        self.log.roll(Timestamp(0), &self.run.model.snapshot()).unwrap();
+        self.run.model.epoch.0 += 1;
+    }
+
+    fn sync(&mut self) {
+        sync(&mut self.log);
+        self.run.model.durable_end = self.log.durable_end();
+    }
+
+    fn close(&mut self) {
+        self.log.close(&self.run.model.snapshot()).unwrap();
+        self.log.log_dir().close(BrokerEpoch(1)).unwrap();
+        self.run.model.durable_end = self.log.log_end_offset();
+    }
+
+    fn restart(&mut self, crash: Crash) {
+        self.run.disk.crash(crash);
+        self.run.disk = self.run.disk.reopen();
+    }
+
+    fn open(&mut self) {
+        self.log = open_log(&self.run.disk, large_segments()).unwrap().0;
+        self.run.model.durable_end = self.log.log_end_offset();
+    }
+
+    fn batch_offset(&self, index: usize) -> Offset {
+        *self.run.model.batches.keys().nth(index).unwrap()
+    }
+
+    /// Checks operations that truncate nothing.
+    fn check(&mut self, operations: impl FnOnce(&mut Self)) {
+        let durable_end = self.run.model.durable_end;
+        let outcomes = self.run.disk.clone().crash_outcomes(|| operations(self));
+        let mut during = self.run.clone();
+        during.model.durable_end = durable_end;
+        self.check_outcomes(outcomes, &during);
+    }
+
+    /// Checks a truncation, and the appends that reuse its offsets.
+    fn check_truncation(&mut self, target: Offset, in_flight: InFlight) {
+        let during = Run { in_flight, ..self.run.clone() };
+        let disk = self.run.disk.clone();
+        let outcomes = disk.crash_outcomes(|| self.run.truncate_to(&mut self.log, target).unwrap());
+        self.check_outcomes(outcomes, &during);
+        self.run.model.epoch.0 += 1;
+        self.check(|it| it.append(2));
+    }
+
+    fn check_outcomes(&self, outcomes: Vec<CrashOutcome>, during: &Run) {
+        check_each(outcomes, |outcome| {
+            let mut run = if outcome.is_after_last { &self.run } else { during }.clone();
+            let (log, producers) = open_log(&outcome.disk, config()).unwrap();
+            assert!(log.lost_tail().is_none() && !log.needs_repair(), "a crash is no damage");
+            let is_emptied = log.log_start_offset() == log.log_end_offset();
+            if is_emptied && matches!(run.in_flight, InFlight::TruncatingFully) {
+                run.model.batches.clear();
+            }
+            assert!(
+                log.log_start_offset() <= self.log.log_start_offset(),
+                "the log lost its start"
+            );
+            run.accept(&log);
+            run.model.check(&log, &mut run.rng);
+            // Also the producers whose batches retention has deleted.
+            assert_eq!(producers, run.model.producers());
+        });
+    }
+}
+
+/// Only the tests roll.
+fn large_segments() -> LogConfig {
+    LogConfig { segment_bytes: 100_000, ..config() }
+}
+
+#[test]
+fn roll_sync_and_checkpoint() {
+    let mut fixture = Fixture::new();
+    fixture.check(|it| {
+        it.append(1);
+        it.roll();
+        it.append(1);
+        it.sync();
+    });
+    fixture.check(|it| it.log.log_dir().checkpoint().unwrap());
+}
+
+#[test]
+fn retention() {
+    // The second log loses its active segment too, and the third has just rolled.
+    for (deletes_all, has_rolled) in [(false, false), (true, false), (true, true)] {
+        let mut fixture = Fixture::new();
+        let end = if deletes_all { fixture.log.log_end_offset() } else { fixture.batch_offset(4) };
+        if has_rolled {
+            fixture.roll();
+            fixture.append(1);
+        }
+        fixture.log.set_config(LogConfig { retention_ms: Some(0), ..large_segments() });
+        fixture.check(|it| {
+            it.log.delete_old_segments(Timestamp(10_000), end, || it.run.model.snapshot()).unwrap();
+        });
+        assert_eq!(fixture.log.log_start_offset(), end);
+    }
+}
+
+#[test]
+fn truncation_in_the_active_segment_at_its_start_and_across_segments() {
+    for batch in [5, 4, 1] {
+        let mut fixture = Fixture::new();
+        let target = fixture.batch_offset(batch);
+        fixture.check_truncation(target, InFlight::Truncating(target));
+    }
+}
+
+#[test]
+fn full_truncation() {
+    Fixture::new().check_truncation(Offset(100), InFlight::TruncatingFully);
+}
+
+#[test]
+fn clean_stop_and_the_first_append_after_it() {
+    let mut fixture = Fixture::journaled();
+    fixture.append(1);
+    fixture.check(Fixture::close);
+    fixture.restart(Crash::Power);
+    fixture.open();
+    fixture.check(|it| it.append(2));
+}
+
+#[test]
+fn recovery_with_a_journal_and_an_unsynced_tail() {
+    let mut fixture = Fixture::journaled();
+    fixture.append(1);
+    fixture.restart(Crash::Process);
+    fixture.check(Fixture::open);
+}
+
+#[test]
+fn journal_switch_and_truncation() {
+    let mut fixture = Fixture::journaled();
+    fixture.log.log_dir().journal().request_switch();
+    for _ in 0..2 {
+        fixture.check(Fixture::append_through_journal);
+    }
+    assert!(fixture.run.disk.durable(&std::path::Path::new(DIR).join(JOURNAL_FILES[1])).is_some());
+    let target = fixture.batch_offset(8);
+    fixture.check_truncation(target, InFlight::Truncating(target));
+}
+
+#[test]
+fn deletion_leaves_the_whole_log_or_none() {
+    let Fixture { mut run, log } = Fixture::journaled();
+    let delete = || log.log_dir().delete_log(&partition(), Uuid::ZERO).unwrap().run().unwrap();
+    check_each(run.disk.crash_outcomes(delete), |outcome| {
+        let is_left = open_dir(&outcome.disk).unwrap().has_log(&partition()).unwrap();
+        let (log, _) = open_log(&outcome.disk, config()).unwrap();
+        assert_eq!(log.log_start_offset(), Offset(0));
+        if is_left {
+            assert!(!outcome.is_after_last, "the deleted log is back");
+            run.model.check(&log, &mut run.rng);
+        } else {
+            assert!(log.log_end_offset() == Offset(0) && log.lost_tail().is_none());
+        }
+    });
+}
