@@ -17,7 +17,7 @@ use protocol::{BrokerId, sometimes};
 use tiering::{
     DELETE_KEYS_MAX, Kind, Listing, ObjectKey, ObjectStore, StoreError, StoreErrorKind, StoreFuture,
 };
-use tokio::time::sleep;
+use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     cluster_spec::SHORT_ORPHAN_GRACE,
@@ -140,6 +140,8 @@ struct State {
     /// The usual time in each direction.
     latency: Duration,
     last_request: (Duration, String),
+    /// Gets a message when a change lands.
+    watcher: Option<mpsc::Sender<()>>,
 }
 
 /// A change of the bucket.
@@ -193,6 +195,15 @@ impl SimBucket {
         self.state().last_request.clone()
     }
 
+    /// Returns when `count` more changes have landed, before the last one's response arrives.
+    pub(crate) async fn wait_for_changes(&self, count: usize) {
+        let (sender, mut landed) = mpsc::channel(count);
+        self.state().watcher = Some(sender);
+        for _ in 0..count {
+            landed.recv().await;
+        }
+    }
+
     fn land_after(&self, delay: Duration, change: Change) {
         let bucket = self.clone();
         self.node.spawn(async move {
@@ -202,6 +213,7 @@ impl SimBucket {
     }
 
     fn land(&self, change: Change) {
+        self.state().watcher.take_if(|watcher| watcher.try_send(()).is_err());
         match change {
             Change::Put(key, bytes) => {
                 tracing::debug!(target: "sim::bucket", "{:.6} put {key}", now().as_secs_f64());

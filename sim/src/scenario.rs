@@ -437,6 +437,7 @@ scenarios! {
         tiered_storage::new_replica_starts_at_the_tiered_offset,
         tiered_storage::duplicated_writes_leave_no_orphans,
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
+        tiered_storage::leader_loses_power_after_each_step_of_an_upload,
     }
     MIRROR_SWARMS on (mirror_swarms::with_any_features) {
         mirror_swarms::mirror_promotion_swarm,

@@ -175,6 +175,31 @@ pub(super) async fn tiered_log_answers_like_an_untiered_one(world: World) -> Res
     probed(&world, scenario).await
 }
 
+/// The leader loses power after its first change of the bucket, the next leader after its second, and so on.
+pub(super) async fn leader_loses_power_after_each_step_of_an_upload(world: World) -> Result<()> {
+    /// Two parts, the index, a page, the manifest, and the deletion of the previous manifest.
+    const CHANGES_PER_SEGMENT_MAX: usize = 6;
+    let scenario = async {
+        let (mut fixture, bucket) = (start(&world, tiered_topic(&world)).await?, world.bucket()?);
+        for changes in 1..=CHANGES_PER_SEGMENT_MAX {
+            sleep(TASK_TIME).await;
+            let stall =
+                bucket.inject(Fault { verb: Some(Verb::Put), ..Fault::new(Effect::Stalled) });
+            fixture.write(2 * RECORDS).await?;
+            let leader = world.leader(&fixture.partition).await?;
+            drop(stall);
+            bucket.wait_for_changes(changes).await;
+            leader.lose_power();
+            world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
+            leader.start();
+            leader.wait_until_serving().await?;
+            world.wait_for_isr_size(&fixture.partition, 3).await?;
+        }
+        fixture.expect_acked_records().await
+    };
+    probed(&world, scenario).await
+}
+
 /// A read of a missing or damaged object fails with KAFKA_STORAGE_ERROR, and succeeds once the object is back.
 pub(super) async fn missing_or_damaged_object_is_never_skipped(world: World) -> Result<()> {
     let scenario = async {
