@@ -18,6 +18,7 @@ mod dist;
 mod failure_detection;
 mod fix;
 mod fixtures;
+mod fuzz;
 mod go;
 mod import;
 mod jepsen;
@@ -76,6 +77,8 @@ enum Command {
     FailureDetection(failure_detection::Options),
     /// Run the simulator.
     Sim(sim::Options),
+    /// Fuzz the parsers.
+    Fuzz(fuzz::Options),
     #[command(no_binary_name = false)]
     Jepsen(jepsen::options::Options),
     #[command(name = jepsen::RUN_COMMAND, hide = true, no_binary_name = false)]
@@ -121,6 +124,7 @@ fn dispatch(command: Command) -> Result<ExitCode> {
         Command::JepsenRun(options) => jepsen::run::run(&options),
         Command::Soak(options) => soak::run(options),
         Command::Dist { ottla, no_pgo } => dist::run(ottla, no_pgo),
+        Command::Fuzz(options) => fuzz::run(&options),
         Command::Pgo => dist::pgo::run(),
         Command::Notices => dist::print_notices(),
         Command::ApiSnapshot => api_snapshot::run(),

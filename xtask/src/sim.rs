@@ -7,7 +7,7 @@ pub(crate) mod coverage;
 mod fresh;
 mod mutants;
 pub(crate) mod outside_crate;
-mod parallel;
+pub(crate) mod parallel;
 mod planted_bugs;
 pub(crate) mod regressions;
 mod rules;

@@ -55,6 +55,7 @@ const STEPS: &[Step] = &[
     Step { name: "simulation: transactions", level: Quick, run: sim::check_transactions },
     Step { name: "simulation: regression seeds", level: Standard, run: sim::regressions::check },
     Step { name: "simulation: planted bugs", level: Standard, run: sim::check_planted_bugs },
+    Step { name: "simulation: model check", level: Full, run: model_check },
     Step { name: "simulation: scale", level: Full, run: sim::check_scale },
     Step { name: "simulation: coverage", level: Full, run: sim::coverage::check },
     Step { name: "simulation: outside crate", level: Full, run: sim::outside_crate::check },
@@ -137,6 +138,9 @@ const STEPS: &[Step] = &[
     Step { name: "install: PID 1", level: Full, run: install::pid_1 },
     Step { name: "install: cargo install", level: Full, run: install::cargo_install },
 ];
+
+/// The test of the `model` crate that has a step of its own.
+const LARGE_MODEL_CHECK: &str = "large_bounds";
 
 /// The number of lines shown from the end of a failed step's log.
 const LOG_TAIL_LINES: usize = 80;
@@ -348,9 +352,22 @@ fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
     let [mut unit, mut integration] = simulation_test_commands(context)?;
     for command in [&mut unit, &mut integration] {
         command.arg("--").args((context.level == Full).then_some("--include-ignored"));
+        command.args(["--skip", LARGE_MODEL_CHECK]);
     }
     context.tests(&mut unit)?;
     context.tests(&mut integration)
+}
+
+fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {
+    let mut command = cargo_test(context, BuildMode::Simulation)?;
+    context.tests(command.args([
+        "--test",
+        "bounds",
+        "--",
+        "--ignored",
+        "--nocapture",
+        LARGE_MODEL_CHECK,
+    ]))
 }
 
 /// The commands for the simulator's unit tests and for its integration tests. The former compile the

@@ -29,7 +29,7 @@ impl BuildMode {
     pub(crate) fn packages(self) -> &'static [&'static str] {
         match self {
             Self::Real => &["--workspace", "--exclude", "sim"],
-            Self::Simulation => &["--package", "sim", "--package", "billing"],
+            Self::Simulation => &["--package", "sim", "--package", "billing", "--package", "model"],
         }
     }
 }

@@ -26,3 +26,23 @@ pub use format::Format;
 pub use record::{Part, Record};
 pub use registry::{Registry, RegistrySettings};
 pub use wire::SchemaId;
+
+/// The entry point of the fuzz target: compiles a schema in each language, decodes `value` with it,
+/// and encodes `value` and its decoded form.
+#[doc(hidden)]
+pub fn fuzz_schema(text: &str, value: &[u8]) {
+    let source = schema::Source { text: text.to_owned(), references: Vec::new() };
+    for language in ["AVRO", "PROTOBUF", "JSON"] {
+        let Ok(schema) = schema::Schema::compile(Some(language), &source) else { continue };
+        let decode = |body: &[u8]| {
+            schema.decode(&wire::Framed { id: SchemaId::Number(1), in_header: None, body })
+        };
+        let decoded = decode(value).ok();
+        let Ok(message) = schema.message(None) else { continue };
+        for json in decoded.as_deref().into_iter().chain(str::from_utf8(value).ok()) {
+            let mut encoded = Vec::new();
+            let _again =
+                schema.encode(&message, json, &mut encoded).and_then(|()| decode(&encoded));
+        }
+    }
+}

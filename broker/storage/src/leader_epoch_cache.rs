@@ -37,7 +37,7 @@ pub struct EpochEntry {
 ///
 /// Cloning is cheap, so readers take a copy to use outside the partition lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LeaderEpochCache {
+pub struct LeaderEpochCache {
     entries: Arc<Vec<EpochEntry>>,
 }
 
@@ -71,7 +71,8 @@ impl LeaderEpochCache {
         text
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = EpochEntry> {
+    /// The epochs, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = EpochEntry> {
         self.entries.iter().copied()
     }
 
@@ -97,7 +98,7 @@ impl LeaderEpochCache {
     /// Records that `epoch` wrote the record at `start_offset`, and drops conflicting entries. If
     /// the cache has an earlier start for the same epoch, that entry is kept: a leader that wrote
     /// nothing can become a follower and then fetch more records of the previous epoch.
-    pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
+    pub fn assign(&mut self, epoch: LeaderEpoch, start_offset: Offset) {
         if epoch < LeaderEpoch(0) {
             return; // The batch has no leader epoch.
         }
@@ -119,7 +120,8 @@ impl LeaderEpochCache {
 
     /// Returns the largest epoch up to `requested` and its end offset (KIP-101, KIP-279). `None` if
     /// `requested` is negative or later than every cached epoch.
-    pub(crate) fn end_offset_for(
+    #[must_use]
+    pub fn end_offset_for(
         &self,
         requested: LeaderEpoch,
         log_end_offset: Offset,
@@ -140,7 +142,7 @@ impl LeaderEpochCache {
     }
 
     /// Drops the epochs that start at or after `offset`, the new log end offset.
-    pub(crate) fn truncate_from_end(&mut self, offset: Offset) {
+    pub fn truncate_from_end(&mut self, offset: Offset) {
         let keep = self.entries.partition_point(|entry| entry.start_offset < offset);
         if keep < self.entries.len() {
             Arc::make_mut(&mut self.entries).truncate(keep);

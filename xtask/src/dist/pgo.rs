@@ -108,7 +108,7 @@ fn find_profdata(context: &mut StepContext<'_>) -> Result<PathBuf> {
         .with_context(|| format!("no llvm-profdata of LLVM {major}"))
 }
 
-fn rustc(argument: &str) -> Result<String> {
+pub(crate) fn rustc(argument: &str) -> Result<String> {
     output(Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into())).arg(argument))
 }
 

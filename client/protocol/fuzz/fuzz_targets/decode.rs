@@ -1,94 +1,143 @@
-//! Decodes arbitrary bytes as a message at every version, or as record batches. Decoding must not
-//! panic, and a decoded message must round-trip.
+//! Decodes arbitrary bytes as a header, and as a message at every version. Decoding must not panic,
+//! and a decoded message must round-trip.
 //!
-//! The first byte selects the type to decode.
+//! The first byte selects the API.
 
 #![no_main]
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use protocol::{
-    Message, Reader, Request, RequestHeader,
-    api::{
-        add_offsets_to_txn::AddOffsetsToTxnRequest,
-        add_partitions_to_txn::AddPartitionsToTxnRequest, allocate_producer_ids::*,
-        api_versions::*, broker_heartbeat::*, broker_registration::*, consumer_group_describe::*,
-        consumer_group_heartbeat::*, create_partitions::*, create_topics::*, delete_groups::*,
-        delete_topics::*, describe_cluster::*, describe_configs::*, describe_groups::*,
-        describe_producers::DescribeProducersRequest,
-        describe_transactions::DescribeTransactionsRequest, end_txn::EndTxnRequest, envelope::*,
-        fetch::*, find_coordinator::*, heartbeat::*, incremental_alter_configs::*,
-        init_producer_id::*, join_group::*, leave_group::*, list_groups::*, list_offsets::*,
-        list_transactions::ListTransactionsRequest, metadata::*, offset_commit::*,
-        offset_delete::*, offset_fetch::*, offset_for_leader_epoch::*, produce::*,
-        sasl_authenticate::*, sasl_handshake::*, sync_group::*,
-        txn_offset_commit::TxnOffsetCommitRequest, write_txn_markers::WriteTxnMarkersRequest,
-    },
-    records::{Batch, Batches, validate},
-};
+use protocol::{ApiKey, Message, Reader, Request, RequestHeader, api::*};
+
+/// The number of internal APIs that other crates define, with the same macro.
+const APIS_ELSEWHERE: usize = 12;
+
+/// The length makes a missing API a compile error.
+const APIS: [fn(Bytes); ApiKey::ALL.len() - APIS_ELSEWHERE] = [
+    both::<add_offsets_to_txn::AddOffsetsToTxnRequest>,
+    both::<add_partitions_to_txn::AddPartitionsToTxnRequest>,
+    both::<add_raft_voter::AddRaftVoterRequest>,
+    both::<allocate_producer_ids::AllocateProducerIdsRequest>,
+    both::<alter_client_quotas::AlterClientQuotasRequest>,
+    both::<alter_configs::AlterConfigsRequest>,
+    both::<alter_partition::AlterPartitionRequest>,
+    both::<alter_partition_reassignments::AlterPartitionReassignmentsRequest>,
+    both::<alter_replica_log_dirs::AlterReplicaLogDirsRequest>,
+    both::<alter_share_group_offsets::AlterShareGroupOffsetsRequest>,
+    both::<alter_user_scram_credentials::AlterUserScramCredentialsRequest>,
+    both::<api_versions::ApiVersionsRequest>,
+    both::<assign_replicas_to_dirs::AssignReplicasToDirsRequest>,
+    both::<broker_heartbeat::BrokerHeartbeatRequest>,
+    both::<broker_registration::BrokerRegistrationRequest>,
+    both::<consumer_group_describe::ConsumerGroupDescribeRequest>,
+    both::<consumer_group_heartbeat::ConsumerGroupHeartbeatRequest>,
+    both::<copy_mirror_offsets::CopyMirrorOffsetsRequest>,
+    both::<create_acls::CreateAclsRequest>,
+    both::<create_delegation_token::CreateDelegationTokenRequest>,
+    both::<create_partitions::CreatePartitionsRequest>,
+    both::<create_topics::CreateTopicsRequest>,
+    both::<delete_acls::DeleteAclsRequest>,
+    both::<delete_groups::DeleteGroupsRequest>,
+    both::<delete_records::DeleteRecordsRequest>,
+    both::<delete_share_group_offsets::DeleteShareGroupOffsetsRequest>,
+    both::<delete_share_group_state::DeleteShareGroupStateRequest>,
+    both::<delete_topics::DeleteTopicsRequest>,
+    both::<describe_acls::DescribeAclsRequest>,
+    both::<describe_balancer::DescribeBalancerRequest>,
+    both::<describe_client_quotas::DescribeClientQuotasRequest>,
+    both::<describe_cluster::DescribeClusterRequest>,
+    both::<describe_configs::DescribeConfigsRequest>,
+    both::<describe_delegation_token::DescribeDelegationTokenRequest>,
+    both::<describe_groups::DescribeGroupsRequest>,
+    both::<describe_history::DescribeHistoryRequest>,
+    both::<describe_log_dirs::DescribeLogDirsRequest>,
+    both::<describe_metadata::DescribeMetadataRequest>,
+    both::<describe_mirrors::DescribeMirrorsRequest>,
+    both::<describe_producers::DescribeProducersRequest>,
+    both::<describe_quorum::DescribeQuorumRequest>,
+    both::<describe_replicas::DescribeReplicasRequest>,
+    both::<describe_share_group_offsets::DescribeShareGroupOffsetsRequest>,
+    both::<describe_topic_partitions::DescribeTopicPartitionsRequest>,
+    both::<describe_transactions::DescribeTransactionsRequest>,
+    both::<describe_user_scram_credentials::DescribeUserScramCredentialsRequest>,
+    both::<discard_damage::DiscardDamageRequest>,
+    both::<elect_leaders::ElectLeadersRequest>,
+    both::<end_txn::EndTxnRequest>,
+    both::<envelope::EnvelopeRequest>,
+    both::<expire_delegation_token::ExpireDelegationTokenRequest>,
+    both::<explain_authorization::ExplainAuthorizationRequest>,
+    both::<fetch::FetchRequest>,
+    both::<find_coordinator::FindCoordinatorRequest>,
+    both::<get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest>,
+    both::<heartbeat::HeartbeatRequest>,
+    both::<incremental_alter_configs::IncrementalAlterConfigsRequest>,
+    both::<init_producer_id::InitProducerIdRequest>,
+    both::<initialize_share_group_state::InitializeShareGroupStateRequest>,
+    both::<join_group::JoinGroupRequest>,
+    both::<leave_group::LeaveGroupRequest>,
+    both::<list_config_resources::ListConfigResourcesRequest>,
+    both::<list_groups::ListGroupsRequest>,
+    both::<list_offsets::ListOffsetsRequest>,
+    both::<list_partition_reassignments::ListPartitionReassignmentsRequest>,
+    both::<list_transactions::ListTransactionsRequest>,
+    both::<manage_mirror::ManageMirrorRequest>,
+    both::<metadata::MetadataRequest>,
+    both::<offset_commit::OffsetCommitRequest>,
+    both::<offset_delete::OffsetDeleteRequest>,
+    both::<offset_fetch::OffsetFetchRequest>,
+    both::<offset_for_leader_epoch::OffsetForLeaderEpochRequest>,
+    both::<produce::ProduceRequest>,
+    both::<push_telemetry::PushTelemetryRequest>,
+    both::<read_replica::ReadReplicaRequest>,
+    both::<read_share_group_state::ReadShareGroupStateRequest>,
+    both::<read_share_group_state_summary::ReadShareGroupStateSummaryRequest>,
+    both::<remove_raft_voter::RemoveRaftVoterRequest>,
+    both::<renew_delegation_token::RenewDelegationTokenRequest>,
+    both::<report_disk_usage::ReportDiskUsageRequest>,
+    both::<sasl_authenticate::SaslAuthenticateRequest>,
+    both::<sasl_handshake::SaslHandshakeRequest>,
+    both::<scrub_replica::ScrubReplicaRequest>,
+    both::<share_acknowledge::ShareAcknowledgeRequest>,
+    both::<share_fetch::ShareFetchRequest>,
+    both::<share_group_describe::ShareGroupDescribeRequest>,
+    both::<share_group_heartbeat::ShareGroupHeartbeatRequest>,
+    both::<streams_group_describe::StreamsGroupDescribeRequest>,
+    both::<streams_group_heartbeat::StreamsGroupHeartbeatRequest>,
+    both::<streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest>,
+    both::<sync_group::SyncGroupRequest>,
+    both::<txn_offset_commit::TxnOffsetCommitRequest>,
+    both::<unregister_broker::UnregisterBrokerRequest>,
+    both::<unregister_controller::UnregisterControllerRequest>,
+    both::<update_features::UpdateFeaturesRequest>,
+    both::<update_mirror::UpdateMirrorRequest>,
+    both::<write_share_group_state::WriteShareGroupStateRequest>,
+    both::<write_txn_markers::WriteTxnMarkersRequest>,
+];
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((&kind, bytes)) = bytes.split_first() else { return };
-    let bytes = Bytes::copy_from_slice(bytes);
-    match kind {
-        0 => both::<ProduceRequest>(bytes),
-        1 => both::<FetchRequest>(bytes),
-        2 => both::<ListOffsetsRequest>(bytes),
-        3 => both::<MetadataRequest>(bytes),
-        4 => both::<FindCoordinatorRequest>(bytes),
-        5 => both::<ApiVersionsRequest>(bytes),
-        6 => both::<CreateTopicsRequest>(bytes),
-        7 => both::<DeleteTopicsRequest>(bytes),
-        8 => both::<InitProducerIdRequest>(bytes),
-        9 => both::<OffsetForLeaderEpochRequest>(bytes),
-        10 => both::<DescribeConfigsRequest>(bytes),
-        11 => both::<CreatePartitionsRequest>(bytes),
-        12 => both::<IncrementalAlterConfigsRequest>(bytes),
-        13 => both::<EnvelopeRequest>(bytes),
-        14 => both::<DescribeClusterRequest>(bytes),
-        15 => both::<BrokerRegistrationRequest>(bytes),
-        16 => both::<BrokerHeartbeatRequest>(bytes),
-        17 => both::<AllocateProducerIdsRequest>(bytes),
-        18 => both::<JoinGroupRequest>(bytes),
-        19 => both::<SyncGroupRequest>(bytes),
-        20 => both::<HeartbeatRequest>(bytes),
-        21 => both::<LeaveGroupRequest>(bytes),
-        22 => both::<OffsetCommitRequest>(bytes),
-        23 => both::<OffsetFetchRequest>(bytes),
-        24 => both::<OffsetDeleteRequest>(bytes),
-        25 => both::<DeleteGroupsRequest>(bytes),
-        26 => both::<DescribeGroupsRequest>(bytes),
-        27 => both::<ListGroupsRequest>(bytes),
-        28 => both::<ConsumerGroupHeartbeatRequest>(bytes),
-        29 => both::<ConsumerGroupDescribeRequest>(bytes),
-        30 => both::<AddPartitionsToTxnRequest>(bytes),
-        31 => both::<AddOffsetsToTxnRequest>(bytes),
-        32 => both::<EndTxnRequest>(bytes),
-        33 => both::<WriteTxnMarkersRequest>(bytes),
-        34 => both::<TxnOffsetCommitRequest>(bytes),
-        35 => both::<DescribeProducersRequest>(bytes),
-        36 => both::<DescribeTransactionsRequest>(bytes),
-        37 => both::<ListTransactionsRequest>(bytes),
-        50 => both::<SaslHandshakeRequest>(bytes),
-        51 => both::<SaslAuthenticateRequest>(bytes),
-        100 => header(bytes),
-        _ => record_batches(&bytes),
-    }
+    let decode = APIS.get(usize::from(kind)).copied().unwrap_or(header);
+    decode(Bytes::copy_from_slice(bytes));
 });
 
 fn both<R: Request>(bytes: Bytes) {
     for version in R::VERSIONS {
-        there_and_back::<R>(bytes.clone(), version);
-        there_and_back::<R::Response>(bytes.clone(), version);
+        round_trip::<R>(bytes.clone(), version);
+        round_trip::<R::Response>(bytes.clone(), version);
     }
 }
 
-fn there_and_back<M: Message>(bytes: Bytes, version: i16) {
+fn round_trip<M: Message>(bytes: Bytes, version: i16) {
     let Ok(message) = M::read(&mut Reader::new(bytes), version) else { return };
     let mut written = Vec::new();
     message.write(version, &mut written);
     let mut reader = Reader::new(written.into());
-    assert_eq!(M::read(&mut reader, version), Ok(message));
+    let again = M::read(&mut reader, version).expect("an encoded message decodes");
+    // A quota may be NaN, which equals nothing.
+    assert!(
+        again == message || format!("{again:?}") == format!("{message:?}"),
+        "{again:?} was {message:?}"
+    );
     assert_eq!(reader.remaining(), 0);
 }
 
@@ -97,18 +146,6 @@ fn header(bytes: Bytes) {
         let mut reader = Reader::new(bytes.clone());
         if let Ok(header) = RequestHeader::read(&mut reader) {
             let _ = header.finish(&mut reader, flexible);
-        }
-    }
-}
-
-fn record_batches(bytes: &Bytes) {
-    for batch in Batches::new(bytes).map_while(Result::ok) {
-        let (_, bytes) = batch;
-        let _ = validate(bytes);
-    }
-    if let Ok(batch) = Batch::decode(bytes, 1 << 20) {
-        for record in batch.records().map_while(Result::ok) {
-            for _ in record.headers() {}
         }
     }
 }

@@ -9,7 +9,8 @@ use tls::PrincipalMapping;
 fuzz_target!(|text: &str| {
     let (rules, subject) = text.split_once('\n').unwrap_or((text, "CN=a"));
     if let Some(name) = PrincipalMapping::parse(rules).ok().and_then(|it| it.apply(subject)) {
-        let extended = PrincipalMapping::parse(&format!("{rules},DEFAULT")).unwrap();
+        let extended =
+            PrincipalMapping::parse(&format!("{rules},DEFAULT")).expect("the rules parse");
         assert_eq!(extended.apply(subject), Some(name));
     }
 });
