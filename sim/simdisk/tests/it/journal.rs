@@ -42,7 +42,7 @@ impl Fixture {
         model.epoch.0 = 0;
         let mut log = self.dir.create_log(&name, None, config, Timestamp(0)).unwrap();
         append(&mut log, &mut model, &mut self.rng).unwrap();
-        sync(&mut log);
+        assert!(sync(&mut log));
         self.logs.push((log, model));
     }
 
@@ -165,7 +165,7 @@ fn entries_of_an_unopened_log_are_not_overwritten() {
     fixture.open(0).unwrap();
     for _ in 0..3 {
         assert!(!fixture.round());
-        sync(&mut fixture.logs[0].0);
+        assert!(sync(&mut fixture.logs[0].0));
         fixture.dir.remove_drained_journal().unwrap();
     }
     fixture.logs.push(unopened);
@@ -180,7 +180,7 @@ fn full_disk_leaves_the_records_to_a_sync_and_only_delays_the_replay() {
     assert!(!fixture.round() && fixture.logs[0].0.offsets_awaiting_sync() > 0);
     fixture.disk.restore_capacity();
     assert!(!fixture.round(), "a later entry must not cover the failed one");
-    sync(&mut fixture.logs[0].0);
+    assert!(sync(&mut fixture.logs[0].0));
     fixture.rounds(3);
     fixture.lose_power();
     fixture.disk.limit_free_space(0);

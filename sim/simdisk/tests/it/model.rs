@@ -336,9 +336,10 @@ pub(crate) fn check_each(outcomes: Vec<CrashOutcome>, mut check: impl FnMut(&Cra
     }
 }
 
-pub(crate) fn sync(log: &mut Log) {
-    if let Some(job) = log.begin_sync() {
-        job.run().unwrap();
-        log.finish_sync(job);
-    }
+/// Returns whether the log needed a sync.
+pub(crate) fn sync(log: &mut Log) -> bool {
+    let Some(job) = log.begin_sync() else { return false };
+    job.run().unwrap();
+    log.finish_sync(job);
+    true
 }

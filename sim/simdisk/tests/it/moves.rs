@@ -112,8 +112,11 @@ impl Run {
 /// Calls `check` with every outcome of a crash during a switch, and after its end.
 fn after_crash_at_every_step(check: impl Fn(&mut Run, bool)) {
     let (mut run, copy) = Run::before_switch(1);
-    let model = run.model.clone();
-    check_each(run.disk.clone().crash_outcomes(|| run.switch(copy).unwrap()), |outcome| {
+    let (model, before) = (run.model.clone(), run.disk.changes());
+    let outcomes = run.disk.clone().crash_outcomes(|| run.switch(copy).unwrap());
+    let changes = run.disk.changes() - before;
+    assert!(changes > 20, "the switch made only {changes} changes");
+    check_each(outcomes, |outcome| {
         (run.disk, run.model) = (outcome.disk.clone(), model.clone());
         check(&mut run, outcome.is_after_last);
     });
@@ -194,7 +197,7 @@ fn copy_follows_appends_truncation_and_retention() {
             let end = run.log.log_end_offset();
             match run.rng.below(10) {
                 0..5 => run.append(3),
-                5..7 => sync(&mut run.log),
+                5..7 => _ = sync(&mut run.log),
                 7 => _ = run.log.delete_old_segments(Timestamp(0), end, || run.model.snapshot()),
                 8 => {
                     let target = end.plus(-9).max(run.log.log_start_offset());
