@@ -2,19 +2,19 @@
 //! the simulator replaces, so the same quorum code runs in production and in simulation.
 
 use std::{
-    fmt,
     future::Future,
     hash::{BuildHasher, RandomState},
     io,
     ops::{Add, AddAssign, Sub, SubAssign},
-    pin::Pin,
-    task::{Context, Poll},
     time::Duration,
 };
 
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use rand::{SeedableRng, rngs::SmallRng};
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Timeout, error::Elapsed},
+};
 
 use super::watch::FifoWatch;
 
@@ -55,14 +55,14 @@ impl AsyncRuntime for Runtime {
         duration: Duration,
         future: F,
     ) -> Timeout<F> {
-        Timeout { future, sleep: tokio::time::sleep(duration) }
+        tokio::time::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
         deadline: Instant,
         future: F,
     ) -> Timeout<F> {
-        Timeout { future, sleep: tokio::time::sleep_until(deadline.0) }
+        tokio::time::timeout_at(deadline.0, future)
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {
@@ -146,41 +146,6 @@ impl Sub for Instant {
 
     fn sub(self, earlier: Self) -> Duration {
         self.0.saturating_duration_since(earlier.0)
-    }
-}
-
-/// The error of a future that timed out.
-#[derive(Debug)]
-pub(crate) struct Elapsed;
-
-impl fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("deadline has elapsed")
-    }
-}
-
-impl std::error::Error for Elapsed {}
-
-pin_project_lite::pin_project! {
-    /// A future with a deadline. A result that is ready at the deadline wins. This is a custom type
-    /// because the simulator's tokio does not name its timeout future.
-    pub(crate) struct Timeout<F> {
-        #[pin]
-        future: F,
-        #[pin]
-        sleep: tokio::time::Sleep,
-    }
-}
-
-impl<F: Future> Future for Timeout<F> {
-    type Output = Result<F::Output, Elapsed>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        if let Poll::Ready(output) = this.future.poll(cx) {
-            return Poll::Ready(Ok(output));
-        }
-        this.sleep.poll(cx).map(|()| Err(Elapsed))
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod history_checker;
 mod schedules;
+mod timers;
 
 use std::{
     iter,
