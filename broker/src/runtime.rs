@@ -11,6 +11,7 @@ pub mod observer;
 pub(crate) mod priority;
 mod shutdown;
 mod supervisor;
+pub(crate) mod sync;
 mod timer;
 mod yield_budget;
 

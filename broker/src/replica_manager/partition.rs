@@ -17,11 +17,13 @@ mod observer;
 mod produce;
 mod state;
 mod status;
+#[cfg(test)]
+mod thread_tests;
 mod tier;
 
 use std::{
     ops::{Deref, DerefMut},
-    sync::{Arc, Mutex, MutexGuard, Weak, atomic::AtomicBool},
+    sync::{Arc, Weak},
 };
 
 use metadata::config::TopicConfig;
@@ -68,6 +70,7 @@ use crate::{
         log_dirs::{CurrentLogDir, LogDirHandle},
         storage_error::error_code_for,
     },
+    runtime::sync::{AtomicBool, Mutex, MutexGuard},
 };
 
 /// A partition of which this broker hosts a replica.
@@ -142,7 +145,7 @@ impl Partition {
             maintenance_lock: Arc::default(),
             roll_lock: tokio::sync::Mutex::default(),
             rewrite_lock: Arc::default(),
-            is_sync_waiting: AtomicBool::new(false),
+            is_sync_waiting: AtomicBool::default(),
             traffic: Traffic::default(),
             metrics,
         })

@@ -3,14 +3,15 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, PoisonError, Weak},
     time::Duration,
 };
 
 use protocol::api::broker_heartbeat::LoadingPartition;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
 use super::{Key, partition::Partition};
+use crate::runtime::sync::{Mutex, MutexGuard, Notify};
 
 /// A view counts as being rebuilt once it has been catching up with its log for this long.
 const VIEW_LAG_MAX: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::{
     io,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -17,7 +17,7 @@ use storage::{
     disk::{Space, SyncObserver},
 };
 use tokio::{
-    sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit},
+    sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
     time::{Instant, sleep_until},
 };
 use tracing::{error, info, warn};
@@ -34,7 +34,10 @@ use crate::{
     metrics::{Histogram, HistogramSnapshot},
     network::MemoryBudget,
     replica_manager::{ReplicaSignals, partition::Partition},
-    runtime::{Shutdown, blocking},
+    runtime::{
+        Shutdown, blocking,
+        sync::{Mutex, Notify},
+    },
 };
 
 /// The delay from a sync to the checkpoint of its recovery point. If the process is killed, the
@@ -130,7 +133,7 @@ impl LogDirHandle {
             appends: Appends::default(),
             signals,
             deletes: DelayedDeletes::default(),
-            wake: Notify::new(),
+            wake: Notify::default(),
             journal: JournalTasks::default(),
         }
     }

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeSet,
     mem,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -14,16 +14,16 @@ use std::{
 use futures_util::future::join_all;
 use metadata::{ClusterImage, MetadataVersion};
 use protocol::TopicPartition;
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep, sleep_until},
-};
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error};
 
 use super::{LogDirHandle, LogManager, SYNCING_THREADS};
 use crate::{
     replica_manager::{Partitions, partition::Partition},
-    runtime::{Shutdown, blocking},
+    runtime::{
+        Shutdown, blocking,
+        sync::{Mutex, MutexGuard, Notify},
+    },
 };
 
 /// The pause after a drain that has left logs: some are not open, or their sync found the disk full.

@@ -5,7 +5,7 @@
 //! amount of data.
 
 use std::{
-    sync::{Arc, MutexGuard, PoisonError},
+    sync::{Arc, PoisonError},
     time::Duration,
 };
 
@@ -17,7 +17,11 @@ use tokio::{
 };
 
 use super::{LogDirHandle, LogManager, latency::DeviceLatency};
-use crate::{cluster::ClusterView, config::BrokerConfig, runtime::blocking};
+use crate::{
+    cluster::ClusterView,
+    config::BrokerConfig,
+    runtime::{blocking, sync::MutexGuard},
+};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 

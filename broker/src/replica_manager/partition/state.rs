@@ -14,7 +14,7 @@ use replica::{
     ReplicaConfig, Role, Transition, Truncation,
 };
 use storage::{AbortedTxn, DeletionJob, Log, LogConfig, RollJob, SyncJob, read_marker};
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
 use super::{
     FetchIsolation, ReplicaObserver,
@@ -27,7 +27,10 @@ use super::{
     produce::{ack_queue::AckQueue, queued_appends::QueuedAppends},
     tier::Tier,
 };
-use crate::runtime::observer::{Event, ReplicaId};
+use crate::runtime::{
+    observer::{Event, ReplicaId},
+    sync::Notify,
+};
 
 #[derive(Debug)]
 pub(crate) struct PartitionState {

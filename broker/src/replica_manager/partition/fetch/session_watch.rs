@@ -6,10 +6,7 @@
 //! In the other direction, a watched partition learns when the session's fetches arrived. They show
 //! that a follower is alive and caught up, as a read of the partition would.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::Ordering};
 
 use protocol::Offset;
 use tokio::time::Instant;
@@ -21,6 +18,7 @@ use crate::replica_manager::{
     fetch_session::{CachedOffsets, FetchPartition},
     served_by::ServedBy,
 };
+use crate::runtime::sync::{AtomicBool, Mutex, MutexGuard};
 
 /// The arrival times of a session's last two fetches, the older one first.
 type FetchTimes = [Option<Instant>; 2];

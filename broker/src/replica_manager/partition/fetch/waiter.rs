@@ -10,14 +10,10 @@
 //!
 //! A partition that a session watches reaches that session's waiter through the watch.
 
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError, Weak,
-    atomic::{AtomicI64, Ordering},
-};
-
-use tokio::sync::Notify;
+use std::sync::{Arc, PoisonError, Weak, atomic::Ordering};
 
 use super::session_watch::{PartitionWatch, Watch};
+use crate::runtime::sync::{AtomicI64, Mutex, MutexGuard, Notify};
 
 /// The wakeup state of one waiting fetch. The fetch owns it and partitions hold weak references, so
 /// it is gone once the fetch completes or is cancelled.
@@ -60,8 +56,8 @@ impl FetchWaiter {
     pub(crate) fn new(missing_bytes: i64) -> Arc<Self> {
         Arc::new(Self {
             missing_bytes: AtomicI64::new(missing_bytes),
-            wake: Notify::new(),
-            high_watermark_moved: Notify::new(),
+            wake: Notify::default(),
+            high_watermark_moved: Notify::default(),
             relay: Mutex::default(),
         })
     }

@@ -2,10 +2,13 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, PoisonError},
 };
 
-use crate::replica_manager::Key;
+use crate::{
+    replica_manager::Key,
+    runtime::sync::{Mutex, MutexGuard},
+};
 
 /// The partitions that one fetcher must check before its next request. Its lock is taken last.
 #[derive(Debug, Default)]
