@@ -24,6 +24,7 @@ use crate::{
     disk::TEMPORARY_SUFFIX,
     scan::Step,
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, file_name, parse_file_name},
+    segment_file::SegmentFile,
     txn_index,
     walk::EndGap,
 };
@@ -169,8 +170,11 @@ impl Log {
         if clean {
             log.sync_dir_entries()?;
         } else {
-            // The previous process's changes to the directory may not be durable.
+            // The previous process's changes to the directory may not be durable, nor its last snapshots.
             log.dir_changes.changed += 1;
+            let unsynced = log.snapshots.range(recovery_point..).map(|at| log.snapshot_path(*at));
+            log.snapshots_unsynced =
+                unsynced.map(|path| SegmentFile::writable(dir, path)).collect();
             log.needs_recovery_sync = true;
             // A log that was copied here must get its real recovery point before a roll enters 0 for
             // it: the gaps that Kafka's cleaner leaves would then look like lost data.

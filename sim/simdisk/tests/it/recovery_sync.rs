@@ -5,7 +5,7 @@ use protocol::{
     records::{BatchBuilder, BatchHeader, BatchOptions},
 };
 use simdisk::{Call, Crash, SimDisk};
-use storage::Log;
+use storage::{Log, disk::Disk};
 
 use crate::model::{
     Replayed, config, open_dir, open_log, open_log_unsynced, partition, read, split,
@@ -82,4 +82,22 @@ fn interrupted_truncation_is_durable_before_the_next_append() {
         }
     }
     assert!(interrupted > 0, "no crash came after the first removal");
+}
+
+#[test]
+fn snapshots_of_the_killed_process_are_synced_with_their_segments() {
+    let disk = SimDisk::new(1);
+    let mut log = synced_log(&disk, 1);
+    (0..20).for_each(|_| append(&mut log, 1));
+    disk.crash(Crash::Process);
+    let disk = disk.reopen();
+    let (log, _) = open_log(&disk, config()).unwrap();
+    assert_eq!(log.recovery_point(), Offset(21));
+    let directory = log.log_dir().path().join(partition().to_string());
+    let mut entries = disk.list(&directory).unwrap();
+    entries.retain(|entry| entry.name.ends_with(".snapshot"));
+    assert!(entries.len() > 1, "the log has not rolled");
+    for path in entries.iter().map(|entry| directory.join(&entry.name)) {
+        assert_eq!(disk.durable(&path), disk.look_at(&path), "{}", path.display());
+    }
 }
