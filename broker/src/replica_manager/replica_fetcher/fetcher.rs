@@ -22,7 +22,7 @@ use std::{
 
 use client::{Connection, ConnectionOptions, warnings::Warnings};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, Message as _, Timestamp,
+    BrokerId, ErrorCode, LeaderEpoch, Message as _, Offset, Timestamp,
     api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -85,6 +85,7 @@ pub(super) struct ReplicaFetcher {
 struct PendingFetch {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
+    offset: Offset,
     /// `None` if the leader responded with an error.
     response: Option<ResponseSummary>,
 }
@@ -93,7 +94,10 @@ struct PendingFetch {
 #[derive(Clone, Copy, Debug)]
 struct PartitionBackoff {
     until: Instant,
+    /// Counted at one fetch offset. A replica that has restarted at the tiered offset must fetch from
+    /// there before the leader's local retention passes it.
     failures: u32,
+    offset: Offset,
     /// The backoff applies only within this leader epoch.
     leader_epoch: LeaderEpoch,
 }
@@ -230,7 +234,7 @@ impl ReplicaFetcher {
     fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
         if !self.delayed.get(&key).is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now))
         {
-            self.delay_partition(key, stall.leader_epoch);
+            self.delay_partition(key, stall.leader_epoch, stall.offset);
             self.stalls.insert(key, stall);
         }
     }
@@ -367,6 +371,7 @@ impl ReplicaFetcher {
             let fetched = PendingFetch {
                 partition: Arc::clone(&partition),
                 leader_epoch: requested.position.leader_epoch,
+                offset: requested.position.offset,
                 response: ResponseSummary::of(&data),
             };
             let now = self.context.clock.now();
@@ -391,7 +396,7 @@ impl ReplicaFetcher {
         fetched: PendingFetch,
         outcome: FetchOutcome,
     ) -> Option<Arc<Partition>> {
-        let PendingFetch { partition, leader_epoch, response } = fetched;
+        let PendingFetch { partition, leader_epoch, offset, response } = fetched;
         self.to_check.insert(key);
         if let Some(response) = response {
             self.partitions.record_response(key, leader_epoch, response, &self.context.throttles);
@@ -399,7 +404,7 @@ impl ReplicaFetcher {
         match outcome {
             FetchOutcome::Processed => drop(self.delayed.remove(&key)),
             FetchOutcome::Failed => {
-                self.delay_partition(key, leader_epoch);
+                self.delay_partition(key, leader_epoch, offset);
                 // An error from the leader is not a stall of this replica.
                 if response.is_some() {
                     self.stalls.insert(key, partition.append_stall(leader_epoch));
@@ -440,11 +445,14 @@ impl ReplicaFetcher {
         }
     }
 
-    fn delay_partition(&mut self, key: Key, leader_epoch: LeaderEpoch) {
-        let before = self.delayed.get(&key).filter(|backoff| backoff.leader_epoch == leader_epoch);
+    fn delay_partition(&mut self, key: Key, leader_epoch: LeaderEpoch, offset: Offset) {
+        let before = self
+            .delayed
+            .get(&key)
+            .filter(|it| it.leader_epoch == leader_epoch && it.offset == offset);
         let failures = before.map_or(0, |backoff| backoff.failures.saturating_add(1));
         let until = Instant::now() + self.backoff(failures);
-        self.delayed.insert(key, PartitionBackoff { until, failures, leader_epoch });
+        self.delayed.insert(key, PartitionBackoff { until, failures, offset, leader_epoch });
     }
 
     fn backoff(&self, failures: u32) -> Duration {
