@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use client::env::Clock;
 use futures_util::{FutureExt as _, StreamExt as _, future::join_all, stream::FuturesUnordered};
 use protocol::{
-    BrokerId, Offset,
+    BrokerId, ErrorCode, Offset,
     api::read_replica::{ReadReplicaRequest, ReadReplicaResponse},
 };
 use storage::{Hole, Repair, RepairStep};
@@ -70,6 +70,10 @@ struct Source {
     compaction: Compaction,
     /// Whether it can read the start of the hole.
     has_start: bool,
+    /// Whether it can read any part of the hole.
+    has_part: bool,
+    /// Whether it has lost the start of the hole too, which therefore had records.
+    is_damaged: bool,
 }
 
 /// Why a repair has failed.
@@ -200,12 +204,14 @@ impl Repairer {
                 Err(Failure::NoCopy(_)) => {}
             }
         }
-        let is_no_damage = !hole.is_certain && failure != Failure::Transient;
+        let is_no_damage = !hole.is_certain
+            && failure != Failure::Transient
+            && !sources.iter().any(|source| source.is_damaged);
         if !is_no_damage && !partition.is_discarded(&hole.offsets) {
             return Err(failure);
         }
-        let is_start = hole.is_before_first_segment()
-            && with_tombstones.iter().all(|source| !source.has_start);
+        let is_start =
+            hole.is_before_first_segment() && with_tombstones.iter().all(|source| !source.has_part);
         if !(is_start && partition.discard_start(hole.offsets.end)) {
             let discard = Discard::Allowed(is_no_damage.then_some(hole));
             self.attempt(partition, hole, &with_tombstones, Offset(0), discard).await?;
@@ -240,6 +246,8 @@ impl Repairer {
                 peer,
                 compaction: compaction_of(&response),
                 has_start: response.readable_from == start,
+                has_part: hole.offsets.contains(&response.readable_from),
+                is_damaged: is_damaged(&response),
             })
         });
         (sources.collect(), have_all_responded)
@@ -285,6 +293,7 @@ impl Repairer {
         discard: Discard<'_>,
     ) -> Result<Box<Repair>, Failure> {
         let (mut failure, mut readable_from) = (Failure::NoCopy(offsets.clone()), offsets.end);
+        let mut had_records = false;
         for source in sources {
             let response = self.read(partition, source.peer, offsets.clone()).await;
             // Once a source has removed further tombstones, its batches no longer fit those before.
@@ -294,6 +303,7 @@ impl Repairer {
                 failure = Failure::Transient;
                 continue;
             };
+            had_records |= is_damaged(&response);
             if response.readable_from > offsets.start {
                 readable_from = readable_from.min(response.readable_from);
             }
@@ -312,7 +322,9 @@ impl Repairer {
             Discard::Allowed(hole) => {
                 partition.is_discarded(&offsets)
                     || hole.is_some_and(|hole| {
-                        hole.offsets.end == offsets.end && failure != Failure::Transient
+                        hole.offsets.end == offsets.end
+                            && failure != Failure::Transient
+                            && !had_records
                     })
             }
         };
@@ -347,13 +359,19 @@ impl Repairer {
             end_offset: offsets.end,
         };
         match timeout(READ_TIMEOUT, self.channel.call(broker, &request)).await.ok()? {
-            Ok(response) => response.error_code.is_none().then_some(response),
+            Ok(response) => {
+                (response.error_code.is_none() || is_damaged(&response)).then_some(response)
+            }
             Err(BrokerChannelError::Connection(client::Error::UnsupportedVersion { .. })) => {
                 Some(ReadReplicaResponse::default())
             }
             Err(_) => None,
         }
     }
+}
+
+fn is_damaged(response: &ReadReplicaResponse) -> bool {
+    response.error_code == ErrorCode::CorruptMessage
 }
 
 fn compaction_of(response: &ReadReplicaResponse) -> Compaction {

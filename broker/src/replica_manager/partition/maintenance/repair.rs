@@ -25,7 +25,8 @@ pub(crate) struct Compaction {
 }
 
 impl Partition {
-    /// Reads the first batches of a range for another replica's repair.
+    /// Reads the first batches of a range for another replica's repair. If the range starts with
+    /// records that this replica has lost, the response is complete but has CORRUPT_MESSAGE.
     ///
     /// Errors: KAFKA_STORAGE_ERROR, which is retriable.
     pub(crate) async fn read_for_repair(
@@ -45,7 +46,10 @@ impl Partition {
                 }
             }
             let end = log.log_end_offset();
+            let is_lost =
+                log.holes().any(|it| it.is_certain && it.offsets.contains(&offsets.start));
             let response = ReadReplicaResponse {
+                error_code: if is_lost { ErrorCode::CorruptMessage } else { ErrorCode::None },
                 next_offset: offsets.start,
                 readable_from: if readable_from < end { readable_from } else { Offset(-1) },
                 next_epoch: log
