@@ -14,7 +14,7 @@ use std::{
 
 use client::env::Clock;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, LeaderEpoch, Offset, bug, records::BatchError, sometimes};
+use protocol::{ErrorCode, Offset, bug, records::BatchError, sometimes};
 use storage::FirstBatch;
 use tokio::{
     sync::Notify,
@@ -185,24 +185,14 @@ impl<M: StateMachine> Shard<M> {
         }
     }
 
-    /// Passes the result of a task to the state machine that started it in `leader_epoch`. The
-    /// event may write records. No client would retry it, so it is accepted while the leadership
-    /// is in doubt.
-    ///
-    /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+    /// Passes the result of a task to the loaded state machine, which may not be the one that started
+    /// the task. The event may write records. No client would retry it, so it is accepted while the
+    /// leadership is in doubt.
     pub(in crate::coordinators) fn submit_event(
         &self,
-        leader_epoch: LeaderEpoch,
         event: impl FnOnce(&mut M, Now) -> Result<Effects<M>, store::Error>,
-    ) -> Result<(), ErrorCode> {
-        self.with_active(|coordinator, now| {
-            if coordinator.leader_epoch != leader_epoch {
-                return Err(ErrorCode::NotCoordinator);
-            }
-            coordinator.submit_event(now, event);
-            Ok(())
-        })?
+    ) {
+        let _inactive = self.with_active(|coordinator, now| coordinator.submit_event(now, event));
     }
 
     /// Passes a broker-internal event to the state machine, if it is loaded.

@@ -45,12 +45,12 @@ impl<M: StateMachine> MarkerTasks<M> {
         written: fn(&mut M, &TransactionalId, Now) -> Effects<M>,
     ) {
         let (sender, shard) = (Arc::clone(&self.sender), Weak::clone(&self.shard));
-        let (epoch, resigned) = (self.coordinator_epoch, self.resigned.clone());
+        let resigned = self.resigned.clone();
         let marker = TransactionMarker {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             committed,
-            coordinator_epoch: epoch.0,
+            coordinator_epoch: self.coordinator_epoch.0,
             protocol,
         };
         tokio::spawn(async move {
@@ -60,13 +60,12 @@ impl<M: StateMachine> MarkerTasks<M> {
                 is_written = send(&sender, &id, marker, partitions) => is_written,
             };
             let Some(shard) = shard.upgrade().filter(|_| is_written) else { return };
-            // After a store error the state machine is loaded again in the same epoch. The new one
-            // has tasks of its own.
-            let _resigned =
-                shard.submit_event(epoch, |machine, now| match resigned.is_requested() {
-                    true => Ok(Effects::default()),
-                    false => Ok(written(machine, &id, now)),
-                });
+            // A state machine is dropped before the next is loaded, which after a store error is in the
+            // same epoch. The next one has tasks of its own.
+            shard.submit_event(|machine, now| match resigned.is_requested() {
+                true => Ok(Effects::default()),
+                false => Ok(written(machine, &id, now)),
+            });
         });
     }
 }
