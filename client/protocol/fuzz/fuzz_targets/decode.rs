@@ -134,8 +134,9 @@ fn round_trip<M: Message>(bytes: Bytes, version: i16) {
     let mut reader = Reader::new(written.into());
     let again = M::read(&mut reader, version).expect("an encoded message decodes");
     // A quota may be NaN, which equals nothing.
+    let has_quotas = std::any::type_name::<M>().contains("ClientQuotas");
     assert!(
-        again == message || format!("{again:?}") == format!("{message:?}"),
+        again == message || (has_quotas && format!("{again:?}") == format!("{message:?}")),
         "{again:?} was {message:?}"
     );
     assert_eq!(reader.remaining(), 0);
