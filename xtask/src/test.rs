@@ -149,7 +149,7 @@ const LOG_TAIL_LINES: usize = 80;
 const SIMULATION_NICENESS: i32 = 10;
 
 /// Most tests of a broker wait for its timers, so one for each core would leave the cores idle.
-const TEST_THREADS_PER_CORE: usize = 3;
+pub(crate) const TEST_THREADS_PER_CORE: usize = 3;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -1,31 +1,29 @@
-//! `cargo xtask sim mutants`: mutates the rules, and reports which mutants the unit tests and the
-//! simulator kill. `docs/internals/simulation.md#mutation-testing` describes the method.
+//! `cargo xtask sim mutants`: mutates the product's code, and reports which mutants the simulator and
+//! the other tests kill. `docs/internals/simulation.md#mutation-testing` describes the method.
 
+mod areas;
 mod build;
 mod sites;
 #[cfg(test)]
 mod switch;
 mod trial;
 
-use super::rules::AREA_NAMES;
-use super::{corpus, parallel};
-use crate::project::Project;
+use super::parallel;
+use crate::project::{Project, cores};
+use crate::test::TEST_THREADS_PER_CORE;
 use crate::toolchain::Toolchain;
 use anyhow::{Context, Result};
 use build::Scratch;
 use sites::{Mutant, hash};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+use std::collections::BTreeMap;
+use std::fmt::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
-use trial::{Baseline, Reached, Verdict};
+use trial::{Runs, Tests, Verdict};
 
 /// The size of a sample is this times the number of areas.
-const MUTANTS_PER_AREA: usize = 25;
-
-/// The seeds of each main swarm among which a mutant's runs are chosen.
-const SWARM_SEEDS: u64 = 24;
+const MUTANTS_PER_AREA: usize = 10;
 
 /// The mutants that no client could tell from the original, each with the reason.
 const EQUIVALENT: &str = "sim/equivalent-mutants.txt";
@@ -44,53 +42,96 @@ pub(super) struct Options {
     /// Try these mutants instead of a sample.
     #[arg(long, value_name = "ID,..")]
     only: Option<String>,
+    /// Do not try the simulator's survivors against the other tests.
+    #[arg(long)]
+    simulator_only: bool,
+    /// Only build the simulator and list the mutants. `OTTLA_MUTANT=ID` turns one on.
+    #[arg(long, conflicts_with_all = ["sample", "minutes", "only", "simulator_only"])]
+    build: bool,
 }
 
+/// The verdicts of the mutants that were tried, by id.
+type Verdicts = BTreeMap<String, Verdict>;
+
 pub(super) fn run(project: &Project, options: &Options) -> Result<ExitCode> {
-    let (sample, time_max) =
-        (options.sample, Duration::from_secs(options.minutes.saturating_mul(60)));
+    let time_max = Duration::from_secs(options.minutes.saturating_mul(60));
     let toolchain = &Toolchain::prepare(project)?;
     let started_at = Instant::now();
 
     let scratch = Scratch::prepare(project, project.target.join("mutants/source"))?;
     let chosen = match &options.only {
         Some(ids) => ids.split(',').map(|id| find(&scratch.mutants, id)).collect::<Result<_>>()?,
-        None => draw_sample(&scratch.mutants, sample),
+        None => draw_sample(&scratch.mutants, options.sample),
     };
     let results = project.target.join(format!("mutants/{:016x}", scratch.fingerprint));
     std::fs::create_dir_all(&results).with_context(|| format!("creating {}", results.display()))?;
     eprintln!("{} mutants; the results are kept in {}", scratch.mutants.len(), results.display());
-    let baseline = measure_baseline(project, toolchain, &scratch, &results)?;
-    write_list(&scratch.mutants, &baseline, &results.join("mutants.tsv"))?;
+    let simulator = results.join("sim");
+    if !simulator.is_file() {
+        write_list(&scratch.mutants, None, &results)?;
+        scratch.build_simulator(project, toolchain, &simulator)?;
+    }
+    if options.build {
+        println!("{}", simulator.display());
+        return Ok(ExitCode::SUCCESS);
+    }
+    let runs = Runs::measure(simulator, &results)?;
+    write_list(&scratch.mutants, Some(&runs), &results)?;
 
-    let verdicts = parallel::map(&chosen, |mutant| {
-        let file = results.join(format!("{}.verdict", mutant.id));
-        if !file.is_file() && started_at.elapsed() < time_max {
-            let verdict = baseline.try_mutant(mutant, &file.with_extension("log"))?;
-            std::fs::write(&file, verdict.to_line()).context("storing a verdict")?;
-            eprintln!("{} {}: {}", mutant.id, mutant.location, verdict.summary());
-        }
-        Ok(std::fs::read_to_string(file).ok().and_then(|line| Verdict::from_line(&line)))
-    })?;
-    let tried: Vec<_> =
-        chosen.iter().zip(verdicts).filter_map(|(mutant, it)| Some((*mutant, it?))).collect();
-    let equivalent = std::fs::read_to_string(project.root.join(EQUIVALENT)).context(EQUIVALENT)?;
-    let equivalent = equivalent.lines().filter_map(|line| line.split_once(' ')).collect();
-    print!("{}", report(&tried, &equivalent)?);
-    let reached = scratch.mutants.iter().filter(|mutant| baseline.is_reached(mutant)).count();
-    println!(
-        "\n{} runs reach {reached} of all {} mutants.",
-        baseline.runs.len(),
-        scratch.mutants.len()
-    );
-    if tried.len() < chosen.len() {
-        println!(
-            "The time is up with {} mutants left: run the command again.",
-            chosen.len() - tried.len()
-        );
+    let trials = Trials { results: &results, started_at, time_max };
+    let by_runs = trials.run("runs", cores(), &chosen, |it, log| runs.try_mutant(it, log))?;
+    let (mut by_tests, mut left) = (Verdicts::new(), chosen.len() - by_runs.len());
+    let survivors: Vec<_> = chosen.iter().copied().filter(|it| !is_killed(&by_runs, it)).collect();
+    if left == 0 && !survivors.is_empty() && !options.simulator_only {
+        let threads = TEST_THREADS_PER_CORE * cores();
+        let tests = Tests::measure(&scratch.build_tests(toolchain)?, threads, &results)?;
+        by_tests = trials.run("tests", threads, &survivors, |it, log| tests.try_mutant(it, log))?;
+        left = survivors.len() - by_tests.len();
+    }
+    if left > 0 {
+        println!("The time is up with {left} mutants left: run the command again.");
         return Ok(ExitCode::from(UNFINISHED));
     }
+    let equivalent = std::fs::read_to_string(project.root.join(EQUIVALENT)).context(EQUIVALENT)?;
+    let equivalent = equivalent.lines().filter_map(|line| line.split_once(' ')).collect();
+    print!("{}", report(&chosen, &by_runs, &by_tests, &equivalent)?);
+    let reached = scratch.mutants.iter().filter(|mutant| runs.reaching(mutant) > 0).count();
+    println!("\nThe simulator reaches {reached} of all {} mutants.", scratch.mutants.len());
     Ok(ExitCode::SUCCESS)
+}
+
+/// The stored verdicts, and the time for further ones.
+struct Trials<'a> {
+    results: &'a Path,
+    started_at: Instant,
+    time_max: Duration,
+}
+
+impl Trials<'_> {
+    /// Tries the mutants that have no stored verdict of this kind, until the time is up.
+    fn run(
+        &self,
+        kind: &str,
+        threads: usize,
+        mutants: &[&Mutant],
+        trial: impl Fn(&Mutant, &Path) -> Result<Verdict> + Sync,
+    ) -> Result<Verdicts> {
+        let verdicts = parallel::map_on(threads, mutants, |mutant| {
+            let file = self.results.join(format!("{}-{kind}.verdict", mutant.id));
+            if !file.is_file() && self.started_at.elapsed() < self.time_max {
+                let verdict = trial(mutant, &file.with_extension("log"))?;
+                std::fs::write(&file, verdict.to_line()).context("storing a verdict")?;
+                eprintln!("{} {} {kind}: {verdict}", mutant.id, mutant.location);
+            }
+            let line = std::fs::read_to_string(file).unwrap_or_default();
+            Ok(Verdict::from_line(&line).map(|verdict| (mutant.id.clone(), verdict)))
+        })?;
+        Ok(verdicts.into_iter().flatten().collect())
+    }
+}
+
+fn is_killed(verdicts: &Verdicts, mutant: &Mutant) -> bool {
+    verdicts.get(&mutant.id).is_some_and(|verdict| verdict.killer.is_some())
 }
 
 fn find<'a>(mutants: &'a [Mutant], id: &str) -> Result<&'a Mutant> {
@@ -110,108 +151,76 @@ fn draw_sample(mutants: &[Mutant], sample: u64) -> Vec<&Mutant> {
             left.sort_by_key(|mutant| hash(format!("{number} {}", mutant.id).as_bytes()));
             drawn = left.drain(..MUTANTS_PER_AREA.min(left.len())).collect();
         }
-        drawn.sort_by_key(|mutant| mutant.number);
+        drawn.sort_by_key(|mutant| &mutant.location);
         drawn
     };
-    AREA_NAMES.into_iter().flat_map(draw).collect()
+    areas::names().flat_map(draw).collect()
 }
 
-fn measure_baseline(
-    project: &Project,
-    toolchain: &Toolchain,
-    scratch: &Scratch,
-    results: &Path,
-) -> Result<Baseline> {
-    let simulator = results.join("sim");
-    if !simulator.is_file() {
-        scratch.build_simulator(project, toolchain, &simulator)?;
-    }
-    let programs = scratch.build_tests(toolchain)?;
-    let runs = corpus::runs(&simulator, SWARM_SEEDS)?;
-    eprintln!("finding the mutants that {} runs and the unit tests reach", runs.len());
-    let by_runs = parallel::map(&runs, |run| {
-        let file = results.join(format!("{}-{}.reached", run.scenario, run.seed));
-        Reached::measure(&mut run.command(&simulator), &file)
-    })?;
-    let by_tests = parallel::map(&programs, |program| {
-        let file =
-            results.join(program.path.file_name().unwrap_or_default()).with_extension("reached");
-        Reached::measure(&mut trial::test_command(program), &file)
-    })?;
-    Ok(Baseline {
-        simulator,
-        runs: runs.into_iter().zip(by_runs).collect(),
-        tests: programs.into_iter().zip(by_tests).collect(),
-    })
-}
-
-/// Lists all mutants, and whether a run reaches each.
-fn write_list(mutants: &[Mutant], baseline: &Baseline, file: &Path) -> Result<()> {
+/// Lists all mutants, with the number of runs that reach each if that is known.
+fn write_list(mutants: &[Mutant], runs: Option<&Runs>, results: &Path) -> Result<()> {
     let line = |mutant: &Mutant| {
-        let Mutant { id, number, area, location, description } = mutant;
-        let reached = if baseline.is_reached(mutant) { "reached" } else { "unreached" };
-        format!("{id}\t{number}\t{area}\t{reached}\t{location}\t{description}\n")
+        let Mutant { id, area, location, description } = mutant;
+        let reaching = runs.map(|runs| runs.reaching(mutant).to_string()).unwrap_or_default();
+        format!("{id}\t{area}\t{reaching}\t{location}\t{description}\n")
     };
-    std::fs::write(file, mutants.iter().map(line).collect::<String>())
+    std::fs::write(results.join("mutants.tsv"), mutants.iter().map(line).collect::<String>())
         .context("listing the mutants")
 }
 
 impl Verdict {
     fn to_line(&self) -> String {
-        let [simulator, unit_test] =
-            [&self.simulator, &self.unit_test].map(|it| it.as_deref().unwrap_or_default());
-        format!("{}\t{unit_test}\t{simulator}", self.seeds)
+        format!("{}\t{}", self.tried, self.killer.as_deref().unwrap_or_default())
     }
 
     fn from_line(line: &str) -> Option<Self> {
-        let mut fields = line.splitn(3, '\t');
-        let seeds = fields.next()?.parse().ok()?;
-        let mut killer = || fields.next().map(|text| (!text.is_empty()).then(|| text.to_owned()));
-        Some(Self { seeds, unit_test: killer()?, simulator: killer()? })
-    }
-
-    fn summary(&self) -> String {
-        let simulator = match (&self.simulator, self.seeds) {
-            (Some(run), seeds) => format!("killed at seed {seeds} ({run})"),
-            (None, 0) => "not reached".to_owned(),
-            (None, seeds) => format!("survives {seeds} seeds"),
-        };
-        format!(
-            "simulator: {simulator}; unit tests: {}",
-            self.unit_test.as_deref().unwrap_or("survives")
-        )
+        let (tried, killer) = line.split_once('\t')?;
+        let killer = (!killer.is_empty()).then(|| killer.to_owned());
+        Some(Self { tried: tried.parse().ok()?, killer })
     }
 }
 
-/// Each mutant's verdict, and the kill rates. A mutant that the simulator kills is not equivalent.
-fn report(tried: &[(&Mutant, Verdict)], reasons: &BTreeMap<&str, &str>) -> Result<String> {
-    let (mut text, mut equivalent) = (String::new(), BTreeSet::new());
-    for (Mutant { id, location, description, .. }, verdict) in tried {
-        writeln!(text, "{id} {location} {description:.200}\n    {}", verdict.summary())?;
-        if let Some(reason) = reasons.get(id.as_str()).filter(|_| verdict.simulator.is_none()) {
-            writeln!(text, "    equivalent: {reason}")?;
-            equivalent.insert(id);
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.killer, self.tried) {
+            (Some(killer), tried) => write!(f, "killed at try {tried} ({killer})"),
+            (None, 0) => f.write_str("not reached"),
+            (None, tried) => write!(f, "survives {tried}"),
         }
     }
-    text.push_str("\n| area | mutants | equivalent | simulator | unit tests | either | not reached | simulator, raw | of non-equivalent |\n|---|---|---|---|---|---|---|---|---|\n");
-    for area in AREA_NAMES.into_iter().chain(["all"]) {
-        let own: Vec<_> =
-            tried.iter().filter(|(mutant, _)| area == "all" || mutant.area == area).collect();
-        let count = |counts: fn(&Verdict) -> bool| {
-            own.iter().filter(|(_, verdict)| counts(verdict)).count()
+}
+
+/// Each mutant's verdicts, and the kill rates. A mutant that the simulator kills is not equivalent.
+fn report(
+    mutants: &[&Mutant],
+    by_runs: &Verdicts,
+    by_tests: &Verdicts,
+    reasons: &BTreeMap<&str, &str>,
+) -> Result<String> {
+    let reason = |it: &Mutant| reasons.get(it.id.as_str()).filter(|_| !is_killed(by_runs, it));
+    let mut text = String::new();
+    for mutant @ Mutant { id, location, description, .. } in mutants {
+        writeln!(text, "{id} {location} {description:.200}\n    runs: {}", by_runs[id])?;
+        if let Some(verdict) = by_tests.get(id) {
+            writeln!(text, "    tests: {verdict}")?;
+        }
+        if let Some(reason) = reason(mutant) {
+            writeln!(text, "    equivalent: {reason}")?;
+        }
+    }
+    text.push_str("\n| area | mutants | equivalent | not reached | killed by the simulator | with the other tests |\n|---|---|---|---|---|---|\n");
+    for area in areas::names().chain(["all"]) {
+        let own = mutants.iter().filter(|mutant| area == "all" || mutant.area == area);
+        let (same, others): (Vec<&Mutant>, _) = own.partition(|it| reason(it).is_some());
+        let share = |verdicts: &[&Verdicts]| {
+            let killed = others.iter().filter(|it| verdicts.iter().any(|by| is_killed(by, it)));
+            let (killed, of) = (killed.count(), others.len());
+            format!("{killed} ({} %)", (100 * killed + of / 2) / of.max(1))
         };
-        let (all, killed) = (own.len(), count(|it| it.simulator.is_some()));
-        let same = own.iter().filter(|(mutant, _)| equivalent.contains(&mutant.id)).count();
-        let [raw, adjusted] = [all, all - same].map(|of| (100 * killed + of / 2) / of.max(1));
-        let (units, either) = (
-            count(|it| it.unit_test.is_some()),
-            count(|it| it.unit_test.is_some() || it.simulator.is_some()),
-        );
-        let unreached = count(|it| it.seeds == 0);
-        writeln!(
-            text,
-            "| {area} | {all} | {same} | {killed} | {units} | {either} | {unreached} | {raw} % | {adjusted} % |"
-        )?;
+        let (all, same) = (same.len() + others.len(), same.len());
+        let unreached = others.iter().filter(|it| by_runs[&it.id].tried == 0).count();
+        let (simulator, either) = (share(&[by_runs]), share(&[by_runs, by_tests]));
+        writeln!(text, "| {area} | {all} | {same} | {unreached} | {simulator} | {either} |")?;
     }
     Ok(text)
 }
@@ -221,10 +230,10 @@ mod tests {
     use super::*;
 
     fn mutants(count: usize) -> Vec<Mutant> {
+        let areas: Vec<_> = areas::names().collect();
         let mutant = |number: usize| Mutant {
             id: number.to_string(),
-            number,
-            area: AREA_NAMES[number % 4],
+            area: areas[number % areas.len()],
             location: String::new(),
             description: String::new(),
         };
@@ -237,13 +246,13 @@ mod tests {
         let [first, second, third, fourth] =
             [1, 2, 3, u64::MAX].map(|sample| draw_sample(&mutants, sample));
         assert_eq!([first.len(), second.len(), third.len(), fourth.len()], [100, 100, 40, 0]);
-        assert_eq!(second.iter().filter(|mutant| mutant.area == "election").count(), 25);
+        assert_eq!(second.iter().filter(|mutant| mutant.area == "storage").count(), 10);
         assert!(first.iter().all(|mutant| !second.contains(mutant)));
     }
 
     #[test]
     fn verdict_is_stored_without_loss() {
-        let verdict = Verdict { seeds: 3, simulator: Some("a\tb".to_owned()), unit_test: None };
+        let verdict = Verdict { tried: 3, killer: Some("a\tb".to_owned()) };
         assert_eq!(Verdict::from_line(&verdict.to_line()), Some(verdict));
         assert_eq!(Verdict::from_line("3"), None);
     }
@@ -251,18 +260,13 @@ mod tests {
     #[test]
     fn only_survivors_count_as_equivalent() {
         let mutants = mutants(4);
-        let verdict = |seeds, is_killed: bool| Verdict {
-            seeds,
-            simulator: is_killed.then(String::new),
-            unit_test: None,
+        let verdicts = |lines: &[(&str, &str)]| -> Verdicts {
+            lines.iter().map(|(id, it)| (id.to_string(), Verdict::from_line(it).unwrap())).collect()
         };
-        let tried: Vec<_> = mutants
-            .iter()
-            .zip([verdict(1, true), verdict(40, false), verdict(0, false), verdict(2, true)])
-            .collect();
-        let report =
-            report(&tried, &BTreeMap::from([("0", "wrongly listed"), ("1", "a shortcut")]))
-                .unwrap();
-        assert!(report.ends_with("| all | 4 | 1 | 2 | 0 | 2 | 1 | 50 % | 67 % |\n"), "{report}");
+        let by_runs = verdicts(&[("0", "1\trun"), ("1", "40\t"), ("2", "0\t"), ("3", "2\trun")]);
+        let by_tests = verdicts(&[("1", "1\ttest"), ("2", "1\ttest")]);
+        let reasons = BTreeMap::from([("0", "wrongly listed"), ("1", "a shortcut")]);
+        let report = report(&Vec::from_iter(&mutants), &by_runs, &by_tests, &reasons).unwrap();
+        assert!(report.ends_with("| all | 4 | 1 | 1 | 2 (67 %) | 3 (100 %) |\n"), "{report}");
     }
 }

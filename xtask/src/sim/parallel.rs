@@ -9,6 +9,15 @@ pub(crate) fn map<T: Sync, R: Send>(
     items: &[T],
     work: impl Fn(&T) -> Result<R> + Sync,
 ) -> Result<Vec<R>> {
+    map_on(cores(), items, work)
+}
+
+/// Like [`map`], on that many threads.
+pub(crate) fn map_on<T: Sync, R: Send>(
+    threads: usize,
+    items: &[T],
+    work: impl Fn(&T) -> Result<R> + Sync,
+) -> Result<Vec<R>> {
     let pending = Mutex::new(items.iter().enumerate());
     let pending = || pending.lock().expect("no job runs under the lock");
     let worker = || {
@@ -19,7 +28,7 @@ pub(crate) fn map<T: Sync, R: Send>(
         Ok(done)
     };
     let done: Result<Vec<_>> = std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores()).map(|_| scope.spawn(worker)).collect();
+        let workers: Vec<_> = (0..threads).map(|_| scope.spawn(worker)).collect();
         workers.into_iter().map(|worker| worker.join().expect("a job has panicked")).collect()
     });
     let mut done: Vec<_> = done?.into_iter().flatten().collect();

@@ -87,7 +87,7 @@ pub(crate) fn files(root: &Path) -> Result<Vec<(&'static str, String)>> {
     Ok(files.filter_map(|file| Some((area_of(&file)?, file))).collect())
 }
 
-fn area_of(file: &str) -> Option<&'static str> {
+pub(crate) fn area_of(file: &str) -> Option<&'static str> {
     let contains = |area: &&Area| {
         let Some(module) = file.strip_prefix(area.directory).and_then(|it| it.strip_suffix(".rs"))
         else {

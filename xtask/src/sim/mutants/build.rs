@@ -1,8 +1,8 @@
 //! Builds all mutants at once, in a scratch copy of the checkout.
 
+use super::areas;
 use super::sites::{self, Mutant, hash};
 use crate::project::Project;
-use crate::sim::rules;
 use crate::tidy::tracked_files;
 use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, ensure};
@@ -11,8 +11,17 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-/// The tests of `storage` under simulated disk faults are in this crate.
-const STORAGE_FAULT_TESTS: &str = "simdisk";
+/// The crates with mutants, and `simdisk`, which has the tests of `storage` under disk faults.
+const TESTED_DIRECTORIES: [&str; 8] = [
+    "broker",
+    "broker/coordinator",
+    "broker/replica",
+    "broker/storage",
+    "broker/tiering",
+    "controller",
+    "controller/metadata",
+    "sim/simdisk",
+];
 
 /// The scratch copy, with every mutant behind its switch.
 pub(super) struct Scratch {
@@ -22,7 +31,8 @@ pub(super) struct Scratch {
     pub(super) fingerprint: u64,
 }
 
-/// A binary of unit tests, and the directory that it runs in.
+/// A binary of tests, and the directory that it runs in.
+#[derive(Clone)]
 pub(super) struct TestProgram {
     pub(super) path: PathBuf,
     pub(super) directory: PathBuf,
@@ -49,7 +59,7 @@ impl Scratch {
             Ok(())
         };
         let mut mutants = Vec::new();
-        for (area, file) in rules::files(&project.root)? {
+        for (area, file) in areas::files(&project.root)? {
             edit(&file, &mut |source| sites::mutate(area, &file, source, &mut mutants))?;
         }
         edit("client/protocol/src/lib.rs", &mut |source| {
@@ -88,7 +98,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// Builds the tests of the crates that have rules.
+    /// Builds the tests of the crates that have mutants.
     pub(super) fn build_tests(&self, toolchain: &Toolchain) -> Result<Vec<TestProgram>> {
         let mut build = toolchain.cargo(BuildMode::Real, "test");
         build.current_dir(&self.root).args([
@@ -98,15 +108,17 @@ impl Scratch {
             "--message-format",
             "json",
         ]);
-        for package in rules::packages().into_iter().chain([STORAGE_FAULT_TESTS]) {
-            build.args(["--package", package]);
-        }
+        // With the features of the whole workspace, its dependencies are not built again.
+        build.args(BuildMode::Real.packages());
         let output = build.stderr(Stdio::inherit()).output().context("running cargo test")?;
         ensure!(output.status.success(), "failed to build the tests in {}", self.root.display());
         let program = |line: &str| {
             let message: Value = serde_json::from_str(line).ok()?;
             let directory = Path::new(message["manifest_path"].as_str()?).parent()?.to_owned();
-            Some(TestProgram { path: message["executable"].as_str()?.into(), directory })
+            let is_tested = TESTED_DIRECTORIES.iter().any(|it| self.root.join(it) == directory);
+            let path = message["executable"].as_str()?.into();
+            (is_tested && message["profile"]["test"] == true)
+                .then_some(TestProgram { path, directory })
         };
         let mut programs: Vec<_> =
             String::from_utf8_lossy(&output.stdout).lines().filter_map(program).collect();

@@ -1,24 +1,38 @@
 //! Finds the mutants of a source file, and rewrites the file with all of them behind switches.
 //!
-//! Tests, constants, macro calls and the code of planted bugs are left alone.
+//! Tests, assertions, constants, macro calls and the code of planted bugs are left alone.
 
+use super::areas::DROPPED_CALLS;
 use anyhow::Result;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
-use syn::{BinOp, Expr};
+use syn::{BinOp, Expr, Stmt};
 
 /// The path of the switches in the scratch copy.
 const SWITCH: &str = "protocol::mutant_switch";
+
+/// A call is a sync, a wait or a wakeup if its name has one of these words.
+const DROPPED_WORDS: [&str; 11] = [
+    "sync",
+    "syncs",
+    "flush",
+    "checkpoint",
+    "wait",
+    "barrier",
+    "notified",
+    "notify",
+    "wake",
+    "changed",
+    "progress",
+];
 
 /// One change to one expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mutant {
     /// A hash of the file, the function and the change. It survives edits elsewhere.
     pub(crate) id: String,
-    /// The number of its switch in this build.
-    pub(crate) number: usize,
     pub(crate) area: &'static str,
     /// `file:line`.
     pub(crate) location: String,
@@ -77,9 +91,13 @@ struct Finder<'a> {
 }
 
 impl Finder<'_> {
-    /// Registers a mutant, and returns its number.
-    fn add(&mut self, expression: &Expr, change: &str) -> usize {
-        let (span, number) = (expression.span(), self.mutants.len());
+    /// Registers a mutant, and returns its id as a literal.
+    fn add(&mut self, expression: &Expr, change: &str) -> String {
+        self.add_to(self.area, expression, change)
+    }
+
+    fn add_to(&mut self, area: &'static str, expression: &Expr, change: &str) -> String {
+        let span = expression.span();
         let text = self.source[span.byte_range()].split_whitespace().collect::<Vec<_>>().join(" ");
         let description = format!("{}: `{text}` {change}", self.function);
         let seen = self.seen.entry(description.clone()).or_default();
@@ -89,8 +107,22 @@ impl Finder<'_> {
             hash(format!("{} {description} {seen}", self.file).as_bytes()) >> 24
         );
         let location = format!("{}:{}", self.file, span.start().line);
-        self.mutants.push(Mutant { id, number, area: self.area, location, description });
-        number
+        let literal = format!("0x{id}");
+        self.mutants.push(Mutant { id, area, location, description });
+        literal
+    }
+
+    /// Visits a call with a mutant that drops it. The call goes between `before` and `after`, and
+    /// `instead` is the value without it.
+    fn droppable(&mut self, call: &Expr, instead: &str, [before, after]: [&str; 2]) {
+        let (range, id) =
+            (call.span().byte_range(), self.add_to(DROPPED_CALLS, call, "is dropped"));
+        self.insert(
+            range.start,
+            format!("if {SWITCH}::differs({id}) {{ {instead} }} else {{ {before}"),
+        );
+        self.visit_expr(call);
+        self.insert(range.end, format!("{after} }}"));
     }
 
     fn insert(&mut self, at: usize, text: String) {
@@ -106,11 +138,25 @@ impl Finder<'_> {
         }
         let range = expression.span().byte_range();
         for constant in constants {
-            let number = self.add(expression, &format!("is always {constant}"));
-            self.insert(range.start, format!("{SWITCH}::pick({number}, {constant}, "));
+            let id = self.add(expression, &format!("is always {constant}"));
+            self.insert(range.start, format!("{SWITCH}::pick({id}, {constant}, "));
         }
         self.visit_plain(expression);
         self.insert(range.end, ")".repeat(constants.len()));
+    }
+
+    /// Visits the condition of an `if`. No mutant of a clause removes a guard like `a && b`, so the
+    /// whole gets one.
+    fn branch_condition(&mut self, condition: &Expr) {
+        let range = condition.span().byte_range();
+        let is_chain = matches!(condition, Expr::Binary(it) if neutral(it.op) == Some(true));
+        if is_chain {
+            let id = self.add(condition, "is always false");
+            self.visit_expr(condition);
+            self.insert(range.end, format!(" && !{SWITCH}::differs({id})"));
+        } else {
+            self.condition(condition, &[true, false]);
+        }
     }
 
     /// Visits an expression that may be a comparison, a chain of clauses or a bound.
@@ -124,7 +170,7 @@ impl Finder<'_> {
                     self.condition(&binary.right, &[neutral]);
                 }
                 (None, Some((original, mutated))) => {
-                    let (range, number) = (
+                    let (range, id) = (
                         expression.span().byte_range(),
                         self.add(expression, &format!("uses {mutated}")),
                     );
@@ -132,18 +178,18 @@ impl Finder<'_> {
                     self.visit_expr(&binary.left);
                     self.edits.push((binary.op.span().byte_range(), "), &(".to_owned()));
                     self.visit_expr(&binary.right);
-                    self.insert(range.end, format!(")) {{ (a, b) => {SWITCH}::pick({number}, *a {mutated} *b, *a {original} *b) }})"));
+                    self.insert(range.end, format!(")) {{ (a, b) => {SWITCH}::pick({id}, *a {mutated} *b, *a {original} *b) }})"));
                 }
                 (None, None) => visit::visit_expr(self, expression),
             },
             Expr::MethodCall(call)
                 if call.args.len() == 1 && (call.method == "min" || call.method == "max") =>
             {
-                let number = self.add(expression, &format!("ignores the last {}", call.method));
+                let id = self.add(expression, &format!("ignores the last {}", call.method));
                 self.visit_expr(&call.receiver);
                 let name = call.method.span().byte_range().start
                     ..call.paren_token.span.open().byte_range().end;
-                self.edits.push((name, format!("mutant_{}({number}, ", call.method)));
+                self.edits.push((name, format!("mutant_{}({id}, ", call.method)));
                 self.visit_expr(&call.args[0]);
             }
             Expr::MethodCall(call)
@@ -165,7 +211,17 @@ impl Finder<'_> {
         if signature.constness.is_none() && !is_conditional(attributes) && signature.ident != "fmt"
         {
             self.function = signature.ident.to_string();
-            self.visit_block(body);
+            let output = &self.source[signature.output.span().byte_range()];
+            for statement in &body.stmts {
+                match statement {
+                    Stmt::Expr(tail, None)
+                        if output.contains("Result<()") && is_droppable(tail) =>
+                    {
+                        self.droppable(tail, "Ok(())", ["", ""]);
+                    }
+                    _ => self.visit_stmt(statement),
+                }
+            }
         }
     }
 }
@@ -185,6 +241,16 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         }
     }
 
+    fn visit_stmt(&mut self, statement: &'ast Stmt) {
+        match (statement, awaited_lock(statement)) {
+            (_, Some(lock)) => self.droppable(lock, "None", ["Some(", ")"]),
+            (Stmt::Expr(call, Some(_)), _) if is_droppable(call) => {
+                self.droppable(call, "", ["", ";"])
+            }
+            _ => visit::visit_stmt(self, statement),
+        }
+    }
+
     fn visit_expr(&mut self, expression: &'ast Expr) {
         match expression {
             // An equality that is no branch and no clause, as in a closure or a `let`.
@@ -197,7 +263,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_if(&mut self, branch: &'ast syn::ExprIf) {
         if !needs_planted_bug(&branch.cond) {
-            self.condition(&branch.cond, &[true, false]);
+            self.branch_condition(&branch.cond);
             self.visit_block(&branch.then_branch);
         }
         if let Some((_, otherwise)) = &branch.else_branch {
@@ -212,6 +278,37 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             None => {}
         }
         self.visit_expr(&arm.body);
+    }
+}
+
+fn is_droppable(expression: &Expr) -> bool {
+    calls(expression, &DROPPED_WORDS) && !calls(expression, &["assert"])
+}
+
+/// The value of `let _guard = lock().await`.
+fn awaited_lock(statement: &Stmt) -> Option<&Expr> {
+    let Stmt::Local(syn::Local { pat: syn::Pat::Ident(name), init: Some(init), .. }) = statement
+    else {
+        return None;
+    };
+    let is_guard = name.ident.to_string().starts_with('_') && matches!(*init.expr, Expr::Await(_));
+    (is_guard && calls(&init.expr, &["lock"])).then_some(&init.expr)
+}
+
+/// Whether a function in a chain of calls has one of the words in its name.
+fn calls(expression: &Expr, words: &[&str]) -> bool {
+    let has_word = |name: &syn::Ident| name.to_string().split('_').any(|it| words.contains(&it));
+    match expression {
+        Expr::Try(it) => calls(&it.expr, words),
+        Expr::Await(it) => calls(&it.base, words),
+        Expr::MethodCall(it) => has_word(&it.method) || calls(&it.receiver, words),
+        Expr::Call(it) => match &*it.func {
+            Expr::Path(function) => {
+                function.path.segments.last().is_some_and(|it| has_word(&it.ident))
+            }
+            _ => false,
+        },
+        _ => false,
     }
 }
 
@@ -283,7 +380,10 @@ mod tests {
         let mut mutants = Vec::new();
         let rewritten = mutate("replication", "a.rs", source, &mut mutants).unwrap();
         syn::parse_file(&rewritten).expect("the rewritten file is Rust");
-        (rewritten.replace(&format!("{SWITCH}::"), ""), mutants)
+        let numbered = mutants.iter().enumerate().fold(rewritten, |text, (number, mutant)| {
+            text.replace(&format!("0x{}", mutant.id), &number.to_string())
+        });
+        (numbered.replace(&format!("{SWITCH}::"), ""), mutants)
     }
 
     fn changes(body: &str) -> Vec<String> {
@@ -299,7 +399,11 @@ mod tests {
         );
         assert_eq!(
             changes("if let Some(x) = y && (a || b) {}"),
-            ["`a` is always false", "`b` is always false"]
+            [
+                "`let Some(x) = y && (a || b)` is always false",
+                "`a` is always false",
+                "`b` is always false"
+            ]
         );
         assert_eq!(changes("a == b && c"), ["`a == b` is always true", "`c` is always true"]);
         assert_eq!(
@@ -318,6 +422,20 @@ mod tests {
         let (rewritten, _) = mutants_of("fn f() {\nx && a.max(b) >= c\n}");
         let expected = "pick(0, true, x) && pick(1, true, (match (&(a.mutant_max(3, b) ), &( c)) { (a, b) => pick(2, *a > *b, *a >= *b) }))";
         assert_eq!(rewritten.lines().nth(1), Some(expected));
+    }
+
+    #[test]
+    fn syncs_waits_and_wakeups_are_dropped() {
+        let body =
+            "let _a = b.lock().await;\nc.notify_one(); c.is_synced();\nsync_dir(d).map_err(e)";
+        let (rewritten, mutants) = mutants_of(&format!("fn f() -> Result<()> {{\n{body}\n}}"));
+        let expected = [
+            "let _a = if differs(0) { None } else { Some(b.lock().await) };",
+            "if differs(1) {  } else { c.notify_one(); }; c.is_synced();",
+            "if differs(2) { Ok(()) } else { sync_dir(d).map_err(e) }",
+        ];
+        assert_eq!(rewritten.lines().skip(1).take(3).collect::<Vec<_>>(), expected);
+        assert!(mutants.iter().all(|mutant| mutant.area == DROPPED_CALLS));
     }
 
     #[test]

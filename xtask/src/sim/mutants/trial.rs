@@ -1,141 +1,184 @@
-//! Tries one mutant against the unit tests and against the simulator.
+//! Tries one mutant against the simulator, or against the other tests.
 //!
 //! A run without mutants first shows where each mutant would change a value. Anywhere else the
 //! mutant's run would be the same run, so it is not tried there.
 
 use super::build::TestProgram;
-use super::sites::Mutant;
-use crate::sim::corpus::{Kind, Run};
+use super::sites::{Mutant, hash};
+use crate::sim::corpus::{self, Kind, Run};
+use crate::sim::parallel;
 use anyhow::{Context, Result, ensure};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+/// The seeds of each main swarm among which a mutant's runs are chosen.
+const SWARM_SEEDS: u64 = 16;
+
 /// The most runs of the simulator for one mutant.
-pub(super) const SEEDS_MAX: usize = 40;
+const SEEDS_MAX: usize = 40;
 
 /// The most swarms among them. One takes as long as ten other runs.
 const SWARMS_MAX: usize = 6;
 
-/// A run or a group of tests that takes longer has hung.
+/// The most tests for one mutant.
+const TESTS_MAX: usize = 60;
+
+/// A run or a test that takes longer has hung.
 const TIME_MAX: Duration = Duration::from_secs(120);
 
-/// The limit for all tests of a crate, without a mutant.
-const BASELINE_TIME_MAX: Duration = Duration::from_secs(900);
-
-/// The mutants that would have changed a value, by number: how often, and on which threads.
+/// The mutants that would have changed a value, by id, with the logarithm of how often.
 #[derive(Debug, Default)]
-pub(super) struct Reached(BTreeMap<usize, (u64, BTreeSet<String>)>);
+struct Reached(BTreeMap<String, u32>);
 
 impl Reached {
-    /// Runs `command` without a mutant, unless `file` has its result already.
-    pub(super) fn measure(command: &mut Command, file: &Path) -> Result<Self> {
+    /// Runs `command` without a mutant, unless `file` has its result already. A command that fails
+    /// reaches nothing, and so kills nothing.
+    fn measure(command: &mut Command, file: &Path) -> Result<Self> {
         if !file.is_file() {
             let (partial, log) = (file.with_extension("partial"), file.with_extension("log"));
             std::fs::write(&partial, "")?;
-            let failure = failure_of(
-                command.env("OTTLA_MUTANTS_REACHED", &partial),
-                &log,
-                BASELINE_TIME_MAX,
-            )?;
-            ensure!(failure.is_none(), "{command:?} fails without a mutant: see {}", log.display());
+            if failure_of(command.env("OTTLA_MUTANTS_REACHED", &partial), &log)?.is_some() {
+                eprintln!("left out, because it fails without a mutant: {}", log.display());
+                return Ok(Self::default());
+            }
             std::fs::rename(partial, file)?;
         }
-        Self::parse(&std::fs::read_to_string(file)?)
-            .with_context(|| format!("{} is malformed", file.display()))
+        Ok(Self::parse(&std::fs::read_to_string(file)?))
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Self {
         let mut reached = Self::default();
-        for line in text.lines() {
-            let mut fields = line.split('\t');
-            let (times, threads) = reached.0.entry(fields.next()?.parse().ok()?).or_default();
-            *times += fields.next()?.parse::<u64>().ok()?;
-            threads.insert(fields.next()?.to_owned());
-        }
-        Some(reached)
+        text.lines().for_each(|id| *reached.0.entry(id.to_owned()).or_default() += 1);
+        reached
     }
 
-    fn times(&self, mutant: &Mutant) -> u64 {
-        self.0.get(&mutant.number).map_or(0, |(times, _)| *times)
+    fn times(&self, mutant: &Mutant) -> u32 {
+        self.0.get(&mutant.id).copied().unwrap_or(0)
     }
 }
 
-/// The programs of a mutant build, with what each run and each test binary reaches.
-pub(super) struct Baseline {
-    pub(super) simulator: PathBuf,
-    pub(super) runs: Vec<(Run, Reached)>,
-    pub(super) tests: Vec<(TestProgram, Reached)>,
-}
-
-/// The outcome for one mutant.
+/// The outcome of the runs or the tests of one mutant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verdict {
-    /// The number of seeds that ran. With none, no run reaches the mutant.
-    pub(super) seeds: usize,
-    /// The run that killed it, and its failure.
-    pub(super) simulator: Option<String>,
-    /// A unit test that killed it.
-    pub(super) unit_test: Option<String>,
+    /// The number that were tried. With none, nothing reaches the mutant.
+    pub(super) tried: usize,
+    /// The run or the test that failed.
+    pub(super) killer: Option<String>,
 }
 
-impl Baseline {
-    pub(super) fn is_reached(&self, mutant: &Mutant) -> bool {
-        self.runs.iter().any(|(_, reached)| reached.times(mutant) > 0)
-    }
-
-    pub(super) fn try_mutant(&self, mutant: &Mutant, log: &Path) -> Result<Verdict> {
-        let mut verdict =
-            Verdict { seeds: 0, simulator: None, unit_test: self.try_unit_tests(mutant, log)? };
-        for run in choose_runs(&self.runs, mutant) {
-            verdict.seeds += 1;
-            let mut command = run.command(&self.simulator);
-            if let Some(output) =
-                failure_of(command.env("OTTLA_MUTANT", mutant.number.to_string()), log, TIME_MAX)?
-            {
-                let prefix = format!("seed {} ", run.seed);
-                let reason = output.lines().find_map(|line| line.strip_prefix(&prefix));
-                verdict.simulator =
-                    Some(format!("{run}: {:.160}", reason.unwrap_or("hangs or crashes")));
+impl Verdict {
+    /// Tries the candidates in order, until one returns a failure.
+    fn of<T>(candidates: Vec<T>, failure: impl Fn(T) -> Result<Option<String>>) -> Result<Self> {
+        let mut verdict = Self { tried: 0, killer: None };
+        for candidate in candidates {
+            verdict = Self { tried: verdict.tried + 1, killer: failure(candidate)? };
+            if verdict.killer.is_some() {
                 break;
             }
         }
         Ok(verdict)
     }
+}
 
-    fn try_unit_tests(&self, mutant: &Mutant, log: &Path) -> Result<Option<String>> {
-        for (program, reached) in &self.tests {
-            let Some((_, names)) = reached.0.get(&mutant.number) else { continue };
-            // Growing groups, so that an early kill saves the rest.
-            let mut names: Vec<_> = names.iter().rev().collect();
-            let mut size = 4;
-            while !names.is_empty() {
-                let mut command = test_command(program);
-                command.env("OTTLA_MUTANT", mutant.number.to_string()).arg("--exact");
-                command.args(names.split_off(names.len().saturating_sub(size)));
-                if let Some(output) = failure_of(&mut command, log, TIME_MAX)? {
-                    let name = output
-                        .lines()
-                        .find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
-                    return Ok(Some(name.unwrap_or("a test hangs or crashes").to_owned()));
-                }
-                size *= 2;
-            }
-        }
-        Ok(None)
+/// The simulator of a mutant build, with the mutants that each run reaches.
+pub(super) struct Runs {
+    simulator: PathBuf,
+    runs: Vec<(Run, Reached)>,
+}
+
+impl Runs {
+    pub(super) fn measure(simulator: PathBuf, results: &Path) -> Result<Self> {
+        let runs = corpus::runs(&simulator, SWARM_SEEDS)?;
+        eprintln!("finding the mutants that {} runs reach", runs.len());
+        let reached = parallel::map(&runs, |run| {
+            let file = results.join(format!("{}-{}.reached", run.scenario, run.seed));
+            Reached::measure(&mut run.command(&simulator), &file)
+        })?;
+        Ok(Self { simulator, runs: runs.into_iter().zip(reached).collect() })
+    }
+
+    /// The number of runs that reach a mutant.
+    pub(super) fn reaching(&self, mutant: &Mutant) -> usize {
+        self.runs.iter().filter(|(_, reached)| reached.times(mutant) > 0).count()
+    }
+
+    pub(super) fn try_mutant(&self, mutant: &Mutant, log: &Path) -> Result<Verdict> {
+        Verdict::of(choose_runs(&self.runs, mutant), |run| {
+            let mut command = run.command(&self.simulator);
+            Ok(failure_of(command.env("OTTLA_MUTANT", &mutant.id), log)?.map(|output| {
+                let prefix = format!("seed {} ", run.seed);
+                let reason = output.lines().find_map(|line| line.strip_prefix(&prefix));
+                format!("{run}: {:.160}", reason.unwrap_or("hangs or crashes"))
+            }))
+        })
     }
 }
 
-pub(super) fn test_command(program: &TestProgram) -> Command {
-    let mut command = Command::new(&program.path);
-    // With one thread the test runner would not name a thread after each test.
-    command.current_dir(&program.directory).arg("--test-threads=2");
-    // Property tests draw the same cases every time, and neither shrink nor store a failure.
-    command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
-    command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1");
-    command
+/// A test, which runs in a process of its own, so that all its threads and nodes count for it.
+struct Test {
+    program: TestProgram,
+    name: String,
+}
+
+impl Test {
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.program.path);
+        command.current_dir(&self.program.directory).args(["--exact", &self.name]);
+        command.env("CARGO_MANIFEST_DIR", &self.program.directory).env("INSTA_UPDATE", "no");
+        // Property tests draw the same cases every time, and neither shrink nor store a failure.
+        command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
+        command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1");
+        command
+    }
+}
+
+/// The other tests of a mutant build, with the mutants that each reaches.
+pub(super) struct Tests(Vec<(Test, Reached)>);
+
+impl Tests {
+    pub(super) fn measure(
+        programs: &[TestProgram],
+        threads: usize,
+        results: &Path,
+    ) -> Result<Self> {
+        let mut tests = Vec::new();
+        for program in programs {
+            let listed = Command::new(&program.path).arg("--list").output()?;
+            ensure!(listed.status.success(), "{} lists no tests", program.path.display());
+            let listed = String::from_utf8_lossy(&listed.stdout);
+            let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
+            tests.extend(names.map(|it| Test { program: program.clone(), name: it.to_owned() }));
+        }
+        eprintln!("finding the mutants that {} tests reach", tests.len());
+        let reached = parallel::map_on(threads, &tests, |test| {
+            let key = hash(format!("{} {}", test.program.path.display(), test.name).as_bytes());
+            Reached::measure(&mut test.command(), &results.join(format!("test-{key:016x}.reached")))
+        })?;
+        Ok(Self(tests.into_iter().zip(reached).collect()))
+    }
+
+    pub(super) fn try_mutant(&self, mutant: &Mutant, log: &Path) -> Result<Verdict> {
+        Verdict::of(choose_tests(&self.0, mutant), |test| {
+            // A test on real time may fail by chance.
+            let fails = || failure_of(test.command().env("OTTLA_MUTANT", &mutant.id), log);
+            Ok((fails()?.is_some() && fails()?.is_some()).then(|| test.name.clone()))
+        })
+    }
+}
+
+/// The tests to try: first those whose names share the most words with the mutant's file and
+/// function, then those that reach the fewest other mutants.
+fn choose_tests<'a>(tests: &'a [(Test, Reached)], mutant: &Mutant) -> Vec<&'a Test> {
+    let text = format!("{} {}", mutant.location, mutant.description);
+    let mut reaching: Vec<_> = tests.iter().filter(|(_, it)| it.times(mutant) > 0).collect();
+    reaching.sort_by_cached_key(|(test, reached)| {
+        let words = test.name.split([':', '_']).filter(|it| it.len() > 3 && text.contains(it));
+        (Reverse(words.count()), reached.0.len())
+    });
+    reaching.into_iter().map(|(test, _)| test).take(TESTS_MAX).collect()
 }
 
 /// The runs to try, best first. The kinds of scenarios take turns. Within each kind, every
@@ -163,7 +206,7 @@ fn interleave<'a, G: Ord>(runs: &mut [&'a Run], group: impl Fn(&'a Run) -> G) {
 }
 
 /// Runs a command with its output in `log`. Returns that output if it fails or hangs.
-fn failure_of(command: &mut Command, log: &Path, limit: Duration) -> Result<Option<String>> {
+fn failure_of(command: &mut Command, log: &Path) -> Result<Option<String>> {
     let output =
         std::fs::File::create(log).with_context(|| format!("creating {}", log.display()))?;
     command
@@ -171,7 +214,7 @@ fn failure_of(command: &mut Command, log: &Path, limit: Duration) -> Result<Opti
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output);
-    let status = testkit::Process::spawn(command)?.wait_or_kill(limit)?;
+    let status = testkit::Process::spawn(command)?.wait_or_kill(TIME_MAX)?;
     if status.is_some_and(|status| status.success()) {
         return Ok(None);
     }
@@ -184,19 +227,15 @@ mod tests {
 
     fn mutant(number: usize) -> Mutant {
         Mutant {
-            id: String::new(),
-            number,
+            id: number.to_string(),
             area: "",
             location: String::new(),
             description: String::new(),
         }
     }
 
-    fn run(scenario: &str, seed: u64, times: u64) -> (Run, Reached) {
-        (
-            Run { scenario: scenario.to_owned(), seed },
-            Reached::parse(&format!("3\t{times}\t\n")).unwrap(),
-        )
+    fn run(scenario: &str, seed: u64, times: usize) -> (Run, Reached) {
+        (Run { scenario: scenario.to_owned(), seed }, Reached::parse(&"3\n".repeat(times)))
     }
 
     #[test]
