@@ -15,6 +15,11 @@ pub trait DeviceModel: Send + Sync {
 
     /// Runs a job, and returns the delay that stands for its device I/O.
     fn run(&self, job: &mut dyn FnMut()) -> BoxFuture<'static, ()>;
+
+    /// Returns the time for which the current task's thread is preempted.
+    fn preemption(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 thread_local! {
@@ -24,6 +29,14 @@ thread_local! {
 /// Applies a model to all jobs that this thread spawns from now on.
 pub fn install(model: Arc<dyn DeviceModel>) {
     MODEL.set(Some(model));
+}
+
+/// Marks a state that the node's other threads can see, although this task does not yield. A
+/// simulation lets other tasks run here. In production it does nothing.
+pub async fn preemption_point() {
+    if let Some(model) = MODEL.with_borrow(Clone::clone) {
+        model.preemption().await;
+    }
 }
 
 /// Starts a job that blocks its thread. It runs to its end even if the handle is dropped.

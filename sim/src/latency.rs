@@ -52,6 +52,8 @@ struct State {
     slow_sync: Duration,
     /// Added to every connect.
     slow_lookup: Duration,
+    /// The longest pause of a task at a preemption point.
+    preemption_max: Duration,
     /// The device completes no operation before this time.
     stalled_until: Option<Instant>,
     /// The process is paused until this time, because a worker waits for the device.
@@ -82,6 +84,11 @@ impl Latency {
     /// Makes every name lookup take this long.
     pub(crate) fn slow_down_lookups(&self, by: Duration) {
         self.state().slow_lookup = by;
+    }
+
+    /// Pauses a task for up to this long at each of its preemption points.
+    pub(crate) fn preempt(&self, at_most: Duration) {
+        self.state().preemption_max = at_most;
     }
 
     /// Stalls the device for `time`.
@@ -186,5 +193,12 @@ impl DeviceModel for Pool {
         job();
         let time = JOB_TIME.take().unwrap_or_default();
         Self::wait(|_| time)
+    }
+
+    fn preemption(&self) -> BoxFuture<'static, ()> {
+        Self::wait(|machine| match machine.state().preemption_max {
+            Duration::ZERO => Duration::ZERO,
+            at_most => at_most.mul_f64(machine.stream().gen_range(0.25..1.0)),
+        })
     }
 }

@@ -3,6 +3,7 @@
 
 use std::{cell::RefCell, collections::BTreeSet, fmt, io::stderr, ops::Range};
 
+use madsim::task::NodeId;
 use protocol::{Offset, TopicPartition};
 use tracing::{
     Dispatch, Event, Subscriber,
@@ -16,7 +17,10 @@ use tracing_subscriber::{
     registry,
 };
 
-use crate::cpu::{self, CpuLayer};
+use crate::{
+    cpu::{self, CpuLayer},
+    trace::now,
+};
 
 #[allow(deprecated)]
 pub use crate::deprecated::logs::*;
@@ -24,10 +28,23 @@ pub use crate::deprecated::logs::*;
 /// The module that logs truncations.
 const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::follower::truncation";
 
+/// The module that logs damage, and the starts of those messages.
+const DAMAGE_TARGET: &str = "broker::replica_manager";
+const DAMAGE_MESSAGES: [&str; 6] = [
+    "the log is damaged",
+    "the log has lost synced records",
+    "rebuilt a damaged file",
+    "restored a damaged partition.metadata",
+    "ignoring an unreadable checkpoint",
+    "a moved log is missing",
+];
+
 // Each run has its own thread.
 thread_local! {
-    static TRUNCATIONS: RefCell<Vec<Truncation>> = const { RefCell::new(Vec::new()) };
+    static TRUNCATIONS: RefCell<Vec<Line>> = const { RefCell::new(Vec::new()) };
     static WARNINGS: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
+    static DAMAGED_NODES: RefCell<BTreeSet<NodeId>> = const { RefCell::new(BTreeSet::new()) };
+    static FALSE_DAMAGE: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Creates the subscriber to install on a run's thread.
@@ -36,11 +53,13 @@ thread_local! {
 /// must be created inside the simulation.
 #[must_use]
 pub fn listener() -> Dispatch {
-    let truncation_filter = Targets::new().with_target(TRUNCATION_TARGET, LevelFilter::INFO);
+    let captured = Targets::new()
+        .with_target(DAMAGE_TARGET, LevelFilter::WARN)
+        .with_target(TRUNCATION_TARGET, LevelFilter::INFO);
     // Printing is off by default, since injected faults cause many warnings. A filter for the whole
     // subscriber then also turns off the span that the executor enters at every poll.
     let Ok(filter) = std::env::var("RUST_LOG") else {
-        return Dispatch::new(registry().with(CaptureLayer).with(truncation_filter));
+        return Dispatch::new(registry().with(CaptureLayer).with(captured));
     };
     let printer = layer().with_writer(stderr).without_time().with_ansi(false);
     let task_spans = Targets::new().with_target("madsim", LevelFilter::ERROR);
@@ -48,7 +67,7 @@ pub fn listener() -> Dispatch {
     let subscriber = registry()
         .with(meter)
         .with(printer.with_filter(EnvFilter::new(filter)))
-        .with(CaptureLayer.with_filter(truncation_filter));
+        .with(CaptureLayer.with_filter(captured));
     Dispatch::new(subscriber)
 }
 
@@ -68,16 +87,26 @@ pub fn has_loss_warning(partition: &TopicPartition) -> bool {
     WARNINGS.with_borrow(|all| all.contains(&partition.to_string()))
 }
 
-/// A log line that reports a truncation from log end offset `from` to `to`.
+/// Allows a node to report damage from now on.
+pub(crate) fn expect_damage(node: NodeId) {
+    DAMAGED_NODES.with_borrow_mut(|nodes| nodes.insert(node));
+}
+
+/// The first report of damage by a node whose disk was intact.
+pub(crate) fn false_damage() -> Option<String> {
+    FALSE_DAMAGE.with_borrow(Clone::clone)
+}
+
+/// The fields of a log line. A truncation goes from log end offset `from` to `to`.
 #[derive(Debug, Default)]
-struct Truncation {
+struct Line {
     message: String,
     partition: String,
     from: i64,
     to: i64,
 }
 
-impl Visit for Truncation {
+impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let text = format!("{value:?}");
         match field.name() {
@@ -94,12 +123,18 @@ struct CaptureLayer;
 
 impl<S: Subscriber> Layer<S> for CaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let mut line = Truncation::default();
+        let mut line = Line::default();
         event.record(&mut line);
         if line.message == "truncated" {
             TRUNCATIONS.with_borrow_mut(|all| all.push(line));
         } else if line.message.starts_with("records are lost") {
             WARNINGS.with_borrow_mut(|all| all.insert(line.partition));
+        } else if DAMAGE_MESSAGES.iter().any(|start| line.message.starts_with(start))
+            && !DAMAGED_NODES.with_borrow(|nodes| nodes.contains(&madsim::plugin::node()))
+            && false_damage().is_none()
+        {
+            let (at, Line { partition, message, .. }) = (now().as_secs_f64(), line);
+            FALSE_DAMAGE.set(Some(format!("at {at:.6}, of {partition:?}: {message}")));
         }
     }
 }

@@ -333,6 +333,12 @@ impl Machine {
     /// Reports an injected disk fault to the observer, which then tolerates the resulting damage.
     pub fn mark_disk_damaged(&self) {
         self.shared.observer.disk_damaged(self.id());
+        self.expect_damage_reports();
+    }
+
+    /// Allows the node to report damage from now on. The observer still trusts its disk.
+    pub(crate) fn expect_damage_reports(&self) {
+        crate::logs::expect_damage(self.shared.node);
     }
 
     /// Like [`Machine::mark_disk_damaged`], for damage that lasts until the disk is replaced.

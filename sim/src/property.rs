@@ -32,6 +32,8 @@ properties! {
     BEST_COPY_LEADS: "best-copy-leads" = "best-copy-leads",
     /// A damaged or missing file is rebuilt or replaced from another replica, once faults have ended.
     DAMAGE_REPAIRED: "damage-repaired" = "damage-repaired",
+    /// A broker finds no damage that no fault has injected. A repair would otherwise hide a missing sync.
+    NO_FALSE_DAMAGE: "no-false-damage" = "no-false-damage",
     /// Consumers receive only committed records.
     NO_UNCOMMITTED_READ: "no-uncommitted-read" = "L5",
     /// A leader waits for every replica that the controller may elect.
@@ -212,6 +214,10 @@ properties! {
     DELETION_COMPLETES: "deletion-completes" = "V6",
     /// An unresponsive broker, or one with a slow disk, loses its leaderships within the documented time.
     TIMELY_FAILOVER: "timely-failover" = "timely-failover",
+    /// On a healthy cluster, a waiting request completes as soon as it can, and no sooner.
+    TIMELY_RESPONSE: "timely-response" = "timely-response",
+    /// Without clients, a healed cluster stops changing its logs, and sends little but heartbeats.
+    CLUSTER_SETTLES: "cluster-settles" = "cluster-settles",
     /// A broker that responds, on a disk as fast as its peers', keeps its leaderships.
     NO_FALSE_FAILOVER: "no-false-failover" = "no-false-failover",
 

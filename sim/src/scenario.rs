@@ -13,9 +13,11 @@ mod damage;
 mod damaged_store;
 mod deleted_records;
 mod divergence;
+mod elections;
 mod epochs;
 mod failover;
 mod failure_detection;
+mod final_checks;
 mod follower_reads;
 mod full_disk;
 mod group_fixture;
@@ -73,7 +75,8 @@ use anyhow::{Context, Result, bail};
 
 use self::conformance::{
     classic_groups, consumer_groups, controller, group_migration, group_offsets, leader, log,
-    log_reports, transaction_coordinator,
+    log_reports, repair, retention, share_partition, topic_settings, transaction_coordinator,
+    waiting_requests,
 };
 #[allow(deprecated)]
 pub use crate::deprecated::scenario::*;
@@ -85,7 +88,9 @@ macro_rules! scenarios {
         $(
             /// A group of scenarios that run on the same cluster shape.
             pub const $group: &[Scenario] = &[$(
-                Scenario::new(stringify!($name), $shape, |world| Box::pin($module::$name(world))),
+                Scenario::new(stringify!($name), $shape, |world| {
+                    final_checks::after(stringify!($name), world.clone(), Box::pin($module::$name(world)))
+                }),
             )+];
         )+
 
@@ -117,6 +122,7 @@ scenarios! {
         power_loss::synced_records_survive_cluster_power_loss,
         power_loss::cluster_power_loss_loses_only_unsynced_tail,
         upgrade::metadata_version_upgrade_and_downgrade,
+        full_disk::leader_with_a_full_disk_is_replaced,
     }
     FAILURE_DETECTION_ON_COMBINED_NODES on (failure_detection::combined_nodes) {
         failure_detection::unresponsive_broker_is_replaced_within_3_s,
@@ -155,6 +161,7 @@ scenarios! {
     }
     LOG_DIR_MOVES on (log_dir_moves::three_brokers_with_two_log_dirs) {
         log_dir_moves::moved_logs_survive_cluster_power_loss,
+        log_dir_moves::log_moves_end_during_writes_and_elections,
         log_dir_moves::interrupted_log_move_leaves_one_log,
     }
     SEPARATE_CONTROLLERS on (three_brokers) {
@@ -336,6 +343,21 @@ scenarios! {
     TRANSACTION_OPERATIONS on (|| operations::with_spare_nodes(transaction_swarms::with_transactions())) {
         operations::transaction_swarm_with_operations,
     }
+    CLUSTER_ELECTIONS on (ClusterSpec::random) {
+        elections::cluster_swarm_with_elections,
+    }
+    GROUP_ELECTIONS on (groups::with_groups) {
+        elections::group_swarm_with_elections,
+    }
+    TRANSACTION_ELECTIONS on (transaction_swarms::with_transactions) {
+        elections::transaction_swarm_with_elections,
+    }
+    SHARE_ELECTIONS on (share_swarms::with_queue) {
+        elections::share_swarm_with_elections,
+    }
+    TIERED_ELECTIONS on (|| transaction_swarms::with_transactions().with_tiering()) {
+        elections::tiered_swarm_with_elections,
+    }
     CLUSTER_SECURITY on (|| ClusterSpec::random().with_security()) {
         secured::cluster_swarm_with_security,
     }
@@ -354,6 +376,7 @@ scenarios! {
         group_migration::group_migration_conforms,
         group_offsets::group_offsets_conform,
         log::log_conforms_to_model,
+        retention::producer_state_survives_power_loss_during_retention,
     }
     OFFSET_EXPIRY_CONFORMANCE on (conformance::with_short_lived_offsets) {
         group_offsets::offset_expiry_conforms,
@@ -368,6 +391,20 @@ scenarios! {
     RECOVERY_CONFORMANCE on (conformance::for_recovery) {
         log_reports::log_reports_conform_to_model,
     }
+    REPAIR_CONFORMANCE on (|| three_brokers_and_controllers(1)) {
+        repair::repair_conforms_to_model,
+        repair::missing_first_segment_keeps_the_records_that_others_have,
+        repair::compacted_repair_conforms_to_model,
+    }
+    SHARE_CONFORMANCE on (share_fixture::three_brokers_with_shares) {
+        share_partition::share_partition_conforms_to_model,
+    }
+    TOPIC_SETTINGS on (topic_settings::with_frequent_checks) {
+        topic_settings::topic_settings_conform,
+    }
+    WAITING_REQUESTS on (waiting_requests::with_long_waits) {
+        waiting_requests::waiting_requests_conform_to_model,
+    }
     TRANSACTIONS on (transaction_fixture::three_brokers_with_transactions) {
         late_requests::late_produce_opens_no_transaction,
         late_requests::verification_does_not_survive_a_marker,
@@ -377,6 +414,7 @@ scenarios! {
         late_requests::late_marker_does_not_end_next_transaction_in_protocol_2,
         late_requests::late_end_txn_tears_a_transaction_only_in_protocol_1,
         transaction_failover::epoch_overflow_survives_coordinator_failover,
+        transaction_failover::new_coordinator_sends_markers_to_a_topic_of_the_same_image,
         transaction_failover::pending_offset_waits_for_its_marker,
         damage::damaged_transaction_index_reveals_no_aborted_record,
     }
@@ -439,6 +477,9 @@ scenarios! {
         tiered_storage::damaged_segment_is_repaired_from_the_bucket,
         tiered_storage::leader_loses_power_after_each_step_of_an_upload,
     }
+    FAST_TIERING on (|| tiered_storage::three_brokers_with_bucket().with("remote.log.manager.task.interval.ms=200")) {
+        tiered_storage::new_replica_overtakes_the_leaders_local_retention,
+    }
     MIRROR_SWARMS on (mirror_swarms::with_any_features) {
         mirror_swarms::mirror_promotion_swarm,
         mirror_swarms::mirror_failover_swarm,
@@ -453,6 +494,7 @@ scenarios! {
         mirror_transactions::overtaken_mirror_drops_its_open_transaction,
         mirror_transactions::mirror_replicas_agree_after_different_gaps,
         mirror_transactions::promotion_waits_for_records_and_offsets,
+        mirror_transactions::promotion_waits_for_the_clients_of_the_source,
         mirror_transactions::promotion_distrusts_a_deposed_source_leader,
         mirror_transactions::late_fetch_commits_no_recopied_batch,
         mirror_transactions::failover_aborts_copied_transactions,
@@ -594,6 +636,12 @@ const OPERATION_SWARMS: &[&[Scenario]] = &[
     RECOVERY_SWARMS,
 ];
 
+/// The name that lets the seed pick among the swarms with frequent elections.
+const ELECTIONS_CAMPAIGN: &str = "elections";
+
+const ELECTION_SWARMS: &[&[Scenario]] =
+    &[CLUSTER_ELECTIONS, GROUP_ELECTIONS, TRANSACTION_ELECTIONS, SHARE_ELECTIONS, TIERED_ELECTIONS];
+
 /// The name that lets the seed pick among the swarms on secured clusters.
 const SECURITY_CAMPAIGN: &str = "security";
 
@@ -608,13 +656,17 @@ const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
     TRANSACTION_CONFORMANCE,
     SCRIPTED_BROKERS,
     RECOVERY_CONFORMANCE,
+    REPAIR_CONFORMANCE,
+    SHARE_CONFORMANCE,
+    TOPIC_SETTINGS,
+    WAITING_REQUESTS,
 ];
 
 /// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
 /// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
 /// with `shares` one of share groups, with `tiering` one of tiered storage, with `mirroring` one of mirrors,
 /// with `journal` one of the journal, with `operations` a swarm with operations, with `security` one
-/// on a secured cluster, and with `conformance` a conformance scenario.
+/// on a secured cluster, with `elections` one with frequent elections, and with `conformance` a conformance scenario.
 ///
 /// # Errors
 /// No scenario has that name.
@@ -640,13 +692,14 @@ pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
         (Some(SHARE_CAMPAIGN), _) => {
             return in_rotation(&[SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY], slot);
         }
-        (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE], round),
+        (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE, FAST_TIERING], round),
         (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_DELETION_SWARMS[0]),
         (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
         (Some(MIRRORING_CAMPAIGN), 8 | 9) => return in_rotation(&[MIRRORS], 2 * round + slot % 2),
         (Some(MIRRORING_CAMPAIGN), _) => return in_rotation(&[MIRROR_SWARMS], slot),
         (Some(JOURNAL_CAMPAIGN), _) => return in_rotation(JOURNAL_SCENARIOS, seed),
         (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
+        (Some(ELECTIONS_CAMPAIGN), _) => return in_rotation(ELECTION_SWARMS, seed),
         (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
         (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),
         (Some(name), _) => name,

@@ -11,6 +11,7 @@ use crate::{
     api::{Broker, is_internal},
     cluster::MetadataPublisher,
     replica_manager::KeptLogs,
+    runtime::blocking::preemption_point,
 };
 
 /// Serializes all changes to the set of hosted partitions.
@@ -77,6 +78,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         // A topic that recovered metadata lacks was not deleted, so its committed offsets stay.
         let is_recovery = image.generation() != cluster.metadata.image().generation();
         let delta = replicas.apply_delta(&image).await;
+        preemption_point().await;
         self.update_coordinators();
         if cluster.metadata.index() < 0 {
             self.destroy_unused_view_stores();
@@ -86,6 +88,7 @@ impl MetadataPublisher for BrokerMetadataPublisher {
         if !deleted.is_empty() && !is_recovery {
             groups.topics_deleted(&deleted);
         }
+        preemption_point().await;
         env.witness.published(cluster.node_id, index, &image);
         groups.set_image(Arc::clone(&image), index);
         cluster.metadata.publish(image, index);

@@ -42,7 +42,9 @@ impl ReplicaManager {
         self.remove_partitions(newer, &delta, &mut hosted).await;
         self.open_partitions(newer, &delta, &mut hosted).await;
         self.partitions.hosted.store(hosted);
+        blocking::preemption_point().await;
         self.apply_assignments(newer, &delta);
+        blocking::preemption_point().await;
         assignment_log::log_changes(self.cluster.node_id, &delta);
         self.apply_configs(newer, &delta);
         delta

@@ -181,7 +181,7 @@ async fn wait_for_repair(world: &World, target: &Machine) {
 }
 
 /// Fails unless all replicas on the broker are intact and in sync.
-async fn scrub(world: &World, target: &Machine) -> Result<()> {
+pub(crate) async fn scrub(world: &World, target: &Machine) -> Result<()> {
     let connection = Pool::new(world.client().await?).connection(target.id()).await?;
     let (image, id, mut failure) = (world.cast.image(), target.id(), None);
     for topic in image.topics().iter() {

@@ -1,11 +1,12 @@
 //! An operator who changes the cluster while faults are injected: reassignments, throttles, moves
-//! between log directories, decommissions, voter changes, and changes of addresses.
+//! between log directories, decommissions, voter changes, elections, and changes of addresses.
 //!
 //! Any request may be refused or lost, so no check depends on its result. The observer and the
 //! convergence checks judge the state that the requests leave.
 
 mod addresses;
 mod decommission;
+mod elections;
 mod replicas;
 mod voters;
 
@@ -52,6 +53,10 @@ enum Operation {
     ChangeVoters,
     /// Leads the addresses of some nodes to other machines for a while.
     Misdirect,
+    /// Moves leaders among their replicas.
+    Elect,
+    /// Changes the speed of a broker's disk and threads.
+    SlowDown,
 }
 
 impl Operation {
@@ -60,7 +65,7 @@ impl Operation {
         [Self::Reassign, Self::Throttle, Self::MoveLogDir, Self::Decommission, Self::ChangeVoters];
 
     fn all() -> impl Iterator<Item = Self> {
-        Self::REQUESTS.into_iter().chain([Self::Misdirect])
+        Self::REQUESTS.into_iter().chain([Self::Misdirect, Self::Elect, Self::SlowDown])
     }
 
     fn name(self) -> String {
@@ -73,6 +78,8 @@ impl Operation {
             Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
             Self::Throttle | Self::ChangeVoters | Self::Misdirect => Duration::from_secs(15),
             Self::Decommission => Duration::from_secs(40),
+            Self::Elect => Duration::from_secs(2),
+            Self::SlowDown => Duration::from_secs(5),
         };
         let times = event_times(duration, || log_uniform(pause_max / 30, pause_max));
         times.into_iter().map(move |at| Event::new(at, self.name()))
@@ -96,6 +103,8 @@ impl Operation {
             Self::Decommission => decommission::run(operator).await?,
             Self::ChangeVoters => voters::change(operator.world).await?,
             Self::Misdirect => addresses::misdirect(operator.world).await,
+            Self::Elect => elections::elect(operator).await,
+            Self::SlowDown => elections::slow_down(operator.world),
         }
         Ok(())
     }
@@ -117,6 +126,11 @@ impl Operations {
     /// Only changes of addresses.
     pub(crate) fn addresses() -> Self {
         Self(vec![Operation::Misdirect])
+    }
+
+    /// Only elections, on slow brokers.
+    pub(crate) fn elections() -> Self {
+        Self(vec![Operation::Elect, Operation::SlowDown])
     }
 
     /// A subset of the admin requests, chosen by the seed.

@@ -25,8 +25,13 @@ pub(super) mod leader;
 pub(super) mod log;
 pub(super) mod log_reports;
 mod raw_client;
+pub(super) mod repair;
+pub(super) mod retention;
 mod scripted_broker;
+pub(super) mod share_partition;
+pub(super) mod topic_settings;
 pub(super) mod transaction_coordinator;
+pub(super) mod waiting_requests;
 
 use std::fmt::Debug;
 

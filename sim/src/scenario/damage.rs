@@ -3,10 +3,6 @@
 use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use client::{
-    Admin,
-    admin::{ConfigChange, ConfigResource},
-};
 use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -231,10 +227,6 @@ pub(super) async fn damaged_transaction_index_reveals_no_aborted_record(
     world: World,
 ) -> Result<()> {
     let fixture = TransactionFixture::start(world.clone()).await?;
-    // The producer's timestamps are old.
-    let keep = vec![ConfigChange::set("retention.ms", "-1")];
-    let changes = [(ConfigResource::Topic(fixture.partition.topic.clone()), keep)].into();
-    Admin::new(fixture.cluster.clone()).incremental_alter_configs(&changes, false).await?;
     let mut producer = RawProducer::init(&fixture, V2).await?;
     for (value, is_committed) in [("aborted", false), ("committed", true)] {
         producer.write(value).await?;

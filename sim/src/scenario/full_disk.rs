@@ -1,4 +1,4 @@
-//! Scenarios in which a follower's disk is full for a while.
+//! Scenarios in which a replica's disk is full for a while.
 
 use std::time::Duration;
 
@@ -63,6 +63,17 @@ pub(super) async fn full_follower_leaves_the_isr_until_it_has_space(world: World
         follower.disk().restore_capacity();
         world.wait_for_isr_size(&fixture.partition, 3).await?;
     }
+    fixture.expect_acked_records().await
+}
+
+/// A leader whose disk is below its reserve refuses writes, so the controller moves the leadership.
+pub(super) async fn leader_with_a_full_disk_is_replaced(world: World) -> Result<()> {
+    let mut fixture = start_with_random_flush(&world).await?;
+    fixture.write(10).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    leader.disk().limit_free_space(800_000);
+    world.wait_for_new_leader(&fixture.partition, leader.id()).await?;
+    fixture.write(30).await?;
     fixture.expect_acked_records().await
 }
 

@@ -66,6 +66,36 @@ pub(super) async fn moved_logs_survive_cluster_power_loss(world: World) -> Resul
     fixture.expect_acked_records().await
 }
 
+/// Every move ends in its target, while the log grows, rolls, and is truncated after an election.
+pub(super) async fn log_moves_end_during_writes_and_elections(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let (admin, partition) = (Admin::new(fixture.cluster.clone()), fixture.partition.clone());
+    fixture.write(60).await?;
+    for _ in 0..3 {
+        let leader = world.leader(&partition).await?;
+        let isolation = world.isolate_from_nodes(&leader);
+        fixture.write_with_acks_1(30).await;
+        world.wait_for_new_leader(&partition, leader.id()).await?;
+        let before: Vec<_> = world.brokers().map(|it| only_log(it, &partition)).collect();
+        request_move(&Admin::new(world.client_of(&leader).await?), &leader, &partition).await?;
+        drop(isolation);
+        for machine in world.brokers().filter(|it| it.id() != leader.id()) {
+            request_move(&admin, machine, &partition).await?;
+            fixture.write(20).await?;
+        }
+        world.wait_for_isr_size(&partition, 3).await?;
+        for (machine, before) in world.brokers().zip(before) {
+            wait_until_settled(&world, &admin, machine, &partition).await?;
+            ensure!(
+                only_log(machine, &partition) != before,
+                "node {} has dropped its move",
+                machine.id()
+            );
+        }
+    }
+    fixture.expect_acked_records().await
+}
+
 /// A broker crashes, or one of its directories fails, at a random point of a move during writes.
 /// It is left with one log, in the directory that the controller has for it.
 pub(super) async fn interrupted_log_move_leaves_one_log(world: World) -> Result<()> {

@@ -4,7 +4,9 @@
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, ConfigResource, Offsets, admin::ConfigChange};
+use client::{
+    Admin, ConfigResource, GroupConsumer, GroupOptions, GroupProtocol, Offsets, admin::ConfigChange,
+};
 use protocol::{ApiKey, ErrorCode, Offset, TransactionProtocol};
 use tokio::{select, time::sleep};
 
@@ -238,6 +240,43 @@ async fn promote_behind_source(fixture: &Fixture) -> Result<()> {
     check_visible_records(mirror).await?;
     ensure!(check_colliding_producers(mirror).await? > 0, "no producer id was reused");
     Ok(())
+}
+
+/// The mirror has no lag, but first a producer and then a consumer still use the source.
+pub(super) async fn promotion_waits_for_the_clients_of_the_source(world: World) -> Result<()> {
+    let fixture = Fixture::start(world, &[("mirror.promote.quiet.ms", "4000")]).await?;
+    let Fixture { mirror, source, .. } = &fixture;
+    let expect_waiting =
+        |client| require(mirror.record().promotion.is_some(), PROMOTION_LOSES_NOTHING, client);
+    fixture.write(0..1).await?;
+    mirror.promote(None).await?;
+    for number in 1..4 {
+        fixture.write(number..number + 1).await?;
+        sleep(Duration::from_secs(3)).await;
+        expect_waiting("a promotion ignores a producer")?;
+        for it in mirror.describe().await?.topics.iter().flat_map(|topic| &topic.partitions) {
+            let is_current =
+                (it.lag_records, it.lag_ms, it.source_end_offset) == (0, 0, it.high_watermark);
+            require(is_current, MIRROR_CONVERGES, &format!("a current mirror reports {it:?}"))?;
+        }
+    }
+    fixture.write(4..5).await?;
+    let protocol = if task_rng().gen_bool(0.5) {
+        GroupProtocol::Classic
+    } else {
+        GroupProtocol::Consumer { assignor: None }
+    };
+    let mut member = GroupConsumer::new(
+        source.cluster.clone(),
+        GroupOptions { protocol, ..GroupOptions::new(GROUP) },
+    );
+    member.subscribe([source.partition.topic.clone()]);
+    for _ in 0..10 {
+        member.poll(Duration::from_secs(1)).await?;
+    }
+    expect_waiting("a promotion ignores a consumer")?;
+    member.close().await?;
+    wait_for_promotion(mirror, &source_ends(mirror), &[GROUP]).await
 }
 
 /// The mirror fetches from a deposed leader of the source, whose end stands still, and cannot reach the new one.

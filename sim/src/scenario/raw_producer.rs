@@ -21,7 +21,7 @@ use protocol::{
 use tokio::time::{Instant, sleep};
 
 use super::transaction_fixture::{RETRY_PAUSE, RETRY_TIME_MAX, TransactionFixture};
-use crate::world::World;
+use crate::{env::true_time, world::World};
 
 const TRANSACTIONAL_ID: &str = "raw";
 
@@ -102,7 +102,7 @@ impl RawProducer {
             ..BatchOptions::default()
         };
         let at = &self.fixture.partition;
-        let request = produce_request(at, Timestamp(0), None, value, &options);
+        let request = produce_request(at, true_time(), None, value, &options);
         let version = self.version(TransactionProtocol::PRODUCE_V2_FROM);
         let called = call(&self.fixture, at, &request, version, |it| {
             it.responses[0].partition_responses[0].error_code

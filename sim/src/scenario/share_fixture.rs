@@ -153,7 +153,7 @@ impl ShareFixture {
     pub(super) fn fetch_of(&self, records_max: i32) -> Fetch {
         let (partitions, wait_max) =
             ([self.partition.partition].into(), Duration::from_millis(200));
-        Fetch { partitions, records_max, is_exact: true, wait_max }
+        Fetch { partitions, records_max, is_exact: true, bytes_min: 1, wait_max }
     }
 
     /// Fetches once, without acknowledgements.

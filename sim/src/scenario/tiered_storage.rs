@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use client::{Admin, Consumer, ConsumerOptions, NewTopic, OffsetSpec, cluster::Pool};
 use protocol::{ErrorCode, Offset};
 use tiering::Kind;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     cluster::as_violation,
@@ -25,7 +25,9 @@ use crate::{
     nemesis::file_damage::{self, Damage},
     object_store::{Effect, Fault, Verb},
     observer::answers::Answer,
-    property::{REMOTE_LOG_COMMITTED, STORE_OFF_PRODUCE_PATH, TIERED_READS_MATCH},
+    property::{
+        REMOTE_LOG_COMMITTED, REPLICAS_CONVERGE, STORE_OFF_PRODUCE_PATH, TIERED_READS_MATCH,
+    },
     workload::{
         Flush,
         probe::probe,
@@ -308,6 +310,30 @@ pub(super) async fn new_replica_starts_at_the_tiered_offset(world: World) -> Res
         fixture.expect_acked_records().await
     };
     probed(&world, scenario).await
+}
+
+/// An outage of the store raises a new replica's backoff to its maximum, in which the leader's local
+/// retention passes the tiered offset. The replica must still join the ISR while the writes go on.
+pub(super) async fn new_replica_overtakes_the_leaders_local_retention(world: World) -> Result<()> {
+    let topic = tiered_topic(&world).config("local.retention.bytes", "1");
+    let mut fixture = start(&world, topic).await?;
+    let follower = world.followers(&fixture.partition).await?.remove(0);
+    let outage = world
+        .bucket()?
+        .inject(Fault { broker: Some(follower.id()), ..Fault::new(Effect::Unavailable) });
+    follower.wipe()?;
+    world.wait_for_isr_size(&fixture.partition, 2).await?;
+    follower.start();
+    sleep(2 * TASK_TIME).await;
+    let (mut outage, started_at) = (Some(outage), Instant::now());
+    while !world.cast.is_fully_replicated() {
+        outage.take_if(|_| started_at.elapsed() > TASK_TIME / 2);
+        let is_in_time = started_at.elapsed() < 2 * TASK_TIME;
+        require(is_in_time, REPLICAS_CONVERGE, "the new replica keeps restarting")?;
+        fixture.write(RECORDS / 4).await?;
+        sleep_up_to(100).await;
+    }
+    fixture.expect_acked_records().await
 }
 
 /// No write fails, but manifests land a second time after they were deleted.

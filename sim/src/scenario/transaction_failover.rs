@@ -1,12 +1,15 @@
 //! Scenarios in which a coordinator fails over in the middle of a transaction.
 
-use anyhow::Result;
-use client::{Admin, Offsets};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use client::{Admin, NewTopic, Offsets};
 use protocol::{
     ApiKey, ErrorCode, GroupId, Offset,
     TransactionProtocol::{V1, V2},
     api::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic},
 };
+use tokio::time::sleep;
 
 use super::{
     cluster::as_violation,
@@ -15,10 +18,13 @@ use super::{
     transaction_fixture::{EPOCH_MAX, TransactionFixture},
 };
 use crate::{
+    cluster_spec::BROKER_PORT,
     entity::{Rng, task_rng},
+    nemesis,
     property::{
         COMMITTED_OFFSET_DURABLE, EXACTLY_ONCE, TRANSACTION_ATOMICITY, TRANSACTIONS_COMPLETE,
     },
+    workload::create,
     world::World,
 };
 
@@ -47,6 +53,37 @@ pub(super) async fn epoch_overflow_survives_coordinator_failover(world: World) -
     as_violation(TRANSACTIONS_COMPLETE, producer.write("first").await)?;
     producer.end(true).await?;
     fixture.expect_values(TRANSACTION_ATOMICITY, &["last", "first"]).await
+}
+
+/// One image tells a broker of a topic and makes it the coordinator of a transaction in that topic. It
+/// loads before it has published the image, and must not take the topic for deleted.
+pub(super) async fn new_coordinator_sends_markers_to_a_topic_of_the_same_image(
+    world: World,
+) -> Result<()> {
+    let mut fixture = TransactionFixture::start(world.clone()).await?;
+    let (leader, coordinator) =
+        (world.leader(&fixture.partition).await?, world.leader(&fixture.state_partition).await?);
+    let mut followers = world.followers(&fixture.state_partition).await?.into_iter();
+    let next = followers.find(|it| it.id() != leader.id()).context("no third broker")?;
+    fixture.cluster = world.client_of(&coordinator).await?;
+    RawProducer::init(&fixture, V2).await?;
+
+    // The next coordinator is busy with the first topic's image until it is elected.
+    next.latency().preempt(Duration::from_millis(500));
+    for name in ["first", "second"] {
+        let topic = NewTopic::new(name).assignments([vec![leader.id()]]);
+        fixture.partition = create(&fixture.cluster, topic).await?.remove(0);
+        sleep(Duration::from_millis(50)).await;
+    }
+    let mut producer = RawProducer::init(&fixture, V2).await?;
+    producer.write("committed").await?;
+    // Only the coordinator's own requests are held back, so its followers commit the decision.
+    world.network.block_port(coordinator.address(), BROKER_PORT);
+    producer.end(true).await?;
+    fixture.move_leader(&fixture.state_partition, &next).await?;
+    fixture.wait_until_complete().await?;
+    nemesis::heal(&world).await?;
+    fixture.expect_values(TRANSACTION_ATOMICITY, &["committed"]).await
 }
 
 /// A transaction's offset is pending until its marker, also on the next group coordinator. A commit

@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer, ProducerOptions, ProducerRecord};
-use protocol::{PartitionIndex, TopicName, TopicPartition};
+use protocol::{PartitionIndex, TopicName, TopicPartition, records::Compression};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -96,6 +96,7 @@ async fn write(cluster: Cluster, stop: StopSignal) -> Values {
             delivery_timeout: DELIVERY_TIMEOUT,
             block_max: DELIVERY_TIMEOUT,
             ack_timeout: DELIVERY_TIMEOUT,
+            compression: [Compression::None, Compression::Snappy][task_rng().gen_range(0..2)],
             ..ProducerOptions::default()
         };
         Producer::new(cluster.clone(), options)

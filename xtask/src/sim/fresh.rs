@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 14] = [
+const TURNS: [Option<&str>; 15] = [
     None,
     Some(TRANSACTIONS),
     Some("shares"),
@@ -17,6 +17,7 @@ const TURNS: [Option<&str>; 14] = [
     Some("conformance"),
     None,
     Some("operations"),
+    Some("elections"),
     Some("security"),
     Some(CLIENT_LIBRARY),
     Some("divergence_swarm"),

@@ -141,7 +141,7 @@ impl MarkerSender {
             }
             Destination::Offline => "the partition has no leader".to_owned(),
             Destination::Deleted => {
-                self.remove_deleted(&mut targets).await;
+                let _retried = self.remove_deleted(&mut targets).await;
                 "the partition is not in this broker's metadata".to_owned()
             }
         };
@@ -173,13 +173,14 @@ impl MarkerSender {
     }
 
     /// A topic that the metadata lacks counts as deleted only once the metadata is known to be
-    /// current. A previous coordinator may have known a topic that this broker has yet to learn of.
-    async fn remove_deleted(&self, targets: &mut Targets) {
-        if ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await.is_ok() {
-            let mut routes = self.route(targets.keys().cloned().collect());
-            let deleted = routes.remove(&Destination::Deleted).unwrap_or_default();
-            targets.retain(|name, _| !deleted.contains_key(name));
-        }
+    /// current. A broker becomes the coordinator before it publishes the image that elects it, and the
+    /// previous coordinator may have known a topic of that image.
+    async fn remove_deleted(&self, targets: &mut Targets) -> Result<(), ErrorCode> {
+        ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await?;
+        let mut routes = self.route(targets.keys().cloned().collect());
+        let deleted = routes.remove(&Destination::Deleted).unwrap_or_default();
+        targets.retain(|name, _| !deleted.contains_key(name));
+        Ok(())
     }
 }
 

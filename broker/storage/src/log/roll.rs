@@ -122,7 +122,6 @@ impl Log {
         let roll = match self.append_prerequisite(headers, now)? {
             AppendPrerequisite::PrepareActive => None,
             AppendPrerequisite::RollTo(base_offset) => {
-                sometimes!("a segment rolls");
                 Some(self.plan_roll(base_offset, now, producers()))
             }
         };
@@ -214,6 +213,7 @@ impl Log {
         now: Timestamp,
         producers: Vec<ProducerStateEntry>,
     ) -> Roll {
+        sometimes!("a segment rolls");
         sometimes!(
             "a segment rolls during a transaction",
             producers.iter().any(|it| it.current_txn_first_offset.is_some())

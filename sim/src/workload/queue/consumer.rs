@@ -145,6 +145,7 @@ impl Consumer {
                 return session.close(acks).await;
             }
             let fetch = Fetch {
+                bytes_min: 1,
                 partitions,
                 records_max: task_rng().gen_range(1..40),
                 is_exact: self.is_exact,

@@ -50,6 +50,7 @@ pub(crate) struct Fetch {
     pub(crate) records_max: i32,
     /// Whether the acquire mode is `record_limit`.
     pub(crate) is_exact: bool,
+    pub(crate) bytes_min: i32,
     pub(crate) wait_max: Duration,
 }
 

@@ -84,7 +84,7 @@ impl Session {
             member_id: Some(self.member.clone()),
             share_session_epoch: self.epoch,
             max_wait_ms: fetch.wait_max.as_millis().try_into()?,
-            min_bytes: 1,
+            min_bytes: fetch.bytes_min,
             max_records: fetch.records_max,
             batch_size: fetch.records_max,
             share_acquire_mode: match fetch.is_exact {

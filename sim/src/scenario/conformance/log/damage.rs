@@ -35,6 +35,7 @@ impl Run {
 
     pub(super) async fn restart_with_damage(&mut self) -> Result<()> {
         let machine = self.client.world.single_machine();
+        machine.expect_damage_reports();
         let is_clean = task_rng().gen_bool(0.4);
         if is_clean {
             machine.stop().await?;

@@ -1,0 +1,333 @@
+//! Several replicas are damaged at nearby offsets, and restart or crash during their repairs. Every record
+//! that one of them still has must return to all. In the last round the operator discards the others.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+use client::{Admin, Isolation, OffsetSpec, cluster::Pool};
+use metadata::record::DamageKind;
+use protocol::{
+    ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
+    api::{
+        describe_producers::{DescribeProducersRequest, TopicRequest},
+        discard_damage::DiscardDamageRequest,
+    },
+    records::{BatchOptions, Batches},
+};
+use simdisk::Crash;
+
+use super::raw_client::sleep_ms;
+use crate::{
+    convergence,
+    entity::{Rng, seq::SliceRandom, task_rng},
+    env::true_time,
+    machine::Machine,
+    nemesis::file_damage::{self, Damage, scrub},
+    property::DAMAGE_REPAIRED,
+    scenario::{
+        cluster::eventually,
+        damage::files,
+        partition_fixture::{PartitionFixture, topic},
+        raw_producer::{call_leader, produce_request},
+        reassignment::state,
+    },
+    workload::Flush,
+    world::World,
+};
+
+const ROUNDS: i32 = 8;
+
+/// Each record is a batch, and a segment has about five. Each producer writes `RECORDS_PER_PRODUCER`.
+const RECORDS_PER_ROUND: i32 = 16;
+const RECORDS_PER_PRODUCER: i32 = 4;
+const SEGMENT_BYTES: &str = "400";
+const KEYS: u8 = 24;
+
+const REPAIR_TIME_MAX: Duration = Duration::from_secs(90);
+
+pub(in crate::scenario) async fn repair_conforms_to_model(world: World) -> Result<()> {
+    let mut run = Run::start(world, "delete").await?;
+    for round in 1..=ROUNDS {
+        run.write().await?;
+        let lost = run.damage(3, round == ROUNDS).await?;
+        if !lost.is_empty() {
+            run.discard(&lost).await?;
+        }
+        run.expect_all_but(&lost).await?;
+        run.check_searches_by_time(&lost).await?;
+        for broker in run.fixture.world.brokers() {
+            if lost.is_empty() {
+                eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
+                    run.check_producers(broker).await
+                })
+                .await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// One replica lacks its first segment, which retention could explain. The others have lost only one record
+/// of it. That one needs the operator's decision, and the rest must stay.
+pub(in crate::scenario) async fn missing_first_segment_keeps_the_records_that_others_have(
+    world: World,
+) -> Result<()> {
+    let mut run = Run::start(world.clone(), "delete").await?;
+    run.write().await?;
+    let (stopped, lost) = (world.any_broker(), Offset(2 * task_rng().gen_range(0..2)));
+    stopped.stop().await?;
+    for broker in world.brokers() {
+        let Place { segment, bytes: batch } = &run.batches(broker)?[&lost];
+        let mut bytes = broker.disk().look_at(segment).context("no segment")?;
+        bytes[batch.end - 2] ^= 1;
+        let damage = if broker.is_running() { Damage::RolledBack(bytes) } else { Damage::Deleted };
+        file_damage::apply(&world, broker, segment, &damage)?;
+    }
+    stopped.start();
+    stopped.wait_until_serving().await?;
+    run.discard(&[lost].into()).await?;
+    run.expect_all_but(&[lost].into()).await
+}
+
+/// The replicas compact on their own, so the model is the one that stays intact in a round.
+pub(in crate::scenario) async fn compacted_repair_conforms_to_model(world: World) -> Result<()> {
+    let mut run = Run::start(world.clone(), "compact").await?;
+    for _ in 0..ROUNDS {
+        run.write().await?;
+        run.damage(2, false).await?;
+        file_damage::expect_repaired(&world).await?;
+    }
+    convergence::wait_for_quiescence(&world).await
+}
+
+struct Run {
+    fixture: PartitionFixture,
+    end: i32,
+    /// Those of the records, which are not in order.
+    timestamps: Vec<Timestamp>,
+}
+
+/// The place of a batch in a replica's files.
+#[derive(Clone, Debug)]
+struct Place {
+    segment: PathBuf,
+    bytes: std::ops::Range<usize>,
+}
+
+/// The damage to one segment, and the offsets that its replica loses by it.
+struct Loss {
+    broker: Machine,
+    segment: PathBuf,
+    damage: Damage,
+    offsets: BTreeSet<Offset>,
+}
+
+impl Run {
+    async fn start(world: World, cleanup_policy: &str) -> Result<Self> {
+        let topic = topic(Flush::Sometime)
+            .config("internal.segment.bytes", SEGMENT_BYTES)
+            .config("index.interval.bytes", "150")
+            .config("cleanup.policy", cleanup_policy);
+        Ok(Self {
+            fixture: PartitionFixture::start_with(world, topic).await?,
+            end: 0,
+            timestamps: Vec::new(),
+        })
+    }
+
+    async fn write(&mut self) -> Result<()> {
+        let PartitionFixture { world, cluster, partition, .. } = &self.fixture;
+        for number in self.end..self.end + RECORDS_PER_ROUND {
+            let options = BatchOptions {
+                producer_id: ProducerId((number / RECORDS_PER_PRODUCER).into()),
+                producer_epoch: ProducerEpoch(0),
+                base_sequence: Sequence(number % RECORDS_PER_PRODUCER),
+                ..BatchOptions::default()
+            };
+            let timestamp = Timestamp(true_time().0 - task_rng().gen_range(0..100));
+            self.timestamps.push(timestamp);
+            let key = [task_rng().gen_range(0..KEYS)];
+            let request =
+                produce_request(partition, timestamp, Some(&key), &number.to_string(), &options);
+            let sent = call_leader((world, cluster), partition, &request, 11, |it| {
+                it.responses[0].partition_responses[0].error_code
+            });
+            expect!(sent.await?.0, ErrorCode::None);
+        }
+        self.end += RECORDS_PER_ROUND;
+        // Until its recovery point is checkpointed, a damaged segment passes for a torn write.
+        sleep_ms(2_500).await;
+        convergence::wait_for_quiescence(world).await
+    }
+
+    fn batches(&self, broker: &Machine) -> Result<BTreeMap<Offset, Place>> {
+        let mut batches = BTreeMap::new();
+        for segment in files(broker, &self.fixture.partition, ".log")? {
+            let mut start = 0;
+            for batch in Batches::new(&broker.disk().look_at(&segment).unwrap_or_default()) {
+                let (header, bytes) = batch?;
+                let bytes = start..start + bytes.len();
+                start = bytes.end;
+                if header.record_count > 0 {
+                    batches.insert(header.base_offset, Place { segment: segment.clone(), bytes });
+                }
+            }
+        }
+        Ok(batches)
+    }
+
+    /// Damages that many replicas. Returns the offsets that all have lost, which are some if `is_final`.
+    async fn damage(&self, replicas: usize, is_final: bool) -> Result<BTreeSet<Offset>> {
+        let world = &self.fixture.world;
+        let mut brokers = Vec::from_iter(world.brokers());
+        brokers.shuffle(&mut task_rng());
+        let (losses, lost) = loop {
+            let near = if task_rng().gen_bool(0.2) { 0 } else { task_rng().gen_range(0..self.end) };
+            let losses = brokers[..replicas].iter().map(|it| self.draw_loss(it, near.into()));
+            let losses = losses.collect::<Result<Vec<_>>>()?;
+            let mut lost = losses[0].offsets.clone();
+            lost.retain(|it| {
+                replicas == brokers.len() && losses.iter().all(|loss| loss.offsets.contains(it))
+            });
+            // A first segment that is missing everywhere counts as deleted on purpose.
+            let is_deleted = |it: &Loss| matches!(it.damage, Damage::Deleted);
+            if lost.is_empty() != is_final
+                && !(lost.contains(&Offset(0)) && losses.iter().all(is_deleted))
+            {
+                break (losses, lost);
+            }
+        };
+        for Loss { broker, segment, damage, offsets } in &losses {
+            world.trace.note(format_args!("node {} loses {offsets:?}", broker.id()));
+            file_damage::apply(world, broker, segment, damage)?;
+        }
+        // A process can still read a deleted file that it has open.
+        let deleted = losses.iter().filter(|it| is_final && matches!(it.damage, Damage::Deleted));
+        deleted.clone().for_each(|loss| loss.broker.kill());
+        sleep_ms(10).await;
+        deleted.for_each(|loss| loss.broker.start());
+        world.wait_until_all_serve().await?;
+        self.disturb(brokers[0]).await?;
+        Ok(lost)
+    }
+
+    /// Deletes or cuts a closed segment, or flips bits in its records.
+    fn draw_loss(&self, broker: &Machine, near: i64) -> Result<Loss> {
+        let (mut batches, mut rng) = (self.batches(broker)?, task_rng());
+        let active = batches.last_key_value().context("an empty log")?.1.segment.clone();
+        batches.retain(|_, place| place.segment != active);
+        let wanted = near + rng.gen_range(-2..=2);
+        let closest = batches.iter().min_by_key(|(offset, _)| offset.0.abs_diff(wanted));
+        let Place { segment, bytes: hit } = closest.context("no closed segment")?.1.clone();
+        batches.retain(|_, place| place.segment == segment);
+        let mut bytes = broker.disk().look_at(&segment).context("no segment")?;
+        let damage = match rng.gen_range(0..5) {
+            0 => Damage::Deleted,
+            1 => {
+                bytes.truncate(if rng.gen_bool(0.5) { hit.start } else { rng.gen_range(hit) });
+                batches.retain(|_, place| place.bytes.end > bytes.len());
+                Damage::RolledBack(bytes)
+            }
+            _ => {
+                batches.retain(|_, place| place.bytes == hit || rng.gen_bool(0.2));
+                batches.values().for_each(|place| bytes[place.bytes.end - 2] ^= 1);
+                Damage::RolledBack(bytes)
+            }
+        };
+        Ok(Loss { broker: broker.clone(), segment, damage, offsets: batches.into_keys().collect() })
+    }
+
+    /// Restarts a damaged broker before its repair or during it, in most rounds.
+    async fn disturb(&self, broker: &Machine) -> Result<()> {
+        let PartitionFixture { world, partition, .. } = &self.fixture;
+        match task_rng().gen_range(0..5) {
+            0 => return Ok(()),
+            1 => broker.stop().await?,
+            2 => broker.kill(),
+            _ => {
+                let _found = scrub(world, broker).await;
+                let changes = task_rng().gen_range(0..30);
+                broker.crash_within(changes, Duration::from_secs(1), Crash::Power).await;
+            }
+        }
+        sleep_ms(10).await;
+        if task_rng().gen_bool(0.5) {
+            // The replay of the producer state then crosses the damage.
+            for snapshot in files(broker, partition, ".snapshot")? {
+                file_damage::apply(world, broker, &snapshot, &Damage::Deleted)?;
+            }
+        }
+        broker.start();
+        broker.wait_until_serving().await
+    }
+
+    /// Waits until every replica reports that `lost` has no copy, and discards the reported ranges.
+    async fn discard(&self, lost: &BTreeSet<Offset>) -> Result<()> {
+        let PartitionFixture { world, cluster, partition, .. } = &self.fixture;
+        let listed = || state(world, partition).map(|it| it.damage).unwrap_or_default();
+        let reported = eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
+            for broker in world.brokers() {
+                let _found = scrub(world, broker).await;
+            }
+            sleep_ms(1_000).await;
+            let (listed, first) = (listed(), lost.first().context("nothing is lost")?);
+            let no_copy = listed.iter().filter(|it| it.kind == DamageKind::NoCopy);
+            let replicas = no_copy.filter(|it| (it.start_offset..it.end_offset).contains(first));
+            ensure!(replicas.count() == 3, "{lost:?} is lost, but the damage is {listed:?}");
+            Ok(())
+        });
+        reported.await?;
+        let topic_id =
+            world.cast.image().topics().get(partition.topic.as_str()).context("no topic")?.id;
+        for damage in listed() {
+            let request = DiscardDamageRequest {
+                topic_id,
+                partition_index: partition.partition,
+                start_offset: damage.start_offset,
+                end_offset: damage.end_offset,
+            };
+            Pool::new(cluster.clone()).connection(damage.broker).await?.call(&request).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the repairs, and checks the offsets that each replica then lacks.
+    async fn expect_all_but(&self, lost: &BTreeSet<Offset>) -> Result<()> {
+        file_damage::expect_repaired(&self.fixture.world).await?;
+        for broker in self.fixture.world.brokers() {
+            let (batches, all) = (self.batches(broker)?, (0..self.end).map(|it| Offset(it.into())));
+            expect!(BTreeSet::from_iter(all.filter(|it| !batches.contains_key(it))), *lost);
+        }
+        Ok(())
+    }
+
+    /// Repairs and scrubs rebuild the time indexes.
+    async fn check_searches_by_time(&self, lost: &BTreeSet<Offset>) -> Result<()> {
+        let (admin, at) = (Admin::new(self.fixture.cluster.clone()), &self.fixture.partition);
+        for time in &self.timestamps {
+            let mut records = (0..).map(Offset).zip(&self.timestamps);
+            let first = records.find(|(offset, it)| *it >= time && !lost.contains(offset));
+            let specs = [(at.clone(), OffsetSpec::Time(*time))].into();
+            let found = admin.list_offsets(&specs, Isolation::ReadUncommitted).await?;
+            expect!(found[at].offset, first.map(|(offset, _)| offset));
+        }
+        Ok(())
+    }
+
+    async fn check_producers(&self, broker: &Machine) -> Result<()> {
+        let PartitionFixture { cluster, partition: at, .. } = &self.fixture;
+        let topics =
+            vec![TopicRequest { name: at.topic.clone(), partition_indexes: vec![at.partition] }];
+        let connection = Pool::new(cluster.clone()).connection(broker.id()).await?;
+        let response = connection.call(&DescribeProducersRequest { topics }).await?;
+        let found = response.topics[0].partitions[0].active_producers.iter();
+        let found = Vec::from_iter(found.map(|it| (it.producer_id.0, it.last_sequence.0)));
+        let producers = 0..i64::from(self.end / RECORDS_PER_PRODUCER);
+        expect!(found, Vec::from_iter(producers.map(|id| (id, RECORDS_PER_PRODUCER - 1))));
+        Ok(())
+    }
+}
