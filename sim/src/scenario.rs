@@ -206,6 +206,7 @@ scenarios! {
         new_topics::new_log_keeps_first_segment_after_power_loss,
         new_topics::late_leader_keeps_first_batches_in_order,
         zero_copy::stalled_fetch_survives_truncation,
+        elections::follower_elected_during_its_truncation_leads_after_it,
     }
     GROUPS_ON_COMBINED_NODES on (group_fixture::three_nodes_with_groups) {
         coordinators::committed_offset_survives_coordinator_crash,

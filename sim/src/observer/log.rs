@@ -4,7 +4,7 @@ use std::{collections::VecDeque, fmt};
 
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
-    records::{Attributes, BatchHeader},
+    records::{Attributes, BatchHeader, Compression},
 };
 
 /// The header fields that identify a batch.
@@ -37,7 +37,8 @@ impl BatchInfo {
 
     /// The batch without the fields that compaction may change.
     pub(crate) fn compacted(self) -> Self {
-        let attributes = self.attributes.with_delete_horizon(false);
+        let attributes =
+            self.attributes.with_delete_horizon(false).with_compression(Compression::None);
         Self { crc: 0, size: 0, max_timestamp: Timestamp(-1), attributes, ..self }
     }
 

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::{
     cluster::as_violation,
+    elections::move_leader,
     group_fixture::require,
     raw_producer::{RawProducer, call},
     transaction_fixture::{EPOCH_MAX, TransactionFixture},
@@ -80,7 +81,7 @@ pub(super) async fn new_coordinator_sends_markers_to_a_topic_of_the_same_image(
     // Only the coordinator's own requests are held back, so its followers commit the decision.
     world.network.block_port(coordinator.address(), BROKER_PORT);
     producer.end(true).await?;
-    fixture.move_leader(&fixture.state_partition, &next).await?;
+    move_leader((&world, &fixture.cluster), &fixture.state_partition, &next).await?;
     fixture.wait_until_complete().await?;
     nemesis::heal(&world).await?;
     fixture.expect_values(TRANSACTION_ATOMICITY, &["committed"]).await

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, slice, time::Duration};
 use anyhow::{Context, Result};
 use client::{
     Admin, Cluster, ConfigResource,
-    admin::{ConfigChange, Election, NewLevel, ReassignmentOptions},
+    admin::{ConfigChange, Election, NewLevel},
 };
 use metadata::Feature;
 use protocol::{
@@ -188,17 +188,6 @@ impl TransactionFixture {
         leader.start();
         leader.wait_until_serving().await?;
         self.world.wait_for("full replication", || self.world.cast.is_fully_replicated()).await
-    }
-
-    /// Makes a replica the preferred one, and elects it. It need not know yet.
-    pub(super) async fn move_leader(&self, at: &TopicPartition, to: &Machine) -> Result<()> {
-        let mut replicas: Vec<_> = self.world.brokers().map(Machine::id).collect();
-        replicas.sort_by_key(|id| *id != to.id());
-        let admin = Admin::new(self.cluster.clone());
-        let targets = [(at.clone(), Some(replicas))].into();
-        admin.alter_partition_reassignments(&targets, ReassignmentOptions::default()).await?;
-        admin.elect_leaders(Election::Preferred, Some(slice::from_ref(at))).await?;
-        self.world.wait_for_leadership(at, to).await
     }
 
     /// Moves the leadership of a partition back to its preferred replica.

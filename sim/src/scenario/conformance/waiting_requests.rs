@@ -27,6 +27,7 @@ use crate::{
     property::TIMELY_RESPONSE,
     scenario::{
         cluster::as_violation,
+        elections::move_leader,
         raw_producer::{RawProducer, call, produce_request},
         transaction_fixture::{TransactionFixture, three_brokers_with_transactions},
     },
@@ -179,7 +180,7 @@ impl Run {
         } else {
             let topic = Some(partition.topic.as_str());
             RawClient::of_broker(world).set_config(topic, "flush.messages", "1").await?;
-            self.fixture.move_leader(partition, &world.followers(partition).await?[0]).await?;
+            move_leader((world, cluster), partition, &world.followers(partition).await?[0]).await?;
         }
         sleep(STEP_TIME_MAX).await;
         for (consumer, task) in self.consumers.drain(..) {
