@@ -42,6 +42,7 @@ mod quotas;
 mod reassign;
 mod recover;
 mod registry;
+mod released_data;
 mod restore;
 mod share_groups;
 mod topics;

@@ -35,7 +35,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[track_caller]
-fn wait_until(subject: &str, mut condition: impl FnMut() -> bool) {
+pub(crate) fn wait_until(subject: &str, mut condition: impl FnMut() -> bool) {
     let met = wait::poll(WAIT_MAX, || Ok(condition().then_some(()))).unwrap();
     assert!(met.is_some(), "timed out: {subject}");
 }
@@ -49,7 +49,7 @@ fn assert_fails(cli: &Cli, line: &str, code: i32, texts: &[&str]) {
 }
 
 /// The value of `field` in each element of an array.
-fn column(array: &Value, field: &str) -> Value {
+pub(crate) fn column(array: &Value, field: &str) -> Value {
     array.as_array().into_iter().flatten().map(|it| it.pointer(field).cloned()).collect()
 }
 
