@@ -2,6 +2,7 @@
 //! acknowledged record may be lost, duplicated or reordered. The features that the release lacks
 //! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back once.
 
+mod level_5_features;
 mod metadata_version;
 mod share_groups;
 mod transactions;
@@ -118,6 +119,11 @@ fn upgrade(
     context.log.note("the scrub found no damage, and every replica has checksums")?;
     share_groups::enable(&cli).context("enabling share groups")?;
     context.log.note("a share group was refused, and consumed after the upgrade")?;
+    level_5_features::use_journal(&mut nodes, &cli, &topic, &mut load).context("with a journal")?;
+    level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
+        .context("with a bucket")?;
+    level_5_features::use_mirror(&cli, released, directory).context("with a mirror")?;
+    context.log.note("the journal, tiered storage and a mirror of the release work")?;
     load.await_progress(RECORDS_PER_PHASE)?;
     load.finish_valid()
 }
