@@ -35,7 +35,7 @@ impl BatchInfo {
         self.sequence.plus(count)
     }
 
-    /// The batch without the fields that compaction may change.
+    /// The batch without the fields that compaction may change. One that it empties has no codec.
     pub(crate) fn compacted(self) -> Self {
         let attributes =
             self.attributes.with_delete_horizon(false).with_compression(Compression::None);

@@ -22,6 +22,8 @@ crate::api! {
 
     /// The first batches of the range.
     response ReadReplicaResponse {
+        /// CORRUPT_MESSAGE if this replica has lost the record at `start_offset`. The other fields are
+        /// then valid too.
         error_code: ErrorCode { 0.. },
         records: Bytes { 0.. },
         /// The response has all batches from `start_offset` up to this offset. It is `start_offset`
