@@ -34,16 +34,13 @@ const TIME_MAX: Duration = Duration::from_secs(120);
 struct Reached(BTreeMap<String, u32>);
 
 impl Reached {
-    /// Runs `command` without a mutant, unless `file` has its result already. A command that fails
-    /// reaches nothing, and so kills nothing.
+    /// Runs `command` without a mutant, unless `file` has its result already.
     fn measure(command: &mut Command, file: &Path) -> Result<Self> {
         if !file.is_file() {
             let (partial, log) = (file.with_extension("partial"), file.with_extension("log"));
             std::fs::write(&partial, "")?;
-            if failure_of(command.env("OTTLA_MUTANTS_REACHED", &partial), &log)?.is_some() {
-                eprintln!("left out, because it fails without a mutant: {}", log.display());
-                return Ok(Self::default());
-            }
+            let failure = failure_of(command.env("OTTLA_MUTANTS_REACHED", &partial), &log)?;
+            ensure!(failure.is_none(), "a run fails without a mutant: see {}", log.display());
             std::fs::rename(partial, file)?;
         }
         Ok(Self::parse(&std::fs::read_to_string(file)?))
