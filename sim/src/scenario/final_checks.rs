@@ -18,14 +18,14 @@ use crate::{
 
 const SCRUB_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// A cluster must be idle for this long, which is the interval of its slowest periodic task.
+/// A cluster must be idle for this long, which is the interval of its retention check.
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(90);
 
 /// An idle node's changes of its disk in that time: the probes of its latency.
 const IDLE_CHANGES_MAX: u64 = 20;
 
-/// The bytes of an idle node's requests in that time, with their responses, for each other node.
+/// The bytes of an idle node's requests in that time, with their responses, per node of the cluster.
 const IDLE_BYTES_MAX: u64 = 6_000;
 
 pub(super) fn after(
