@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     cluster::eventually,
     group_fixture::require,
-    raw_producer::{call_leader, produce_request},
+    raw_producer::{call_leader, produce_error, produce_request},
 };
 use crate::{
     convergence,
@@ -261,10 +261,8 @@ pub(super) async fn check_colliding_producers(mirror: &Mirror) -> Result<usize> 
             let request = produce_request(&at, true_time(), Some(b"key"), "colliding", &options);
             let end = world.observer.committed_end(&at);
             let target = (world, &mirror.target_cluster);
-            let (code, response) = call_leader(target, &at, &request, PRODUCE_VERSION, |it| {
-                it.responses[0].partition_responses[0].error_code
-            })
-            .await?;
+            let (code, response) =
+                call_leader(target, &at, &request, PRODUCE_VERSION, produce_error).await?;
             let offset = response.responses[0].partition_responses[0].base_offset;
             let details = format!(
                 "a new producer {producer_id} gets {code:?} and offset {offset} in {at}, which ends at {end}"

@@ -10,7 +10,7 @@ use protocol::{
         add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic},
         end_txn::EndTxnRequest,
         init_producer_id::InitProducerIdRequest,
-        produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
+        produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData},
         txn_offset_commit::{
             TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
         },
@@ -104,9 +104,7 @@ impl RawProducer {
         let at = &self.fixture.partition;
         let request = produce_request(at, true_time(), None, value, &options);
         let version = self.version(TransactionProtocol::PRODUCE_V2_FROM);
-        let called = call(&self.fixture, at, &request, version, |it| {
-            it.responses[0].partition_responses[0].error_code
-        });
+        let called = call(&self.fixture, at, &request, version, produce_error);
         Ok(called.await?.0)
     }
 
@@ -219,6 +217,11 @@ pub(super) fn produce_request(
         timeout_ms: 4_000,
         topic_data: vec![topic],
     }
+}
+
+/// The error code of a Produce to one partition.
+pub(super) fn produce_error(response: &ProduceResponse) -> ErrorCode {
+    response.responses[0].partition_responses[0].error_code
 }
 
 /// Like [`call_leader`], in the fixture's cluster.

@@ -32,7 +32,7 @@ use crate::{
         cluster::eventually,
         damage::files,
         partition_fixture::{PartitionFixture, topic},
-        raw_producer::{call_leader, produce_request},
+        raw_producer::{call_leader, produce_error, produce_request},
         reassignment::state,
     },
     workload::Flush,
@@ -153,9 +153,7 @@ impl Run {
             let key = [task_rng().gen_range(0..KEYS)];
             let request =
                 produce_request(partition, timestamp, Some(&key), &number.to_string(), &options);
-            let sent = call_leader((world, cluster), partition, &request, 11, |it| {
-                it.responses[0].partition_responses[0].error_code
-            });
+            let sent = call_leader((world, cluster), partition, &request, 11, produce_error);
             expect!(sent.await?.0, ErrorCode::None);
         }
         self.end += RECORDS_PER_ROUND;

@@ -23,7 +23,10 @@ use super::{
 };
 use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
-    scenario::{raw_producer::call_leader, share_fixture::ShareFixture},
+    scenario::{
+        raw_producer::{call_leader, produce_error},
+        share_fixture::ShareFixture,
+    },
     workload::Flush,
     workload::queue::{
         Queue, QueueSettings,
@@ -131,9 +134,7 @@ impl Run {
         let mut request =
             produce_request(&RawClient::of_broker(world), &BatchOptions::default(), count);
         request.topic_data[0].name = partition.topic.clone();
-        let sent = call_leader((world, cluster), partition, &request, 11, |it| {
-            it.responses[0].partition_responses[0].error_code
-        });
+        let sent = call_leader((world, cluster), partition, &request, 11, produce_error);
         expect!(sent.await?.0, ErrorCode::None);
         self.model.append(count.try_into()?);
         Ok(())

@@ -28,7 +28,7 @@ use crate::{
     scenario::{
         cluster::as_violation,
         elections::move_leader,
-        raw_producer::{RawProducer, call, produce_request},
+        raw_producer::{RawProducer, call, produce_error, produce_request},
         transaction_fixture::{TransactionFixture, three_brokers_with_transactions},
     },
     workload::tiered_topics::delete_records,
@@ -138,9 +138,7 @@ impl Run {
             _ => {
                 let request =
                     produce_request(at, true_time(), None, "plain", &BatchOptions::default());
-                let sent = call(fixture, at, &request, 11, |it| {
-                    it.responses[0].partition_responses[0].error_code
-                });
+                let sent = call(fixture, at, &request, 11, produce_error);
                 expect!(sent.await?.0, ErrorCode::None);
                 was_open
             }
