@@ -5,6 +5,7 @@ use crate::dist::{pgo::rustc, run_build};
 use crate::project::Project;
 use crate::sim::parallel;
 use crate::tidy::tracked_files;
+use crate::toolchain::{BuildMode, Toolchain};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -12,6 +13,9 @@ use std::process::{Command, ExitCode};
 const INSTRUMENTATION: &str = "--cfg fuzzing -Cdebug-assertions -Cpasses=sancov-module \
     -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
     -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares";
+
+/// These crates take long to optimise, and the targets run little of their code.
+const UNOPTIMISED: [&str; 6] = ["broker", "client", "controller", "runner", "testkit", "tools"];
 
 /// An input that takes more time or memory counts as a crash.
 const LIMITS: [&str; 3] = ["-timeout=10", "-rss_limit_mb=2048", "-max_len=4096"];
@@ -35,13 +39,13 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let project = Project::locate()?;
     let targets = select(&project.root, &options.targets)?;
     let (output, host) = (project.target.join("fuzz"), rustc("--print=host-tuple")?);
-    let mut build = Command::new(env!("CARGO"));
-    build
-        .current_dir(&project.root)
-        .env("RUSTFLAGS", INSTRUMENTATION)
-        .env("CARGO_TARGET_DIR", &output);
+    let mut build = Toolchain::prepare(&project)?.cargo(BuildMode::Real, "build");
+    build.env("RUSTFLAGS", INSTRUMENTATION).env("CARGO_TARGET_DIR", &output);
+    build.args(
+        UNOPTIMISED.map(|name| format!("--config=profile.release.package.{name}.opt-level=0")),
+    );
     // With `--target`, build scripts and macros are not instrumented.
-    build.args(["build", "--locked", "--release", "--target", &host, "--package", "*-fuzz"]);
+    build.args(["--locked", "--release", "--target", &host, "--package", "*-fuzz"]);
     run_build(build.args(targets.iter().flat_map(|target| ["--bin", &target.name])))?;
     let programs = output.join(host).join("release");
     let passed = parallel::map(&targets, |target| {

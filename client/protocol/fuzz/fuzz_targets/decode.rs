@@ -7,13 +7,11 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use protocol::{ApiKey, Message, Reader, Request, RequestHeader, api::*};
-
-/// The number of internal APIs that other crates define, with the same macro.
-const APIS_ELSEWHERE: usize = 12;
+use protocol::{ApiKey, Reader, RequestHeader, api::*};
+use protocol_fuzz::{CONTROLLER_APIS, both};
 
 /// The length makes a missing API a compile error.
-const APIS: [fn(Bytes); ApiKey::ALL.len() - APIS_ELSEWHERE] = [
+const APIS: [fn(Bytes); ApiKey::ALL.len() - CONTROLLER_APIS] = [
     both::<add_offsets_to_txn::AddOffsetsToTxnRequest>,
     both::<add_partitions_to_txn::AddPartitionsToTxnRequest>,
     both::<add_raft_voter::AddRaftVoterRequest>,
@@ -119,28 +117,6 @@ fuzz_target!(|bytes: &[u8]| {
     let decode = APIS.get(usize::from(kind)).copied().unwrap_or(header);
     decode(Bytes::copy_from_slice(bytes));
 });
-
-fn both<R: Request>(bytes: Bytes) {
-    for version in R::VERSIONS {
-        round_trip::<R>(bytes.clone(), version);
-        round_trip::<R::Response>(bytes.clone(), version);
-    }
-}
-
-fn round_trip<M: Message>(bytes: Bytes, version: i16) {
-    let Ok(message) = M::read(&mut Reader::new(bytes), version) else { return };
-    let mut written = Vec::new();
-    message.write(version, &mut written);
-    let mut reader = Reader::new(written.into());
-    let again = M::read(&mut reader, version).expect("an encoded message decodes");
-    // A quota may be NaN, which equals nothing.
-    let has_quotas = std::any::type_name::<M>().contains("ClientQuotas");
-    assert!(
-        again == message || (has_quotas && format!("{again:?}") == format!("{message:?}")),
-        "{again:?} was {message:?}"
-    );
-    assert_eq!(reader.remaining(), 0);
-}
 
 fn header(bytes: Bytes) {
     for flexible in [false, true] {
