@@ -20,23 +20,31 @@ impl Nemesis<'_> {
 
     /// Ottla also promises that the stalled disk of one node fences no other.
     pub(super) fn stall_disk(&mut self, node: u16, during: During<'_>) -> Result<Effect> {
-        let before = self.last_fencing_except(node)?;
+        // Kafka keeps no events.
+        let start =
+            (!self.cluster.is_kafka()).then(|| self.metadata_high_watermark()).transpose()?;
         let stalled =
             self.with_setting(node, (Setting::IsStalled, 1), Counter::StalledCalls, during)?;
         self.await_recovery()?;
-        if let after @ Some((_, other)) = self.last_fencing_except(node)?
-            && after > before
+        if let Some(start) = start
+            && let Some((index, other)) = self.last_fencing_except(node)?
+            && index >= start
         {
-            bail!("the disk of node {node} stalled, and node {other} was fenced");
+            bail!("the disk of node {node} stalled, and node {other} was fenced at index {index}");
         }
         Ok(Effect::counted(stalled, "writes and syncs stalled"))
     }
 
-    /// The log index and the subject of the last fencing of another node. Kafka keeps no events.
+    /// Unlike the list of earlier events, it does not depend on which controller is active.
+    fn metadata_high_watermark(&mut self) -> Result<u64> {
+        self.retry("the quorum is unavailable", |nemesis| {
+            let quorum = nemesis.cluster.admin(&["cluster", "quorum"])?;
+            quorum["high_watermark"].as_u64().context("the quorum has no high watermark")
+        })
+    }
+
+    /// The log index and the subject of the last fencing of another node.
     fn last_fencing_except(&mut self, node: u16) -> Result<Option<(u64, u16)>> {
-        if self.cluster.is_kafka() {
-            return Ok(None);
-        }
         let events = self.retry("the cluster's events are unavailable", |nemesis| {
             nemesis.cluster.admin(&["cluster", "events", "--limit", "1000"])
         })?;
