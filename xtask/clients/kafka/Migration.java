@@ -71,6 +71,8 @@ public final class Migration {
                 new NewTopic("split", Map.of(0, List.of(2, 3))).configs(Map.of("unclean.leader.election.enable", "true"))))
                 .all().get();
         write("first");
+        // A coordinator that stops before its last record is replicated leaves a diverged replica.
+        awaitTransactions();
     }
 
     /** Writes more records, deletes some, and commits offsets in every way. */
@@ -113,6 +115,10 @@ public final class Migration {
         }
         // Ten keys remain in the closed segments, and seven records in the active one.
         await("compaction", () -> read(List.of(COMPACTED), "read_uncommitted").size() == 17);
+        awaitTransactions();
+    }
+
+    private static void awaitTransactions() throws Exception {
         await("the end of all transactions", () -> admin.listTransactions().all().get().stream()
                 .allMatch(transaction -> transaction.state().toString().startsWith("Complete")));
     }
