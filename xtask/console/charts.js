@@ -65,6 +65,8 @@ async function group(tab) {
 }
 
 async function killedBroker(tab) {
+  // The group's page would report the loss of its coordinator.
+  await tab.page.goto('about:blank')
   await kill(3)
   await tab.visit('topic', { name: 'orders' })
   await tab.shows('A dashed line is a partial sum')
