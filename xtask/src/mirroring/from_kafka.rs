@@ -140,7 +140,7 @@ impl<'a> Move<'a> {
         let on_ottla = self.ottla.add_user("shop", self.directory.join("new.properties"))?;
         self.ottla.add_user("admin", self.directory.join("console.properties"))?;
         let early = "echo early | ottla produce input";
-        self.operator.expect_failure(early, 2, "read-only: the mirror kafka copies it")?;
+        self.operator.expect_failure(early, 1, "read-only: the mirror kafka copies it")?;
         self.change_source()?;
         self.kill_nodes()?;
         let [manage] = self.operator.page.blocks("Managing a mirror", "sh")?;
