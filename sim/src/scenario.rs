@@ -521,7 +521,7 @@ scenarios! {
         swarm::single_node_swarm_unsynced_power_loss,
         client_library::client_survives_kills_and_power_loss,
     }
-    SINGLE_NODE_FAULTS on (ClusterSpec::single) {
+    SINGLE_NODE_FAULTS on (single_node_faults::with_or_without_journal) {
         single_node_faults::crash_during_recovery_loses_nothing,
         slow_disk::created_topic_is_visible_at_once_on_a_slow_disk,
         single_node_faults::crash_during_format_is_recoverable,

@@ -13,7 +13,7 @@ use std::{
 
 use client::warnings::Warnings;
 use metadata::{HistoryPosition, record::QuorumGeneration};
-use protocol::records::crc32c;
+use protocol::{bug, records::crc32c};
 use storage::{
     disk::{Disk, read_file, replace_file_unsynced},
     properties,
@@ -59,7 +59,9 @@ impl AppliedPosition {
 
     /// The position, if it is in this quorum generation. A disaster recovery starts another log.
     pub(super) fn get(&self, generation: QuorumGeneration) -> Option<HistoryPosition> {
-        self.state().latest.filter(|(own, _)| *own == generation).map(|(_, position)| position)
+        // An older generation lacks the position, which would hide that bug.
+        let latest = self.state().latest.filter(|_| !bug!(BrokerAcceptsOlderGeneration));
+        latest.filter(|(own, _)| *own == generation).map(|(_, position)| position)
     }
 
     pub(super) fn advance(&self, generation: QuorumGeneration, position: HistoryPosition) {

@@ -6,17 +6,19 @@ use anyhow::{Context, Result, ensure};
 use broker::recover::RecoverOptions;
 use client::{
     Admin,
-    admin::{ReassignmentOptions, ReassignmentTargets},
+    admin::{NewLevel, ReassignmentOptions, ReassignmentTargets},
 };
 use controller::disaster_recovery::{
     backup::{Backup, MetadataBackupRequest},
     generation::{ManageRecoveryRequest, ManageRecoveryResponse},
 };
+use metadata::MetadataVersion;
 use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
 
 use super::{
     cluster::as_violation,
+    failure_detection::set_level,
     group_fixture::require,
     partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to, topic},
 };
@@ -50,6 +52,11 @@ const STEP_TIME_MAX: Duration = Duration::from_secs(120);
 /// to return. It must not lead.
 pub(super) async fn stale_survivor_elects_the_most_complete_log(world: World) -> Result<()> {
     let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    // Below level 5, only the recovery's own election compares logs.
+    if task_rng().gen_bool(0.5) {
+        set_level(&fixture.cluster, NewLevel::SafeDowngrade(MetadataVersion::SECURITY.level()))
+            .await?;
+    }
     fixture.write(5).await?;
     let (survivor, lost) = up_to_date_survivor_and_others(&world).await?;
     survivor.kill();

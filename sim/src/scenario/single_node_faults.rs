@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::partition_fixture::send;
 use crate::{
+    cluster_spec::ClusterSpec,
     entity::{Rng, task_rng},
     workload::{Flush, consume::read_log, create_topic},
     world::World,
@@ -25,6 +26,12 @@ const DELIVERY_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The acknowledged values of one partition, in order.
 type Written = Vec<Bytes>;
+
+/// Without a journal, as below `metadata.version` 5, each acknowledgement depends on a segment's sync.
+pub(super) fn with_or_without_journal() -> ClusterSpec {
+    let spec = ClusterSpec::single();
+    if task_rng().gen_bool(0.5) { spec.with("ottla.log.journal.bytes=0") } else { spec }
+}
 
 /// A crash at any disk operation during recovery loses nothing.
 pub(super) async fn crash_during_recovery_loses_nothing(world: World) -> Result<()> {
