@@ -143,6 +143,9 @@ scenarios! {
         damage::late_replica_sets_its_extra_records_aside,
         damage::shortened_log_does_not_lead_after_a_clean_stop,
         damage::damaged_records_are_served_and_repaired_from_other_replicas,
+        damage::lagging_follower_copies_no_corrupt_batch,
+        damage::log_that_was_never_created_is_no_damage,
+        damage::log_deleted_before_a_crash_is_no_damage,
         damage::only_replica_leads_without_its_damaged_end,
         damage::hung_file_system_costs_its_isr_places_within_10_s,
     }

@@ -238,6 +238,12 @@ impl LogManager {
             let found = topic.and_then(|topic| topic.partition(partition.partition));
             found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
         };
+        for (index, handle) in self.dirs.iter().enumerate() {
+            handle.dir.forget_former_logs(|partition| match self.locations().get(partition) {
+                Some(location) => *location != index,
+                None => !belongs(partition),
+            });
+        }
         let strays: Vec<_> = self.locations().keys().filter(|it| !belongs(it)).cloned().collect();
         for partition in strays {
             let Some(dir_index) = self.locations().remove(&partition) else { continue };

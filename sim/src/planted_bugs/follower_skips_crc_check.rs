@@ -6,13 +6,13 @@
 
 use protocol::Bug;
 
-use super::{CLUSTER_SWARM, Definition, Tier};
+use super::{Definition, Tier};
 use crate::property::{LOG_MATCHING, NO_CORRUPTION_REPLICATED, RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE};
 
 pub(super) const BUG: Definition = Definition {
     bug: Bug::FollowerSkipsCrcCheck,
     title: "A follower does not check the CRC of replicated batches",
     tier: Tier::A,
-    scenario: CLUSTER_SWARM,
+    scenario: "lagging_follower_copies_no_corrupt_batch",
     properties: &[NO_CORRUPTION_REPLICATED, SYNCED_DATA_DURABLE, RECOVERED_LOG_VALID, LOG_MATCHING],
 };

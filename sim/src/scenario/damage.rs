@@ -1,8 +1,9 @@
 //! Scenarios in which replicas are shortened or damaged, and the best copy must win.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, slice, time::Duration};
 
 use anyhow::{Context, Result, ensure};
+use client::Admin;
 use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -27,7 +28,7 @@ use crate::{
         schedule::FaultSchedule,
     },
     property::{DAMAGE_REPAIRED, TIMELY_FAILOVER, TRANSACTION_ATOMICITY},
-    workload::{Flush, consume::read_log},
+    workload::{Flush, consume::read_log, create, small_topic},
     world::World,
 };
 
@@ -220,6 +221,60 @@ pub(super) async fn damaged_records_are_served_and_repaired_from_other_replicas(
     as_violation(DAMAGE_REPAIRED, read)?;
     file_damage::expect_repaired(&world).await?;
     fixture.expect_acked_records().await
+}
+
+/// A bit flips on the leader, in a segment that a follower has yet to fetch. The observer validates each
+/// batch that the follower syncs.
+pub(super) async fn lagging_follower_copies_no_corrupt_batch(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let follower = world.followers(&fixture.partition).await?.remove(0);
+    follower.stop().await?;
+    fixture.write(60).await?;
+    let (at, leader) = (&fixture.partition, world.leader(&fixture.partition).await?);
+    file_damage::apply(&world, &leader, &files(&leader, at, ".log")?[0], &Damage::Flipped)?;
+    follower.start();
+    world.wait_for_isr_size(at, 3).await?;
+    file_damage::expect_repaired(&world).await?;
+    fixture.expect_acked_records().await
+}
+
+/// A broker stops cleanly before it learns of a new topic, and enters its ELR. The final checks fail if
+/// it then reports lost records.
+pub(super) async fn log_that_was_never_created_is_no_damage(world: World) -> Result<()> {
+    let fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let late = world.followers(&fixture.partition).await?.remove(0);
+    let cluster = world.client_of(&world.leader(&fixture.partition).await?).await?;
+    let isolation = world.isolate_from(&late, world.controllers());
+    let topic = small_topic("new", 1, Flush::Sometime).replication_factor(3);
+    let at = create(&cluster, topic.config("min.insync.replicas", "3")).await?.remove(0);
+    late.stop().await?;
+    let is_eligible = || state(&world, &at).is_some_and(|it| it.elr.contains(&late.id()));
+    world.wait_for("the stopped broker to enter the ELR", is_eligible).await?;
+    ensure!(!late.logs().iter().any(|log| log.ends_with(at.to_string())), "the log was created");
+    drop(isolation);
+    late.start();
+    world.wait_for_isr_size(&at, 3).await
+}
+
+/// A broker is killed after it has deleted a log, and before its checkpoints show that. After a clean
+/// restart it gets a log of the same name. The final checks fail if it then reports lost records.
+pub(super) async fn log_deleted_before_a_crash_is_no_damage(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    fixture.write(5).await?;
+    let (at, broker) = (&fixture.partition, world.any_broker());
+    broker.stop().await?;
+    start_in_any_order(&world).await?;
+    Admin::new(fixture.cluster.clone()).delete_topics(slice::from_ref(&at.topic)).await?;
+    world.history.mark_recreated(&at.topic);
+    let is_deleted = || !broker.logs().iter().any(|log| log.ends_with(at.to_string()));
+    world.wait_for("the log to be deleted", is_deleted).await?;
+    broker.kill();
+    start_in_any_order(&world).await?;
+    broker.stop().await?;
+    start_in_any_order(&world).await?;
+    create(&fixture.cluster, partition_fixture::topic(Flush::Sometime)).await?;
+    world.wait_for_metadata_propagation().await?;
+    world.wait_for_isr_size(at, 3).await
 }
 
 /// The transaction index of every replica is damaged while its broker is cleanly stopped.

@@ -92,6 +92,11 @@ impl Checkpoint {
         lock(&self.current).get(partition).copied()
     }
 
+    /// The partitions that have a current offset.
+    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+        lock(&self.current).keys().cloned().collect()
+    }
+
     /// The partition's offset in the file. Blocks while the file is being written.
     pub(super) fn written(&self, partition: &TopicPartition) -> Option<Offset> {
         self.lock_written().as_ref()?.get(partition).copied()

@@ -217,6 +217,14 @@ impl LogDir {
         self.journal.release_all(partition);
     }
 
+    /// Drops the checkpoint entries of logs that were deleted or moved away just before a crash. A later
+    /// log of the same name would otherwise count as [missing](Self::end_of_missing_log).
+    pub fn forget_former_logs(&self, is_former: impl Fn(&TopicPartition) -> bool) {
+        for partition in self.recovery_points.partitions().iter().filter(|it| is_former(it)) {
+            self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
+        }
+    }
+
     /// Fails if the partition has a directory here.
     pub(crate) fn ensure_no_log(&self, partition: &TopicPartition) -> Result<(), Error> {
         if !self.has_log(partition)? {

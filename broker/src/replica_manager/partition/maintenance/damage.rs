@@ -12,7 +12,7 @@ use metadata::{
 };
 use protocol::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, bug};
 use storage::Hole;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::replica_manager::partition::{ActiveBrokers, Partition, PartitionState};
 
@@ -69,17 +69,28 @@ impl Partition {
     /// Takes in the findings of opening the log. `lost_tail` is set for a log that is missing.
     pub(crate) fn report_opened(&self, lost_tail: Option<Range<Offset>>, committed_end: Offset) {
         let mut state = self.state();
+        // A broker that stops before it has applied a topic's creation can enter the ELR without a log.
+        // A log that was lost with its checkpoints looks the same, so the replica still leaves the ELR.
+        let may_be_new =
+            lost_tail.as_ref().is_some_and(Range::is_empty) && committed_end == Offset(0);
         let lost_tail =
             lost_tail.or_else(|| state.log.lost_tail()).filter(|_| !bug!(ShortLogStaysEligible));
         state.damage.committed_end = committed_end;
         if let Some(offsets) = &lost_tail {
-            error!(
-                partition = %self.name,
-                log_end_offset = %offsets.start,
-                synced_end_offset = %offsets.end,
-                "the log has lost synced records; it leads only if no replica has more"
-            );
-            self.metrics.damage_found.increment();
+            if may_be_new {
+                warn!(
+                    partition = %self.name,
+                    "the log is missing or was never created; it leads only if no replica has more"
+                );
+            } else {
+                error!(
+                    partition = %self.name,
+                    log_end_offset = %offsets.start,
+                    synced_end_offset = %offsets.end,
+                    "the log has lost synced records; it leads only if no replica has more"
+                );
+                self.metrics.damage_found.increment();
+            }
             self.log_dir.signals().set_unreported(self.key(), true);
             self.log_dir.signals().report_damage(self.key());
         }
