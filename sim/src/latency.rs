@@ -50,6 +50,8 @@ pub(crate) struct Latency {
 struct State {
     /// Added to every sync.
     slow_sync: Duration,
+    /// A sync that starts after this time is healthy, also within a job that began before it.
+    slow_sync_until: Option<Instant>,
     /// Added to every connect.
     slow_lookup: Duration,
     /// The longest pause of a task at a preemption point.
@@ -78,7 +80,13 @@ impl Latency {
 
     /// Makes every sync take this much longer.
     pub(crate) fn slow_down_syncs(&self, by: Duration) {
-        self.state().slow_sync = by;
+        self.slow_down_syncs_until(by, None);
+    }
+
+    /// Makes every sync that starts before `end` take this much longer.
+    pub(crate) fn slow_down_syncs_until(&self, by: Duration, end: Option<Instant>) {
+        let mut state = self.state();
+        (state.slow_sync, state.slow_sync_until) = (by, end);
     }
 
     /// Makes every name lookup take this long.
@@ -125,7 +133,10 @@ impl Latency {
     }
 
     fn sync(&self) {
-        let slow = self.state().slow_sync;
+        let State { slow_sync, slow_sync_until, .. } = *self.state();
+        let start = Instant::now() + JOB_TIME.get().unwrap_or_default();
+        let is_slow = slow_sync_until.is_none_or(|end| start < end);
+        let slow = if is_slow { slow_sync } else { Duration::ZERO };
         let factor = self.stream().gen_range(0.5..1.5);
         self.wait(self.healthy_sync.mul_f64(factor) + slow);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::log_uniform;
 use crate::{
@@ -20,8 +20,10 @@ pub(super) async fn inject(target: &Machine) {
     let time = log_uniform(FAULT_TIME_MIN, FAULT_TIME_MAX);
     match task_rng().gen_bool(0.5) {
         true => target.latency().stall(time),
-        false => target.latency().slow_down_syncs(log_uniform(SLOW_SYNC_MIN, SLOW_SYNC_MAX)),
+        false => {
+            let by = log_uniform(SLOW_SYNC_MIN, SLOW_SYNC_MAX);
+            target.latency().slow_down_syncs_until(by, Some(Instant::now() + time));
+        }
     }
     sleep(time).await;
-    target.latency().slow_down_syncs(Duration::ZERO);
 }
