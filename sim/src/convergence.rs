@@ -336,10 +336,8 @@ fn find_corruption(log: &[u8]) -> Option<String> {
 
 /// Concatenates the segments of a replica.
 fn read_log(machine: &Machine, of: &TopicPartition) -> Result<Vec<u8>> {
-    let (files, name) = (machine.files(), of.to_string());
-    let mut logs = machine.logs().into_iter();
-    let directory = logs.find(|log| log.file_name().is_some_and(|found| *found == *name));
-    let directory = directory.context("no log directory for the partition")?;
+    let files = machine.files();
+    let directory = machine.log_of(of).context("no log directory for the partition")?;
     let entries = files.list(&directory).context("listing the partition's directory")?;
     let segments = entries.into_iter().map(|entry| directory.join(entry.name));
     let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");

@@ -26,7 +26,7 @@ use madsim::{
     runtime::{Handle, NodeHandle},
     task::NodeId,
 };
-use protocol::{BrokerId, Timestamp, sometimes};
+use protocol::{BrokerId, Timestamp, TopicPartition, sometimes};
 use simdisk::{Call, Crash, SimDisk};
 use storage::disk::{CachedDisk, Disk};
 use store::RocksStores;
@@ -618,6 +618,11 @@ impl Machine {
             directories.map(|entry| log_dir.join(entry.name)).collect::<Vec<_>>()
         };
         self.shared.config.log_dirs.iter().flat_map(logs).collect()
+    }
+
+    /// The directory of a partition's log.
+    pub(crate) fn log_of(&self, partition: &TopicPartition) -> Option<PathBuf> {
+        self.logs().into_iter().find(|log| log.ends_with(partition.to_string()))
     }
 
     /// The wall clock, for fault injection.

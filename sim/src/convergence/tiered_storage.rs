@@ -75,7 +75,7 @@ fn check_copied(world: &World, at: &TopicPartition) -> Result<(), Violation> {
 /// The base offset of the leader's last segment.
 fn active_segment(world: &World, at: &TopicPartition) -> Option<Offset> {
     let leader = world.machine(world.cast.leader_of(at)?);
-    let log = leader.logs().into_iter().find(|log| log.ends_with(at.to_string()))?;
+    let log = leader.log_of(at)?;
     let base = |name: &str| name.strip_suffix(".log")?.parse().ok().map(Offset);
     leader.disk().look_at_names(&log, |names| names.filter_map(base).max())?
 }

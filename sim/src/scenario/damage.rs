@@ -69,8 +69,7 @@ pub(super) fn files(
     partition: &TopicPartition,
     extension: &str,
 ) -> Result<Vec<PathBuf>> {
-    let name = partition.to_string();
-    let log = machine.logs().into_iter().find(|log| log.ends_with(&name)).context("no such log")?;
+    let log = machine.log_of(partition).context("no such log")?;
     Ok(file_damage::files_in(machine, &log, |name| name.ends_with(extension)))
 }
 
@@ -250,7 +249,7 @@ pub(super) async fn log_that_was_never_created_is_no_damage(world: World) -> Res
     late.stop().await?;
     let is_eligible = || state(&world, &at).is_some_and(|it| it.elr.contains(&late.id()));
     world.wait_for("the stopped broker to enter the ELR", is_eligible).await?;
-    ensure!(!late.logs().iter().any(|log| log.ends_with(at.to_string())), "the log was created");
+    ensure!(late.log_of(&at).is_none(), "the log was created");
     drop(isolation);
     late.start();
     world.wait_for_isr_size(&at, 3).await
@@ -266,8 +265,7 @@ pub(super) async fn log_deleted_before_a_crash_is_no_damage(world: World) -> Res
     start_in_any_order(&world).await?;
     Admin::new(fixture.cluster.clone()).delete_topics(slice::from_ref(&at.topic)).await?;
     world.history.mark_recreated(&at.topic);
-    let is_deleted = || !broker.logs().iter().any(|log| log.ends_with(at.to_string()));
-    world.wait_for("the log to be deleted", is_deleted).await?;
+    world.wait_for("the log to be deleted", || broker.log_of(at).is_none()).await?;
     broker.kill();
     start_in_any_order(&world).await?;
     broker.stop().await?;

@@ -27,7 +27,7 @@ use super::{
     scripted_broker::ScriptedBroker,
     transaction_coordinator::{TOPIC, produce_request},
 };
-use crate::world::World;
+use crate::{scenario::raw_producer::produce_error, world::World};
 
 const LEADER: BrokerId = BrokerId(1);
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -368,5 +368,5 @@ impl Fixture {
 }
 
 async fn error_of(produce: Pending<ProduceResponse>) -> Result<ErrorCode> {
-    Ok(produce.response().await?.responses[0].partition_responses[0].error_code)
+    Ok(produce_error(&produce.response().await?))
 }

@@ -12,8 +12,11 @@ use super::{
     raw_client::{RawClient, sleep_ms},
 };
 use crate::{
-    cluster_spec::ClusterSpec, env::true_time, scenario::raw_producer::produce_request,
-    workload::transactions::readers::read_from, world::World,
+    cluster_spec::ClusterSpec,
+    env::true_time,
+    scenario::raw_producer::{produce_error, produce_request},
+    workload::transactions::readers::read_from,
+    world::World,
 };
 
 /// A batch of [`Topic::write`] has 70 bytes.
@@ -148,6 +151,6 @@ impl Topic {
             BatchOptions { compression, ..Default::default() },
         );
         let request = produce_request(&self.partition, timestamp, key, "v", &options);
-        Ok(self.client.call(&request, 11).await?.responses[0].partition_responses[0].error_code)
+        Ok(produce_error(&self.client.call(&request, 11).await?))
     }
 }
