@@ -230,7 +230,8 @@ impl LogManager {
     }
 
     /// Renames as stray the logs that the image does not assign to this broker, because their
-    /// topics were deleted while it was down. Blocks.
+    /// topics were deleted while it was down. Also drops the checkpoint entries of logs that have
+    /// left a directory. Blocks.
     pub(crate) fn mark_stray_logs(&self, image: &ClusterImage) {
         self.resolve_duplicate_logs(image);
         let belongs = |partition: &TopicPartition| {

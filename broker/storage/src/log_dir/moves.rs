@@ -213,7 +213,7 @@ impl MoveDir {
 impl LogDir {
     /// Drops the checkpoint and journal entries of a log that is not in this directory.
     pub(crate) fn forget_log(&self, partition: &TopicPartition) {
-        self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
+        self.forget_checkpoint_entries(partition);
         self.journal.release_all(partition);
     }
 
@@ -221,8 +221,12 @@ impl LogDir {
     /// log of the same name would otherwise count as [missing](Self::end_of_missing_log).
     pub fn forget_former_logs(&self, is_former: impl Fn(&TopicPartition) -> bool) {
         for partition in self.recovery_points.partitions().iter().filter(|it| is_former(it)) {
-            self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
+            self.forget_checkpoint_entries(partition);
         }
+    }
+
+    fn forget_checkpoint_entries(&self, partition: &TopicPartition) {
+        self.checkpoints().iter().for_each(|checkpoint| checkpoint.remove_in_memory(partition));
     }
 
     /// Fails if the partition has a directory here.
