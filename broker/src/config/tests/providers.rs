@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use proptest::{prop_assert, prop_assert_eq, proptest};
 use tempfile::TempDir;
 
 use super::*;
@@ -114,4 +115,20 @@ fn describe_hides_resolved_passwords_and_resolves_no_dynamic_value() {
     assert!(!format!("{entries:?}").contains("hunter2"));
     let location = entries.iter().find(|entry| entry.name == "ssl.keystore.location").unwrap();
     assert_eq!(location.value.as_deref(), Some("${env:HOST}"));
+}
+
+proptest! {
+    #[test]
+    fn malformed_references_never_panic_or_leak_a_refused_value(
+        text in r"(\$|\{|\}|:|é|/\.\.|key|\$\{env:(HOST|HOSTS_PASSWORD)?|\$\{(file|dir):DIR([:/]link)?){0,8}\}",
+    ) {
+        let shown = match load(&files(), &[&format!("broker.rack={text}")]) {
+            Ok(loaded) => loaded.config.rack.unwrap(),
+            Err(error) => error.to_string(),
+        };
+        prop_assert!(!shown.contains("hunter2"), "{shown}");
+        if !text.contains("${") {
+            prop_assert_eq!(shown, text);
+        }
+    }
 }

@@ -195,6 +195,8 @@ fn parsed<T: FromStr<Err = String>>(name: &str, text: &str) -> Result<T, ApiErro
 
 #[cfg(test)]
 mod tests {
+    use proptest::{collection::vec, prop_assert, proptest};
+
     use super::*;
 
     fn parse(query: &str) -> Result<Selection, ApiError> {
@@ -243,6 +245,22 @@ mod tests {
             "since=5&until=5",
         ] {
             assert!(parse(query).is_err(), "{query}");
+        }
+    }
+
+    const ANY_PARAMETER: &str = "from=(oldest|end|offset&offset=[0-9]{1,19}|time&time=[0-9])|\
+        (after|before)=0:[0-9]{1,2}|\
+        (partitions|after|since|until|limit|q|header|field)=([-0-9,:.=é+]|%ff|2147483647){0,4}";
+
+    proptest! {
+        #[test]
+        fn any_query_is_refused_or_stays_within_the_limits(parameters in vec(ANY_PARAMETER, 0..4)) {
+            let Ok(selection) = parse(&parameters.join("&")) else { return Ok(()) };
+            prop_assert!(selection.partitions.len() <= PARTITIONS_MAX);
+            prop_assert!(selection.partitions.iter().all(|it| (0..100).contains(it)));
+            prop_assert!(selection.wanted.limit <= RECORDS_MAX);
+            let range = selection.range(0, &(10..20), Some(12));
+            prop_assert!(range.is_empty() || (10 <= range.start && range.end <= 20), "{range:?}");
         }
     }
 }
