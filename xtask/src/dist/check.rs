@@ -6,7 +6,7 @@ use crate::clients;
 use crate::cluster::single_node;
 use crate::project::{Missing, require};
 use crate::scratch::Scratch;
-use crate::step::{Outcome, StepContext};
+use crate::step::{BUILD_TIMEOUT, Outcome, StepContext};
 use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
@@ -18,6 +18,9 @@ use testkit::{Cli, recreate_dir};
 const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// The time of two builds: RocksDB's and Ottla's.
+const CARGO_INSTALL_TIMEOUT: Duration = BUILD_TIMEOUT.saturating_mul(2);
 
 /// Files that both packages must have, below their prefix.
 const EXPECTED_FILES: [&str; 8] = [
@@ -57,8 +60,8 @@ pub(crate) fn packages(context: &mut StepContext<'_>) -> Result<Outcome> {
     Ok(Outcome::Passed("tarball, Debian package, symbols".to_owned()))
 }
 
-/// Installs the checkout's `HEAD` from its git URL. Cargo reuses the production build's dependencies,
-/// and RocksDB's archive.
+/// Installs the checkout's `HEAD` from its git URL. As on a user's machine, the bindings compile
+/// RocksDB themselves.
 pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     let scratch = Scratch::create()?;
     let head = output(git(context.project).args(["rev-parse", "HEAD"]))?;
@@ -75,8 +78,12 @@ pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut install = context.cargo(BuildMode::Real, "install");
     // Outside the checkout, `.cargo/config.toml` does not apply.
     install.current_dir(&scratch.0).env_remove(COMMIT_VARIABLE).arg("--root").arg(&scratch.0);
+    install.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
+    // The production build's directory has bindings that link the shared archive.
+    install.env("CARGO_TARGET_DIR", context.project.target.join("install"));
     let url = format!("file://{}", repository.display());
-    context.build(install.args(["--locked", "--profile=production", "--git", &url, "broker"]))?;
+    install.args(["--locked", "--profile=production", "--git", &url, "broker"]);
+    context.log.run(&mut install, CARGO_INSTALL_TIMEOUT)?;
 
     let binary = scratch.0.join("bin/ottla");
     let printed = output(Command::new(&binary).arg("--version"))?;
