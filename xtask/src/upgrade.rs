@@ -1,9 +1,11 @@
 //! A rolling upgrade from a release to this build, under the workloads of `ottla verify`. No
 //! acknowledged record may be lost, duplicated or reordered. The features that the release lacks
-//! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back once.
+//! must be refused until the upgrade is finalized, and work afterwards. One node is rolled back before
+//! that, and with 0.1.0 the whole cluster afterwards.
 
 mod level_5_features;
 mod metadata_version;
+mod rollback;
 mod share_groups;
 mod transactions;
 
@@ -39,9 +41,10 @@ fn rolling_upgrade(context: &mut StepContext<'_>, release: &Release) -> Result<O
         Err(reason) => return Ok(Outcome::Skipped(reason)),
     };
     let directory = clients::clusters_directory(context).join(format!("upgrade-{}", release.name));
-    let verdict = upgrade(context, release, &released, &directory)
-        .with_context(|| format!("data, logs and the history are in {}", directory.display()))?;
-    Ok(Outcome::Passed(format!("{NODES} nodes, {} records", verdict["acknowledged"])))
+    upgrade(context, release, &released, &directory)
+        .map(|it| Outcome::Passed(format!("{NODES} nodes, {} records", it["acknowledged"])))
+        .or_else(Outcome::skip_if_missing)
+        .with_context(|| format!("data, logs and the history are in {}", directory.display()))
 }
 
 fn upgrade(
@@ -87,13 +90,7 @@ fn upgrade(
         if id == controller {
             // The release changes the files, and leaves their checksums behind.
             for program in [released, &ottla] {
-                nodes.node_mut(id).stop()?;
-                nodes.node_mut(id).program = program.into();
-                nodes
-                    .start()
-                    .and_then(|()| nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running()))
-                    .and_then(|()| load.await_progress(RECORDS_PER_PHASE))
-                    .with_context(|| format!("in the rollback of node {id}"))?;
+                restart_with(&mut nodes, id, program, &mut load)?;
             }
         }
         let acknowledged = load.acknowledged();
@@ -120,10 +117,27 @@ fn upgrade(
     share_groups::enable(&cli).context("enabling share groups")?;
     context.log.note("a share group was refused, and consumed after the upgrade")?;
     level_5_features::use_journal(&mut nodes, &cli, &topic, &mut load).context("with a journal")?;
+    // The first release cannot read the user or the transactions, so it has no way back.
+    if !is_first_release {
+        rollback::lower_features(context, &nodes)?;
+        rollback::roll_back_and_upgrade(&mut nodes, [released, &ottla], &cli, &mut load)
+            .context("after the downgrade")?;
+        context.log.note("every node was rolled back, and upgraded again")?;
+    }
     level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
         .context("with a bucket")?;
     level_5_features::use_mirror(&cli, released, directory).context("with a mirror")?;
     context.log.note("the journal, tiered storage and a mirror of the release work")?;
     load.await_progress(RECORDS_PER_PHASE)?;
     load.finish_valid()
+}
+
+fn restart_with(nodes: &mut Cluster, id: u16, program: &Path, load: &mut Verify) -> Result<()> {
+    nodes.node_mut(id).stop()?;
+    nodes.node_mut(id).program = program.into();
+    nodes
+        .start()
+        .and_then(|()| nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running()))
+        .and_then(|()| load.await_progress(RECORDS_PER_PHASE))
+        .with_context(|| format!("after restarting node {id} with {}", program.display()))
 }
