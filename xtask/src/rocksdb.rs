@@ -27,7 +27,7 @@ pub(crate) fn environment(
     let bindings = Bindings::of(project)?;
     let directory = project.target.join("rocksdb").join(bindings.folder(&macos_flags()));
     if !directory.join(ARCHIVE).is_file() {
-        eprintln!("building RocksDB: 5 to 10 minutes on two cores, only once");
+        eprintln!("building RocksDB: 5 to 12 minutes on two cores, only once");
         let built = build(project, &bindings, build_environment)?;
         install(&built, &directory)?;
         std::fs::remove_dir_all(scratch(project)).context("removing RocksDB's build directory")?;
