@@ -74,8 +74,8 @@ pub(crate) fn check_debug(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 pub(crate) fn check_release(context: &mut StepContext<'_>) -> Result<Outcome> {
-    context.build(&mut dist::build_command(context.project, context.toolchain)?)?;
-    check_binary(context, &dist::binary(context.project))
+    let path = dist::check::release_binary(context)?;
+    check_binary(context, &path)
 }
 
 fn check_binary(context: &mut StepContext<'_>, path: &Path) -> Result<Outcome> {

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::time::Duration;
 use testkit::{Cli, recreate_dir};
 
-/// The environment variable that names a binary to package instead of a production build.
+/// The environment variable that names a binary to check instead of a production build.
 const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -128,16 +128,18 @@ fn require_namespaces(programs: &[&str]) -> Result<()> {
 }
 
 fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Packages> {
-    let binary = match std::env::var_os(BINARY_VARIABLE) {
-        Some(binary) => PathBuf::from(binary),
-        None => {
-            context.build(&mut build_command(context.project, context.toolchain)?)?;
-            let libraries = output(Command::new("ldd").arg(binary(context.project)))?;
-            ensure!(!libraries.contains("libstdc++"), "the binary needs libstdc++: {libraries}");
-            binary(context.project)
-        }
-    };
-    super::build(context.project, binary, &scratch.0.join("dist"))
+    super::build(context.project, release_binary(context)?, &scratch.0.join("dist"))
+}
+
+/// The binary that [`BINARY_VARIABLE`] names, or else a production build.
+pub(crate) fn release_binary(context: &mut StepContext<'_>) -> Result<PathBuf> {
+    if let Some(binary) = std::env::var_os(BINARY_VARIABLE) {
+        return Ok(binary.into());
+    }
+    context.build(&mut build_command(context.project, context.toolchain)?)?;
+    let libraries = output(Command::new("ldd").arg(binary(context.project)))?;
+    ensure!(!libraries.contains("libstdc++"), "the binary needs libstdc++: {libraries}");
+    Ok(binary(context.project))
 }
 
 /// Checks that `binary` is stripped, and that its backtraces have names with `symbols` beside it.
