@@ -23,7 +23,7 @@ const FORMER_NAMES: [(&str, &str); 4] = [
 pub(crate) enum Level {
     /// `--quick`: for the inner loop.
     Quick,
-    /// No flag: a sample of every kind of test, within 30 minutes on two cores.
+    /// No flag: a sample of every kind of test, for CI.
     Standard,
     /// `--full`: everything.
     Full,

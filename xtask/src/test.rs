@@ -30,7 +30,7 @@ use anyhow::{Context, Result, bail};
 use std::{
     path::PathBuf,
     process::{Command, ExitCode},
-    sync::Mutex,
+    sync::{Arc, Mutex, Weak},
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
@@ -193,9 +193,10 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
     let toolchain = Toolchain::prepare(&project)?;
     let summary = Mutex::new(Summary::default());
-    let run_steps = |steps: Vec<&Step>| {
+    let run_steps = |steps: Vec<&Step>, priority_steps: Weak<()>| {
         steps.into_iter().try_for_each(|step| {
             let log = StepLog::create(logs.join(log_name(step.name)))?;
+            let log = log.yielding_to(priority_steps.clone());
             let mut context = StepContext { project: &project, toolchain: &toolchain, log, level };
             let (started_at, result) = (Instant::now(), (step.run)(&mut context));
             let mut summary = summary.lock().expect("no step runs under the lock");
@@ -205,12 +206,15 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     // Some steps of `--full` report latencies, so they have the machine to themselves.
     let (beside, others) = steps.into_iter().partition(|step| level < Full && step.is_simulation());
     std::thread::scope(|scope| {
+        let others_running = Arc::new(());
+        let priority_steps = Arc::downgrade(&others_running);
         let simulation = scope.spawn(|| {
             // On Linux this applies to one thread, and to the processes that it starts.
             rustix::process::nice(SIMULATION_NICENESS).context("lowering the priority")?;
-            run_steps(beside)
+            run_steps(beside, priority_steps)
         });
-        run_steps(others)?;
+        run_steps(others, Weak::new())?;
+        drop(others_running);
         simulation.join().expect("a step has panicked")
     })?;
     Ok(summary.into_inner().expect("no step runs under the lock").finish(started_at.elapsed()))
