@@ -490,22 +490,43 @@ proptest! {
         power_lost: bool,
         delete: bool,
     ) {
-        let mut run = Run::new(seed, delete);
-        let mut log = open_log(&run.disk, run.config.clone()).unwrap().0;
-        for step in &steps {
-            if let Err(error) = run.step(&mut log, step) {
-                assert!(run.disk.is_down(), "a step failed without a crash: {error}");
-                drop(log);
-                log = run.recover(power_lost);
-            }
-        }
-        run.disk.clear_faults();
-        if run.disk.is_down() {
+        check_steps(seed, &steps, power_lost, delete);
+    }
+}
+
+fn check_steps(seed: u64, steps: &[Step], power_lost: bool, delete: bool) {
+    let mut run = Run::new(seed, delete);
+    let mut log = open_log(&run.disk, run.config.clone()).unwrap().0;
+    for step in steps {
+        if let Err(error) = run.step(&mut log, step) {
+            assert!(run.disk.is_down(), "a step failed without a crash: {error}");
             drop(log);
             log = run.recover(power_lost);
         }
-        run.clean_twice(log);
     }
+    run.disk.clear_faults();
+    if run.disk.is_down() {
+        drop(log);
+        log = run.recover(power_lost);
+    }
+    run.clean_twice(log);
+}
+
+/// The cleaner waits for the check of a transaction index, which waits for the rebuilt snapshot.
+#[test]
+fn log_is_cleaned_after_the_loss_of_a_producer_snapshot() {
+    let write = |keys: &[u8]| {
+        Step::Write(keys.iter().map(|key| (*key, false)).collect(), Compression::None, None)
+    };
+    let clean = |steps, crash_after| Step::Clean { steps, memory_bytes: 24, crash_after };
+    let crash = Step::CrashAfter { changes: 2, recovering: vec![(6, false), (6, true)] };
+    let steps = [
+        vec![write(&[2, 3, 0]), write(&[1]), Step::Roll, write(&[0]), crash],
+        vec![write(&[0]), write(&[0]), Step::Roll, write(&[0]), write(&[0])],
+        vec![Step::Replicate(0), Step::Roll, clean(1, None), write(&[0]), Step::Checkpoint],
+        vec![clean(2, None), clean(2, Some(0))],
+    ];
+    check_steps(1_100_076_184_241_574_972, &steps.concat(), false, false);
 }
 
 /// Two segments become one. After a crash of the process, the power also fails at every point of

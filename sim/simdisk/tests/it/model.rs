@@ -62,6 +62,25 @@ impl Replay for Replayed {
     fn batch(&mut self, header: &BatchHeader) {
         update_producer(&mut self.0, header);
     }
+
+    /// A check writes a lost snapshot from these, and the next segment's check needs it.
+    fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
+        Some(snapshot_entries(self.0.clone()))
+    }
+}
+
+fn snapshot_entries(producers: Producers) -> Vec<ProducerStateEntry> {
+    let entry = |(id, (epoch, sequence, offset)): (ProducerId, _)| ProducerStateEntry {
+        producer_id: id,
+        producer_epoch: epoch,
+        last_sequence: sequence,
+        last_offset: offset,
+        offset_delta: 0,
+        timestamp: Timestamp(0),
+        coordinator_epoch: -1,
+        current_txn_first_offset: None,
+    };
+    producers.into_iter().map(entry).collect()
 }
 
 fn update_producer(producers: &mut Producers, header: &BatchHeader) {
@@ -87,17 +106,7 @@ impl Model {
     }
 
     pub(crate) fn snapshot(&self) -> Vec<ProducerStateEntry> {
-        let entry = |(id, (epoch, sequence, offset)): (ProducerId, _)| ProducerStateEntry {
-            producer_id: id,
-            producer_epoch: epoch,
-            last_sequence: sequence,
-            last_offset: offset,
-            offset_delta: 0,
-            timestamp: Timestamp(0),
-            coordinator_epoch: -1,
-            current_txn_first_offset: None,
-        };
-        self.producers().into_iter().map(entry).collect()
+        snapshot_entries(self.producers())
     }
 
     /// Generates a random batch at `base_offset`.
