@@ -65,6 +65,10 @@ impl Replay for Producers {
             last_stable_offset: self.0.last_stable_offset(&ended),
         })
     }
+
+    fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
+        Some(self.snapshot_entries())
+    }
 }
 
 /// The content of one offset. Every batch has one record.
