@@ -138,3 +138,26 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use super::{DAMAGE_MESSAGES, DAMAGE_TARGET};
+
+    fn read_all(path: &Path) -> String {
+        match fs::read_dir(path) {
+            Ok(entries) => entries.map(|entry| read_all(&entry.unwrap().path())).collect(),
+            Err(_) => fs::read_to_string(path).unwrap(),
+        }
+    }
+
+    /// `no-false-damage` would silently miss a reworded or moved message.
+    #[test]
+    fn broker_has_each_damage_message() {
+        let sources = read_all(&Path::new("..").join(DAMAGE_TARGET.replace("::", "/src/")));
+        for message in DAMAGE_MESSAGES {
+            assert!(sources.contains(&format!("\"{message}")), "{DAMAGE_TARGET} lacks {message:?}");
+        }
+    }
+}
