@@ -71,7 +71,7 @@ pub(crate) fn print_notices() -> Result<ExitCode> {
 }
 
 /// The result of [`build_command`].
-pub(crate) fn binary(project: &Project) -> PathBuf {
+fn binary(project: &Project) -> PathBuf {
     project.target.join("production/ottla")
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn run_build(command: &mut Command) -> Result<()> {
 }
 
 /// The command that builds the production binary, without profile-guided optimisation.
-pub(crate) fn build_command(project: &Project, toolchain: &Toolchain) -> Result<Command> {
+fn build_command(project: &Project, toolchain: &Toolchain) -> Result<Command> {
     build_command_with(project, toolchain, &["--profile=production"])
 }
 

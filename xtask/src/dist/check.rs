@@ -128,7 +128,13 @@ fn require_namespaces(programs: &[&str]) -> Result<()> {
 }
 
 fn build_packages(context: &mut StepContext<'_>, scratch: &Scratch) -> Result<Packages> {
-    super::build(context.project, release_binary(context)?, &scratch.0.join("dist"))
+    let packaged = release_binary(context)?;
+    // Only our own build command links libstdc++ in.
+    if packaged == binary(context.project) {
+        let libraries = output(Command::new("ldd").arg(&packaged))?;
+        ensure!(!libraries.contains("libstdc++"), "the binary needs libstdc++: {libraries}");
+    }
+    super::build(context.project, packaged, &scratch.0.join("dist"))
 }
 
 /// The binary that [`BINARY_VARIABLE`] names, or else a production build.
@@ -137,8 +143,6 @@ pub(crate) fn release_binary(context: &mut StepContext<'_>) -> Result<PathBuf> {
         return Ok(binary.into());
     }
     context.build(&mut build_command(context.project, context.toolchain)?)?;
-    let libraries = output(Command::new("ldd").arg(binary(context.project)))?;
-    ensure!(!libraries.contains("libstdc++"), "the binary needs libstdc++: {libraries}");
     Ok(binary(context.project))
 }
 
