@@ -17,7 +17,6 @@ use crate::{
     verify::{self, Verify},
 };
 use anyhow::{Context, Result};
-use serde_json::Value;
 use std::{path::Path, time::Duration};
 use testkit::{Cli, Cluster, Layout};
 
@@ -42,7 +41,6 @@ fn rolling_upgrade(context: &mut StepContext<'_>, release: &Release) -> Result<O
     };
     let directory = clients::clusters_directory(context).join(format!("upgrade-{}", release.name));
     upgrade(context, release, &released, &directory)
-        .map(|it| Outcome::Passed(format!("{NODES} nodes, {} records", it["acknowledged"])))
         .or_else(Outcome::skip_if_missing)
         .with_context(|| format!("data, logs and the history are in {}", directory.display()))
 }
@@ -52,7 +50,7 @@ fn upgrade(
     release: &Release,
     released: &Path,
     directory: &Path,
-) -> Result<Value> {
+) -> Result<Outcome> {
     let (ottla, client) = (clients::ottla(context)?, verify::third_party_client(context)?);
     let mut nodes = Cluster::launch(Layout::new(released, directory, NODES))?;
     let cli = Cli::new(&ottla, nodes.bootstrap());
@@ -81,12 +79,7 @@ fn upgrade(
             .with_context(|| format!("before the upgrade of node {id}"))?;
         nodes.node_mut(id).stop()?;
         load.await_progress(RECORDS_PER_PHASE).with_context(|| format!("without node {id}"))?;
-        nodes.node_mut(id).program = (&ottla).into();
-        nodes
-            .start()
-            .and_then(|()| nodes.wait_until_healthy(WAIT_MAX, || load.ensure_running()))
-            .and_then(|()| load.await_progress(RECORDS_PER_PHASE))
-            .with_context(|| format!("after the upgrade of node {id}"))?;
+        start_with(&mut nodes, id, &ottla, &mut load)?;
         if id == controller {
             // The release changes the files, and leaves their checksums behind.
             for program in [released, &ottla] {
@@ -118,22 +111,33 @@ fn upgrade(
     context.log.note("a share group was refused, and consumed after the upgrade")?;
     level_5_features::use_journal(&mut nodes, &cli, &topic, &mut load).context("with a journal")?;
     // The first release cannot read the user or the transactions, so it has no way back.
-    if !is_first_release {
-        rollback::lower_features(context, &nodes)?;
-        rollback::roll_back_and_upgrade(&mut nodes, [released, &ottla], &cli, &mut load)
-            .context("after the downgrade")?;
-        context.log.note("every node was rolled back, and upgraded again")?;
-    }
+    let missing = match is_first_release {
+        true => None,
+        false => rollback::run(context, &mut nodes, [released, &ottla], &cli, &mut load)?,
+    };
     level_5_features::use_tiered_storage(&mut nodes, &cli, &topic, &mut load)
         .context("with a bucket")?;
     level_5_features::use_mirror(&cli, released, directory).context("with a mirror")?;
     context.log.note("the journal, tiered storage and a mirror of the release work")?;
     load.await_progress(RECORDS_PER_PHASE)?;
-    load.finish_valid()
+    let summary = check_history(load)?;
+    Ok(match missing {
+        None => Outcome::Passed(summary),
+        Some(missing) => Outcome::Skipped(format!("{summary}, but no rollback: {missing}")),
+    })
+}
+
+/// Ends the load, and returns the step's summary.
+fn check_history(load: Verify) -> Result<String> {
+    Ok(format!("{NODES} nodes, {} records", load.finish_valid()?["acknowledged"]))
 }
 
 fn restart_with(nodes: &mut Cluster, id: u16, program: &Path, load: &mut Verify) -> Result<()> {
     nodes.node_mut(id).stop()?;
+    start_with(nodes, id, program, load)
+}
+
+fn start_with(nodes: &mut Cluster, id: u16, program: &Path, load: &mut Verify) -> Result<()> {
     nodes.node_mut(id).program = program.into();
     nodes
         .start()
