@@ -23,7 +23,7 @@ use std::process::ExitCode;
 const RELEASED: [&str; 4] = ["broker", "client", "jepsen", "protocol"];
 
 /// Crates that are checked only where a released signature names one of their types.
-const INTERNAL: [&str; 10] = [
+const INTERNAL: [&str; 11] = [
     "controller",
     "coordinator",
     "metadata",
@@ -33,6 +33,7 @@ const INTERNAL: [&str; 10] = [
     "simdisk",
     "storage",
     "store",
+    "tiering",
     "tls",
 ];
 

@@ -31,8 +31,15 @@ pub(crate) const V0_1_0: Release = Release {
     binary_variable: "OTTLA_RELEASED_0_1_0",
 };
 
+pub(crate) const V0_2_0: Release = Release {
+    name: "0.2.0",
+    commit: "fdfaef1e8e5ae75abb250a4d734640c2f43055b4",
+    metadata_version: 5,
+    binary_variable: "OTTLA_RELEASED_0_2_0",
+};
+
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 2] = [FIRST, V0_1_0];
+pub(crate) const RELEASES: [Release; 3] = [FIRST, V0_1_0, V0_2_0];
 
 /// The released binary, or the reason why this checkout cannot build it.
 pub(crate) fn binary(

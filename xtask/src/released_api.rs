@@ -19,7 +19,7 @@ pub(crate) fn check_simulation(context: &mut StepContext<'_>) -> Result<Outcome>
 
 fn type_check(context: &mut StepContext<'_>, mode: BuildMode) -> Result<Outcome> {
     let Err(error) = context.build(&mut context.clippy(mode, &ARGUMENTS)) else {
-        let releases = RELEASES.map(|release| release.name).join(" and ");
+        let releases = RELEASES.map(|release| release.name).join(", ");
         return Ok(Outcome::Passed(format!("compatible with {releases}")));
     };
     if context.log.text()?.contains("could not compile `released-api`") {

@@ -34,6 +34,10 @@ pub(crate) fn from_0_1_0(context: &mut StepContext<'_>) -> Result<Outcome> {
     rolling_upgrade(context, &released::V0_1_0)
 }
 
+pub(crate) fn from_0_2_0(context: &mut StepContext<'_>) -> Result<Outcome> {
+    rolling_upgrade(context, &released::V0_2_0)
+}
+
 fn rolling_upgrade(context: &mut StepContext<'_>, release: &Release) -> Result<Outcome> {
     let released = match released::binary(context, release)? {
         Ok(binary) => binary,
@@ -56,6 +60,7 @@ fn upgrade(
     let cli = Cli::new(&ottla, nodes.bootstrap());
     // Transactions came with level 3.
     let is_first_release = release.metadata_version < 3;
+    let has_every_feature = release.metadata_version >= 5;
     let transactions = if is_first_release { "" } else { ",transactions" };
     let flags = format!("--workload assign,subscribe,offsets,configs{transactions} --rate 400");
     let files = directory.join("verify");
@@ -75,13 +80,15 @@ fn upgrade(
                 .and_then(|()| metadata_version::check_unsupported(&cli, &topic))
                 .with_context(|| format!("before the upgrade of node {id}"))?;
         }
-        share_groups::check_unsupported(&cli)
-            .with_context(|| format!("before the upgrade of node {id}"))?;
+        if !has_every_feature {
+            share_groups::check_unsupported(&cli)
+                .with_context(|| format!("before the upgrade of node {id}"))?;
+        }
         nodes.node_mut(id).stop()?;
         load.await_progress(RECORDS_PER_PHASE).with_context(|| format!("without node {id}"))?;
         start_with(&mut nodes, id, &ottla, &mut load)?;
         if id == controller {
-            // The release changes the files, and leaves their checksums behind.
+            // A release before 0.2.0 changes the files, and leaves their checksums behind.
             for program in [released, &ottla] {
                 restart_with(&mut nodes, id, program, &mut load)?;
             }
@@ -95,6 +102,9 @@ fn upgrade(
     transactions::check(&cli).context("after the upgrade")?;
     context.log.note("one transaction committed, and one aborted")?;
     load.await_progress(RECORDS_PER_PHASE).context("after the transactions")?;
+    if has_every_feature {
+        return check_history(load).map(Outcome::Passed);
+    }
     if is_first_release {
         metadata_version::raise_to_3(&cli, &topic).context("raising metadata.version to 3")?;
     }

@@ -116,11 +116,12 @@ fn collect_exports(krate: &Crate, parent: Id, prefix: &str, exports: &mut Vec<(S
 /// guess fails to compile, and needs an entry in [`EXPORTING_MODULES`].
 fn third_party_path(definition: &[String]) -> String {
     let full = definition.join("::");
-    let [krate, module, .., name] = definition else { return full };
     if let Some((_, module)) = EXPORTING_MODULES.iter().find(|(prefix, _)| full.starts_with(prefix))
+        && let Some(name) = definition.last()
     {
         return format!("{module}::{name}");
     }
+    let [krate, module, .., name] = definition else { return full };
     let path = format!("{module}::{name}");
     match krate.as_str() {
         "std" | "core" | "alloc" if PRELUDE.contains(&path.as_str()) => name.clone(),
@@ -142,6 +143,7 @@ mod tests {
             ("bytes::bytes_mut::BytesMut", "bytes::BytesMut"),
             ("tokio::time::instant::Instant", "tokio::time::Instant"),
             ("anyhow::Error", "anyhow::Error"),
+            ("rand_core::RngCore", "madsim::rand::RngCore"),
         ] {
             let definition: Vec<String> = definition.split("::").map(str::to_owned).collect();
             assert_eq!(third_party_path(&definition), public);
