@@ -33,7 +33,7 @@ pub(crate) const V0_1_0: Release = Release {
 
 pub(crate) const V0_2_0: Release = Release {
     name: "0.2.0",
-    commit: "fdfaef1e8e5ae75abb250a4d734640c2f43055b4",
+    commit: "4cdad37ddcc649e58cdf74a04549ab524ad65054",
     metadata_version: 5,
     binary_variable: "OTTLA_RELEASED_0_2_0",
 };
