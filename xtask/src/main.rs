@@ -98,7 +98,7 @@ enum Command {
     Pgo,
     /// Print the licences of the crates in the binary, as the packages have them.
     Notices,
-    /// Generate the part of xtask/released-api for the latest release.
+    /// Add the public API of the latest release to xtask/released-api.
     ApiSnapshot,
     /// Apply clippy's suggestions, and format the sources.
     Fix,

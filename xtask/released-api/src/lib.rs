@@ -2,10 +2,8 @@
 //!
 //! A compile error here means that a change breaks the released API. Restore the item, or keep its
 //! old name as a `#[deprecated]` alias. `cargo xtask test "released API"` runs the check, and
-//! `cargo xtask api-snapshot` adds a directory to `generated/` after a release.
-//!
-//! This file has the release 69bfdfb. Each later one is a target of its own, because only a crate's
-//! root can load macros.
+//! `cargo xtask api-snapshot` adds a new release's uses to `generated/`. The uses of earlier releases
+//! stay, because a later one does not imply them: rustdoc shows no fields or methods behind an alias.
 //!
 //! The generated code
 //!
@@ -28,12 +26,12 @@ mod support;
 use support::any;
 
 #[cfg(not(madsim))]
-include!("generated/69bfdfb/broker.rs");
+include!("generated/broker.rs");
 #[cfg(not(madsim))]
-include!("generated/69bfdfb/client.rs");
+include!("generated/client.rs");
 #[cfg(not(madsim))]
-include!("generated/69bfdfb/jepsen.rs");
+include!("generated/jepsen.rs");
 #[cfg(not(madsim))]
-include!("generated/69bfdfb/protocol.rs");
+include!("generated/protocol.rs");
 #[cfg(madsim)]
-include!("generated/69bfdfb/sim.rs");
+include!("generated/sim.rs");

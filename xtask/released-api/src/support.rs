@@ -1,4 +1,4 @@
-//! The items that the generated code of every release uses.
+//! The items that the generated code uses.
 
 /// Stands for a value of any type.
 pub(crate) fn any<T>() -> T {
