@@ -21,6 +21,7 @@ jobs:
         with:
           path: |
             ~/.cargo/registry
+            ~/.cache/ottla
             ~/.cache/ottla-ci/target/*
             !~/.cache/ottla-ci/target/clusters
             !~/.cache/ottla-ci/target/nodes

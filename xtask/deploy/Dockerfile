@@ -18,6 +18,7 @@ WORKDIR /src
 COPY . .
 ARG OTTLA_COMMIT=""
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/root/.cache/ottla,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
     OTTLA_COMMIT="$OTTLA_COMMIT" cargo xtask pgo \
     && install -D target/pgo/ottla /rootfs/usr/local/bin/ottla \

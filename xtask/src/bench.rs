@@ -67,7 +67,10 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let (group, words) = options.selection()?;
     let project = Project::locate()?;
-    let toolchain = Toolchain::prepare(&project)?;
+    let toolchain = match options.ottla {
+        Some(_) => Toolchain::unprepared(&project),
+        None => Toolchain::prepare_static(&project)?,
+    };
     build(toolchain.cargo(BuildMode::Real, "build").args([
         "--profile=production",
         "--package",

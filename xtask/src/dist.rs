@@ -51,8 +51,8 @@ pub(crate) fn run(ottla: Option<PathBuf>, no_pgo: bool) -> Result<ExitCode> {
     let project = Project::locate()?;
     let binary = match ottla {
         Some(file) => file.canonicalize().with_context(|| format!("--ottla {}", file.display()))?,
-        None if no_pgo => build_plain(&project, &Toolchain::prepare(&project)?)?,
-        None => pgo::build(&project, &Toolchain::prepare(&project)?)?,
+        None if no_pgo => build_plain(&project, &Toolchain::prepare_static(&project)?)?,
+        None => pgo::build(&project, &Toolchain::prepare_static(&project)?)?,
     };
     let packages = build(&project, binary, &project.target.join("dist"))?;
     if packages.debian.is_none() {
@@ -178,6 +178,13 @@ fn split_symbols(binary: &Path, symbols: &Path) -> Result<()> {
 impl Release {
     fn of(project: &Project, binary: PathBuf) -> Result<Self> {
         let printed = output(Command::new(&binary).arg("--version"))?;
+        ensure!(
+            !output(Command::new("readelf").arg("--dynamic").arg(&binary))?
+                .contains("/librocksdb."),
+            "{} needs the RocksDB library in this user's cache, and would not start elsewhere: \
+             build it with ROCKSDB_STATIC=1",
+            binary.display()
+        );
         let (version, commit) = parse_version(&printed)
             .with_context(|| format!("expected `ottla VERSION (COMMIT)`, not {printed:?}"))?;
         let time = std::env::var("SOURCE_DATE_EPOCH")

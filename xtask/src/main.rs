@@ -1,5 +1,5 @@
-//! Ottla's developer commands. The crate has few dependencies, so that it builds quickly and can
-//! prepare the toolchain for the heavy builds. It contains no product logic.
+//! Ottla's developer commands. The `launcher` crate starts them, and prepares the toolchain. They
+//! contain no product logic.
 
 // Developer commands are not simulated: they start processes, read files and print.
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::print_stderr)]
@@ -24,7 +24,6 @@ mod import;
 mod jepsen;
 mod kafka;
 mod layers;
-mod libclang;
 mod lint;
 mod manual;
 mod maven;
@@ -33,15 +32,11 @@ mod namespace;
 mod npm;
 mod permissions;
 mod programs;
-mod project;
 mod prometheus;
 mod purity;
-mod python;
 mod released;
 mod released_api;
-mod rocksdb;
 mod rolling_restart;
-mod run;
 mod scratch;
 mod sim;
 mod soak;
@@ -50,12 +45,12 @@ mod step_log;
 mod test;
 mod tidy;
 mod tiered_storage;
-mod toolchain;
 mod upgrade;
 mod verify;
 
 use anyhow::Result;
 use clap::Parser;
+use launcher::{project, python, run, toolchain};
 use std::{path::PathBuf, process::ExitCode};
 
 /// Ottla's developer commands.
@@ -71,6 +66,12 @@ enum Command {
     },
     /// Run the CI steps: a sample of every kind of test.
     Test(test::Options),
+    /// Run cargo with the cached RocksDB, for example: cargo xtask cargo test -p store
+    Cargo {
+        subcommand: String,
+        #[arg(allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
     /// Benchmark a single node and the machine's own limits, or a group of benchmarks.
     Bench(bench::Options),
     /// Measure how soon leadership leaves a faulty node, and how soon producers resume. Needs root.
@@ -117,6 +118,7 @@ fn dispatch(command: Command) -> Result<ExitCode> {
     match command {
         Command::Run { args } => run::run(&args),
         Command::Test(options) => test::run(&options),
+        Command::Cargo { subcommand, args } => toolchain::run_cargo(&subcommand, &args),
         Command::Bench(options) => bench::run(&options),
         Command::FailureDetection(options) => failure_detection::run(&options),
         Command::Sim(options) => sim::run(options),

@@ -4,6 +4,7 @@
 use crate::project::{Missing, installed, require};
 use crate::step::StepContext;
 use anyhow::{Context, Result, bail};
+use launcher::conda;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -72,7 +73,7 @@ pub(crate) fn install_debian(
     Ok(program.into())
 }
 
-/// A program of a conda-forge package, installed into the target directory with micromamba.
+/// A program of a conda-forge package, installed into the target directory.
 pub(crate) fn install_conda(
     context: &mut StepContext<'_>,
     package: &str,
@@ -84,12 +85,10 @@ pub(crate) fn install_conda(
     let prefix = context.project.target.join("programs").join(package);
     let path = prefix.join("bin").join(program);
     if !path.is_file() {
-        if !installed("micromamba") {
+        let Some(mut create) = conda::create(&prefix, &[package]) else {
             bail!(Missing(format!("{program} is missing, and so is micromamba to install it")));
-        }
-        let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
-        context.build(create.arg(&prefix).arg(package))?;
+        };
+        context.build(&mut create)?;
     }
     Ok(path)
 }

@@ -4,6 +4,7 @@ use crate::project::Project;
 use crate::step::StepContext;
 use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, ensure};
+use launcher::cache;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -49,8 +50,7 @@ pub(crate) fn binary(
     if let Some(binary) = std::env::var_os(binary_variable) {
         return Ok(Ok(binary.into()));
     }
-    let directory = context.project.target.join("released").join(commit);
-    let binary = directory.join("ottla");
+    let binary = cache::directory(context.project).join("released").join(commit).join("ottla");
     if binary.is_file() {
         return Ok(Ok(binary));
     }
@@ -61,14 +61,16 @@ pub(crate) fn binary(
         )));
     }
 
-    let source = directory.join("source");
-    extract(context.project, commit, &source)?;
-    // The toolchain's environment links the RocksDB archive of the current build.
-    let mut build = context.cargo(BuildMode::Real, "build");
-    build.current_dir(&source).env("CARGO_TARGET_DIR", source.join("target"));
-    context.build(build.args(["--quiet", "--locked", "--package", "broker", "--bin", "ottla"]))?;
-    std::fs::rename(source.join("target/debug/ottla"), &binary).context("moving the binary")?;
-    std::fs::remove_dir_all(&source).with_context(|| format!("removing {}", source.display()))?;
+    cache::fill(&binary, |partial| {
+        let source = context.project.target.join("released").join(commit).join("source");
+        extract(context.project, commit, &source)?;
+        // The toolchain's environment links the RocksDB library of the current build.
+        let mut build = context.cargo(BuildMode::Real, "build");
+        build.current_dir(&source).env("CARGO_TARGET_DIR", source.join("target"));
+        context.build(build.args(["--locked", "--package", "broker", "--bin", "ottla"]))?;
+        std::fs::copy(source.join("target/debug/ottla"), partial).context("copying the binary")?;
+        std::fs::remove_dir_all(&source).with_context(|| format!("removing {}", source.display()))
+    })?;
     Ok(Ok(binary))
 }
 

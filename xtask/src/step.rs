@@ -42,6 +42,11 @@ impl Step {
         self.name.starts_with("simulation: ")
     }
 
+    /// Whether the step packages a binary, or runs one where this user's cache is out of reach.
+    pub(crate) fn needs_static_rocksdb(&self) -> bool {
+        ["containers: ", "install: ", "release: "].iter().any(|it| self.name.starts_with(it))
+    }
+
     /// Whether a word of the command line selects this step.
     pub(crate) fn matches(&self, word: &str) -> bool {
         let former = FORMER_NAMES.iter().filter(|(name, _)| *name == self.name);

@@ -192,7 +192,10 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let project = Project::locate()?;
     let logs = project.target.join("xtask-logs");
     std::fs::create_dir_all(&logs).with_context(|| format!("creating {}", logs.display()))?;
-    let toolchain = Toolchain::prepare(&project)?;
+    let toolchain = match steps.iter().any(|step| step.needs_static_rocksdb()) {
+        true => Toolchain::prepare_static(&project)?,
+        false => Toolchain::prepare(&project)?,
+    };
     let summary = Mutex::new(Summary::default());
     let run_steps = |steps: Vec<&Step>, priority_steps: Weak<()>| {
         steps.into_iter().try_for_each(|step| {

@@ -19,7 +19,7 @@ const NODE_WEIGHT: u32 = 10;
 
 pub(crate) fn run() -> Result<ExitCode> {
     let project = Project::locate()?;
-    println!("{}", build(&project, &Toolchain::prepare(&project)?)?.display());
+    println!("{}", build(&project, &Toolchain::prepare_static(&project)?)?.display());
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,13 +1,13 @@
 //! Python virtual environments under the target directory, one per set of requirements.
 
-use crate::project::{Missing, Project, require};
-use anyhow::{Context, Result, bail};
+use crate::project::{Missing, Project, require, run_checked};
+use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The interpreter of a virtual environment with these requirements. Creates the environment if it
 /// is missing or its requirements differ.
-pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> Result<PathBuf> {
+pub fn environment(project: &Project, name: &str, requirements: &str) -> Result<PathBuf> {
     let directory = project.target.join("python").join(name);
     let python = directory.join("bin/python");
     // The stamp is written last, so it marks a complete installation.
@@ -33,16 +33,8 @@ pub(crate) fn environment(project: &Project, name: &str, requirements: &str) -> 
 }
 
 /// A command that runs a Python program in `clients` without writing bytecode there.
-pub(crate) fn program(python: &Path, clients: &Path, file: &str) -> Command {
+pub fn program(python: &Path, clients: &Path, file: &str) -> Command {
     let mut command = Command::new(python);
     command.arg(clients.join(file)).env("PYTHONDONTWRITEBYTECODE", "1");
     command
-}
-
-fn run_checked(command: &mut Command) -> Result<()> {
-    let done = command.output().with_context(|| format!("starting {command:?}"))?;
-    if !done.status.success() {
-        bail!("{command:?}: {}", String::from_utf8_lossy(&done.stderr).trim_end());
-    }
-    Ok(())
 }

@@ -3,15 +3,15 @@
 
 use crate::project::Project;
 use crate::python;
+use crate::toolchain::Environment;
 use anyhow::{Context, Result};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const WHEEL: &str = "libclang==18.1.1\n";
 
 /// The environment variables that point bindgen to libclang and to the compiler's built-in headers.
-pub(crate) fn environment(project: &Project) -> Result<Vec<(&'static str, OsString)>> {
+pub(crate) fn environment(project: &Project) -> Result<Environment> {
     if std::env::var_os("LIBCLANG_PATH").is_some() {
         return Ok(Vec::new());
     }

@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode};
 const ADMIN_KEY: &str = "ottla.admin.listener";
 const ADMIN_ADDRESS: &str = "127.0.0.1:9644";
 
-pub(crate) fn run(node_arguments: &[String]) -> Result<ExitCode> {
+pub fn run(node_arguments: &[String]) -> Result<ExitCode> {
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
     let mut build = toolchain.cargo(BuildMode::Real, "build");

@@ -1,23 +1,27 @@
-//! The build requirements beyond Rust: a C and C++ compiler, libclang, and RocksDB's archive. A
+//! The build requirements beyond Rust: a C and C++ compiler, libclang, and RocksDB's library. A
 //! missing one is built or installed if possible, and reported otherwise.
 
 use crate::project::{Project, installed};
-use crate::{libclang, rocksdb};
+use crate::rocksdb::Linkage;
+use crate::{cache, libclang, rocksdb};
 use anyhow::{Context, Result, bail};
 use std::ffi::OsString;
-use std::fs::{File, TryLockError};
-use std::process::Command;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+
+/// Environment variables, with their values.
+pub(crate) type Environment = Vec<(&'static str, OsString)>;
 
 /// An environment in which every crate of the workspace builds.
 #[derive(Debug)]
-pub(crate) struct Toolchain {
+pub struct Toolchain {
     project: Project,
-    environment: Vec<(&'static str, OsString)>,
+    environment: Environment,
 }
 
 /// Whether a build is for production or for the simulator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BuildMode {
+pub enum BuildMode {
     /// Tokio with the system's clock and disk.
     Real,
     /// The same crates inside the simulator.
@@ -26,7 +30,7 @@ pub(crate) enum BuildMode {
 
 impl BuildMode {
     /// Cargo's arguments that select every package with code for this mode.
-    pub(crate) fn packages(self) -> &'static [&'static str] {
+    pub fn packages(self) -> &'static [&'static str] {
         match self {
             Self::Real => &["--workspace", "--exclude", "sim"],
             Self::Simulation => &["--package", "sim", "--package", "billing", "--package", "model"],
@@ -36,32 +40,37 @@ impl BuildMode {
 
 /// The flags of a simulation build: `madsim` replaces the runtime, and `planted_bugs` compiles the
 /// planted bugs in.
-pub(crate) const SIMULATION_FLAGS: &str = "--cfg madsim --cfg planted_bugs";
+pub const SIMULATION_FLAGS: &str = "--cfg madsim --cfg planted_bugs";
 
 impl Toolchain {
     /// Finds or builds the requirements. The first call may take many minutes, and prints a notice.
-    pub(crate) fn prepare(project: &Project) -> Result<Self> {
+    pub fn prepare(project: &Project) -> Result<Self> {
+        Self::with_linkage(project, Linkage::Any)
+    }
+
+    /// Like [`Self::prepare`], for binaries that are measured, or that run without this user's cache.
+    pub fn prepare_static(project: &Project) -> Result<Self> {
+        Self::with_linkage(project, Linkage::Static)
+    }
+
+    fn with_linkage(project: &Project, linkage: Linkage) -> Result<Self> {
         require_compilers()?;
-        // Without the lock, two concurrent first runs would delete each other's build directories.
-        let lock = project.target.join("xtask.lock");
-        let lock = File::create(&lock).with_context(|| format!("creating {}", lock.display()))?;
-        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
-            eprintln!("waiting for another xtask to prepare the build");
-            lock.lock().context("waiting for another xtask")?;
-        }
+        // Without the lock, two concurrent first runs would delete each other's libclang.
+        let lock = cache::lock(&project.target)?;
         let mut environment = libclang::environment(project)?;
-        environment.extend(rocksdb::environment(project, &environment)?);
+        drop(lock);
+        environment.extend(rocksdb::environment(project, linkage, &environment)?);
         Ok(Self { project: project.clone(), environment })
     }
 
     /// A toolchain for a command that builds no Rust code.
-    pub(crate) fn unprepared(project: &Project) -> Self {
+    pub fn unprepared(project: &Project) -> Self {
         Self { project: project.clone(), environment: Vec::new() }
     }
 
     /// `cargo SUBCOMMAND` in the given mode. Each mode has its own target directory, because a
     /// change of `RUSTFLAGS` rebuilds everything.
-    pub(crate) fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {
+    pub fn cargo(&self, mode: BuildMode, subcommand: &str) -> Command {
         let mut command = Command::new(env!("CARGO"));
         command.current_dir(&self.project.root).arg(subcommand);
         command.envs(self.environment.iter().cloned());
@@ -78,6 +87,15 @@ impl Toolchain {
         };
         command
     }
+}
+
+/// `cargo xtask cargo`. Plain cargo would compile RocksDB again, for each profile and checkout.
+pub fn run_cargo(subcommand: &str, arguments: &[String]) -> Result<ExitCode> {
+    let project = Project::locate()?;
+    // An installed binary outlives the cache.
+    let linkage = if subcommand == "install" { Linkage::Static } else { Linkage::Any };
+    let mut cargo = Toolchain::with_linkage(&project, linkage)?.cargo(BuildMode::Real, subcommand);
+    Err(cargo.current_dir(".").args(arguments).exec()).context("running cargo")
 }
 
 fn require_compilers() -> Result<()> {

@@ -4,27 +4,29 @@ use anyhow::{Context, Result, bail};
 use std::fmt;
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The checkout and its target directory.
 #[derive(Debug, Clone)]
-pub(crate) struct Project {
+pub struct Project {
     /// The directory of the root `Cargo.toml`.
-    pub(crate) root: PathBuf,
+    pub root: PathBuf,
     /// Cargo's target directory, however it is configured.
-    pub(crate) target: PathBuf,
+    pub target: PathBuf,
 }
 
 impl Project {
-    pub(crate) fn locate() -> Result<Self> {
+    pub fn locate() -> Result<Self> {
         // Read at run time, because a target directory may outlive the checkout that it was built
         // from.
         let manifest_directory = std::env::var_os("CARGO_MANIFEST_DIR")
             .context("CARGO_MANIFEST_DIR is not set: run `cargo xtask`")?;
         let root = Path::new(&manifest_directory)
-            .parent()
-            .context("CARGO_MANIFEST_DIR has no parent")?
+            .ancestors()
+            .find(|directory| directory.join("xtask/Cargo.toml").is_file())
+            .context("CARGO_MANIFEST_DIR is outside Ottla's checkout: run `cargo xtask`")?
             .to_owned();
-        // This program is `<target>/debug/xtask`.
+        // This program is in `<target>/debug`.
         let program = std::env::current_exe().context("locating the xtask binary")?;
         let target =
             program.ancestors().nth(2).context("the xtask binary is not in a target directory")?;
@@ -32,24 +34,24 @@ impl Project {
     }
 
     /// The directory of the test programs for real clients.
-    pub(crate) fn clients(&self) -> PathBuf {
+    pub fn clients(&self) -> PathBuf {
         self.root.join("xtask/clients")
     }
 }
 
-pub(crate) fn cores() -> usize {
+pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
 /// Whether `program` is on the `PATH`.
-pub(crate) fn installed(program: &str) -> bool {
+pub fn installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
 /// A tool that is not installed. A step that needs it is reported as skipped.
 #[derive(Debug)]
-pub(crate) struct Missing(pub(crate) String);
+pub struct Missing(pub String);
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,9 +62,18 @@ impl fmt::Display for Missing {
 impl std::error::Error for Missing {}
 
 /// Fails with [`Missing`] unless all `programs` are on the `PATH`.
-pub(crate) fn require(programs: &[&str]) -> Result<()> {
+pub fn require(programs: &[&str]) -> Result<()> {
     if let Some(program) = programs.iter().find(|program| !installed(program)) {
         bail!(Missing(format!("{program} is missing")));
     }
     Ok(())
+}
+
+/// Runs a program that must succeed, and returns its standard output.
+pub(crate) fn run_checked(command: &mut Command) -> Result<Vec<u8>> {
+    let done = command.output().with_context(|| format!("starting {command:?}"))?;
+    if !done.status.success() {
+        bail!("{command:?}: {}", String::from_utf8_lossy(&done.stderr).trim_end());
+    }
+    Ok(done.stdout)
 }
