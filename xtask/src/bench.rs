@@ -100,7 +100,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     run.arg("--dir").arg(&directory).arg("--results").arg(&results);
     match group {
         Some("cluster") => {
-            build(&mut sim::build(&toolchain))?;
+            build(&mut sim::build(&Toolchain::prepare(&project)?))?;
             run.arg("--sim").arg(sim::program(&project));
         }
         Some(group @ (COMPARE | TIERED | MIRRORING)) => {

@@ -277,7 +277,7 @@ fn debug_binary(context: &mut StepContext<'_>, name: &str) -> Result<PathBuf> {
         let mut build = context.cargo(BuildMode::Real, "build");
         // Cargo resolves the features of `cargo test` only for the same packages and with a test
         // among the targets. Any other selection compiles most crates a second time.
-        build.args(BuildMode::Real.packages()).args(["--quiet", "--test", "cli"]);
+        build.args(BuildMode::Real.packages()).args(["--test", "cli"]);
         context.build(build.args(["--bin", "ottla", "--bin", OTTLA_ADAPTER]))?;
         IS_BUILT.get_or_init(|| ());
     }
@@ -306,7 +306,7 @@ pub(crate) fn rdkafka_build(
     }
     let target = project.target.join("clients");
     let mut build = Command::new(env!("CARGO"));
-    build.args(["build", "--quiet", "--locked", "--manifest-path"]);
+    build.args(["build", "--locked", "--manifest-path"]);
     build.arg(project.clients().join("rdkafka/Cargo.toml"));
     build.env("CARGO_TARGET_DIR", &target);
     if release {

@@ -47,6 +47,7 @@ mod tidy;
 mod tiered_storage;
 mod upgrade;
 mod verify;
+mod watchdog;
 
 use anyhow::Result;
 use clap::Parser;

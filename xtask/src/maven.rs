@@ -5,9 +5,6 @@ use crate::step::StepContext;
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
-
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// JVM options that reduce the cost of a short-lived process.
 pub(crate) const FAST_START_OPTIONS: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
@@ -33,9 +30,9 @@ pub(crate) fn class_path(context: &mut StepContext<'_>, pom: &Path, jars: &Path)
             std::fs::remove_dir_all(jars).context("removing outdated jars")?;
         }
         let mut maven = Command::new("mvn");
-        maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies", "--file"]);
+        maven.args(["--batch-mode", "dependency:copy-dependencies", "--file"]);
         maven.arg(pom).arg(format!("-DoutputDirectory={}", jars.display()));
-        let fetched = context.log.run(&mut maven, DOWNLOAD_TIMEOUT);
+        let fetched = context.build(&mut maven);
         fetched.with_context(|| format!("fetching the jars of {}", pom.display()))?;
         std::fs::write(&stamp, wanted).context("marking the jars as complete")?;
     }

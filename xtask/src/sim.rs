@@ -197,7 +197,7 @@ pub(crate) fn check_transactions(stage: &mut StepContext<'_>) -> Result<Outcome>
 
 /// A step of `cargo xtask test`: planted bugs are detected within their seed limits. `--full` plants all.
 pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome> {
-    stage.build(build(stage.toolchain).arg("--quiet"))?;
+    stage.build(&mut build(stage.toolchain))?;
     let bugs = planted_bugs::list(stage.project)?;
     let names = match stage.level {
         Level::Full => bugs.iter().map(|bug| bug.name.as_str()).collect(),
@@ -221,7 +221,7 @@ pub(crate) fn check_planted_bugs(stage: &mut StepContext<'_>) -> Result<Outcome>
 
 /// A step of `cargo xtask test`: runs clusters of 3, 30 and 100 brokers, and logs their costs.
 pub(crate) fn check_scale(stage: &mut StepContext<'_>) -> Result<Outcome> {
-    stage.build(build(stage.toolchain).arg("--quiet"))?;
+    stage.build(&mut build(stage.toolchain))?;
     for brokers in [3, 30, 100] {
         let scenario = Some(format!("failover_with_{brokers}_brokers"));
         let options = RunOptions { scenario, ..RunOptions::default() };
@@ -236,9 +236,10 @@ fn check(
     seeds: RangeInclusive<u64>,
     scenario: Option<&str>,
 ) -> Result<Outcome> {
-    stage.build(build(stage.toolchain).arg("--quiet"))?;
+    stage.build(&mut build(stage.toolchain))?;
     let options = RunOptions { scenario: scenario.map(str::to_owned), ..RunOptions::default() };
     let campaign = Campaign::new(stage.project, options)?;
+    stage.log.note(&format!("running seeds {} to {}", seeds.start(), seeds.end()))?;
     let report = campaign.run(seeds, Until::LastSeed)?;
     for failure in campaign.failures(&report) {
         stage.log.note(&failure)?;

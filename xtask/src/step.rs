@@ -3,12 +3,13 @@
 use crate::project::{Missing, Project};
 use crate::step_log::StepLog;
 use crate::toolchain::{BuildMode, Toolchain};
+use crate::watchdog::Limit;
 use anyhow::Result;
 use std::process::Command;
 use std::time::Duration;
 
-/// The timeout of a build, enough for a clean build on a small machine.
-pub(crate) const BUILD_TIMEOUT: Duration = Duration::from_secs(45 * 60);
+/// How long `cargo test` may go without finishing a test. The large model check is the slowest.
+const TEST_SILENCE_MAX: Duration = Duration::from_secs(45 * 60);
 
 /// Renamed steps with their released names, which still select them.
 const FORMER_NAMES: [(&str, &str); 4] = [
@@ -91,7 +92,7 @@ impl StepContext<'_> {
     /// lint flags, so a second run checks only what its arguments add.
     pub(crate) fn clippy(&self, mode: BuildMode, arguments: &[&str]) -> Command {
         let mut command = self.cargo(mode, "clippy");
-        command.args(["--quiet", "--all-targets"]).args(arguments);
+        command.arg("--all-targets").args(arguments);
         command.args(mode.packages()).args(["--", "-D", "warnings"]);
         if mode == BuildMode::Simulation {
             // In the simulator tokio's `Instant` is the standard one, which madsim intercepts.
@@ -100,15 +101,15 @@ impl StepContext<'_> {
         command
     }
 
-    /// Runs a command that must succeed, with the timeout of a build.
+    /// Runs a build or a download, which must succeed. It has no time limit while it works.
     pub(crate) fn build(&mut self, command: &mut Command) -> Result<()> {
-        self.log.run(command, BUILD_TIMEOUT)
+        self.log.run_within(command, Limit::Idle)
     }
 
     /// Runs `cargo test`, and reports the number of passed tests. Failures are repeated at the end of
     /// the log, which is the only part that CI prints.
     pub(crate) fn tests(&mut self, command: &mut Command) -> Result<Outcome> {
-        if let Err(error) = self.build(command) {
+        if let Err(error) = self.log.run(command, TEST_SILENCE_MAX) {
             let failures = failure_summary(&self.log.text()?);
             self.log.note(&failures)?;
             return Err(error);

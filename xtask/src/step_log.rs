@@ -1,32 +1,24 @@
 //! The log file of one step: every command that the step ran, with its output.
 
-use anyhow::{Context, Result};
+use crate::watchdog::{self, Limit};
+use anyhow::{Context, Result, anyhow};
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::Weak;
 use std::time::Duration;
-use testkit::{Process, wait};
+use testkit::Process;
 
 #[derive(Debug)]
 pub(crate) struct StepLog {
     path: PathBuf,
     file: File,
-    /// Alive while steps of a higher priority run.
-    priority_steps: Weak<()>,
 }
 
 impl StepLog {
     pub(crate) fn create(path: PathBuf) -> Result<Self> {
         let file = File::create(&path).with_context(|| format!("creating {}", path.display()))?;
-        Ok(Self { path, file, priority_steps: Weak::new() })
-    }
-
-    /// Starts the commands' time limits only when these steps have ended. Until then a command may
-    /// get too little CPU time to finish, and the limits of those steps bound the wait.
-    pub(crate) fn yielding_to(self, priority_steps: Weak<()>) -> Self {
-        Self { priority_steps, ..self }
+        Ok(Self { path, file })
     }
 
     pub(crate) fn path(&self) -> &std::path::Path {
@@ -49,13 +41,16 @@ impl StepLog {
         Process::spawn(command.stdin(Stdio::null()).stdout(self.output()?).stderr(self.output()?))
     }
 
-    /// Runs a command to completion. Fails on a non-zero exit code or after `limit`.
-    pub(crate) fn run(&mut self, command: &mut Command, limit: Duration) -> Result<()> {
+    /// Runs a test program, which must succeed, and print a new line within every `silence_max`.
+    pub(crate) fn run(&mut self, command: &mut Command, silence_max: Duration) -> Result<()> {
+        self.run_within(command, Limit::Silence(silence_max))
+    }
+
+    /// Runs a command that must succeed, for as long as it makes progress.
+    pub(crate) fn run_within(&mut self, command: &mut Command, limit: Limit) -> Result<()> {
         let mut process = self.start(command)?;
-        wait::until("the command or the steps of a higher priority end", Duration::MAX, || {
-            Ok(self.priority_steps.strong_count() == 0 || process.poll()?.is_some())
-        })?;
-        process.finish(limit)
+        watchdog::wait(&mut process, &self.path, limit)?.map_err(|reason| anyhow!(reason))?;
+        process.finish(Duration::ZERO)
     }
 
     /// The current contents of the log.
@@ -78,16 +73,24 @@ fn command_line(command: &Command) -> String {
 mod tests {
     use super::*;
     use crate::scratch::Scratch;
-    use std::sync::Arc;
 
     #[test]
-    fn time_limit_applies_only_after_the_priority_steps() {
-        let (scratch, priority_steps) = (Scratch::create().unwrap(), Arc::new(()));
-        let log = StepLog::create(scratch.0.join("log")).unwrap();
-        let mut log = log.yielding_to(Arc::downgrade(&priority_steps));
-        log.run(Command::new("sleep").arg("0.1"), Duration::ZERO).unwrap();
-        drop(priority_steps);
+    fn command_is_ended_only_without_progress() {
+        let scratch = Scratch::create().unwrap();
+        let mut log = StepLog::create(scratch.0.join("log")).unwrap();
+        log.run_within(Command::new("sleep").arg("3"), Limit::CpuTime(Duration::from_secs(1)))
+            .unwrap();
         let error = log.run(Command::new("sleep").arg("600"), Duration::ZERO).unwrap_err();
-        assert!(error.to_string().contains("did not exit"), "{error}");
+        assert_eq!(error.to_string(), "no new output for 0ns: killed sleep");
+    }
+
+    #[test]
+    fn cpu_time_of_a_child_counts() {
+        let scratch = Scratch::create().unwrap();
+        let mut log = StepLog::create(scratch.0.join("log")).unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", "(ulimit -t 60; while :; do :; done); true"]);
+        let ended = log.run_within(&mut command, Limit::CpuTime(Duration::from_millis(100)));
+        assert!(ended.unwrap_err().to_string().starts_with("no new output in 100ms of CPU time"));
     }
 }

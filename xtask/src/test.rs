@@ -4,6 +4,8 @@
 //! The simulator's steps only compute, and their results don't depend on time. Many other steps wait
 //! for processes or for one compiler thread. So the simulator's run beside them, at a low priority.
 
+mod report;
+
 use crate::{
     applications,
     applications::streams_groups,
@@ -27,11 +29,12 @@ use crate::{
     upgrade,
 };
 use anyhow::{Context, Result, bail};
+use launcher::progress;
+use report::Summary;
 use std::{
-    path::PathBuf,
     process::{Command, ExitCode},
-    sync::{Arc, Mutex, Weak},
-    time::{Duration, Instant, UNIX_EPOCH},
+    sync::Mutex,
+    time::{Instant, UNIX_EPOCH},
 };
 
 /// Ordered so that the fastest feedback comes first.
@@ -143,9 +146,6 @@ const STEPS: &[Step] = &[
 /// The test of the `model` crate that has a step of its own.
 const LARGE_MODEL_CHECK: &str = "large_bounds";
 
-/// The number of lines shown from the end of a failed step's log.
-const LOG_TAIL_LINES: usize = 80;
-
 /// The nice value of the simulator's steps, which leaves them a tenth of a busy core.
 const SIMULATION_NICENESS: i32 = 10;
 
@@ -197,12 +197,13 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         false => Toolchain::prepare(&project)?,
     };
     let summary = Mutex::new(Summary::default());
-    let run_steps = |steps: Vec<&Step>, priority_steps: Weak<()>| {
+    let run_steps = |steps: Vec<&Step>| {
         steps.into_iter().try_for_each(|step| {
             let log = StepLog::create(logs.join(log_name(step.name)))?;
-            let log = log.yielding_to(priority_steps.clone());
+            let (started_at, path) = (Instant::now(), log.path().to_owned());
             let mut context = StepContext { project: &project, toolchain: &toolchain, log, level };
-            let (started_at, result) = (Instant::now(), (step.run)(&mut context));
+            let show = || report::show_progress(step.name, started_at.elapsed(), &path);
+            let result = progress::while_running(show, || (step.run)(&mut context));
             let mut summary = summary.lock().expect("no step runs under the lock");
             summary.report(step.name, result, started_at.elapsed(), &context.log)
         })
@@ -210,93 +211,20 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     // Some steps of `--full` report latencies, so they have the machine to themselves.
     let (beside, others) = steps.into_iter().partition(|step| level < Full && step.is_simulation());
     std::thread::scope(|scope| {
-        let others_running = Arc::new(());
-        let priority_steps = Arc::downgrade(&others_running);
         let simulation = scope.spawn(|| {
             // On Linux this applies to one thread, and to the processes that it starts.
             rustix::process::nice(SIMULATION_NICENESS).context("lowering the priority")?;
-            run_steps(beside, priority_steps)
+            run_steps(beside)
         });
-        run_steps(others, Weak::new())?;
-        drop(others_running);
+        run_steps(others)?;
         simulation.join().expect("a step has panicked")
     })?;
     Ok(summary.into_inner().expect("no step runs under the lock").finish(started_at.elapsed()))
 }
 
-#[derive(Debug, Default)]
-struct Summary {
-    passed: usize,
-    failed: Vec<(&'static str, PathBuf)>,
-    skipped: Vec<(&'static str, String)>,
-}
-
-impl Summary {
-    fn report(
-        &mut self,
-        name: &'static str,
-        result: Result<Outcome>,
-        took: Duration,
-        log: &StepLog,
-    ) -> Result<()> {
-        let print =
-            |status, note: &str| println!("{name:<30}{status:<8}{:>9}  {note}", duration(took));
-        match result {
-            Ok(Outcome::Passed(note)) => {
-                print("ok", &note);
-                self.passed += 1;
-            }
-            Ok(Outcome::Skipped(reason)) => {
-                print("skipped", &reason);
-                self.skipped.push((name, reason));
-            }
-            Err(error) => {
-                print("FAILED", &format!("{error:#}"));
-                print_tail(log)?;
-                self.failed.push((name, log.path().to_owned()));
-            }
-        }
-        Ok(())
-    }
-
-    fn finish(self, took: Duration) -> ExitCode {
-        println!();
-        for (name, reason) in &self.skipped {
-            println!("skipped: {name}: {reason}");
-        }
-        for (name, log) in &self.failed {
-            println!("failed: {name}; full log: {}", log.display());
-        }
-        let (failed, skipped) = (self.failed.len(), self.skipped.len());
-        println!(
-            "{} passed, {failed} failed, {skipped} skipped in {}",
-            self.passed,
-            duration(took)
-        );
-        if self.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-    }
-}
-
-fn print_tail(journal: &StepLog) -> Result<()> {
-    let text = journal.text()?;
-    let lines: Vec<&str> = text.lines().collect();
-    for line in &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..] {
-        println!("    {line}");
-    }
-    Ok(())
-}
-
 fn log_name(step: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' };
     format!("{}.log", step.chars().map(plain).collect::<String>().replace("--", "-"))
-}
-
-fn duration(time: Duration) -> String {
-    let seconds = time.as_secs();
-    match seconds / 60 {
-        0 => format!("{:.1} s", time.as_secs_f64()),
-        minutes => format!("{minutes} m {:02} s", seconds % 60),
-    }
 }
 
 fn format(context: &mut StepContext<'_>) -> Result<Outcome> {
@@ -319,7 +247,7 @@ fn clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
 /// `cargo test` for all packages of a mode, in one command so that they share their dependencies.
 fn cargo_test(context: &mut StepContext<'_>, mode: BuildMode) -> Result<Command> {
     let mut command = context.cargo(mode, "test");
-    command.args(["--quiet", "--no-fail-fast"]).args(mode.packages());
+    command.arg("--no-fail-fast").args(mode.packages());
     // Otherwise the seed is the one in `.cargo/config.toml`.
     if context.level == Full {
         let seed = UNIX_EPOCH.elapsed().context("reading the clock")?.as_secs().to_string();
@@ -347,7 +275,7 @@ fn simulation_clippy(context: &mut StepContext<'_>) -> Result<Outcome> {
 }
 
 fn build_simulation(context: &mut StepContext<'_>) -> Result<Outcome> {
-    context.build(sim::build(context.toolchain).arg("--quiet"))?;
+    context.build(&mut sim::build(context.toolchain))?;
     if context.level > Quick {
         for mut command in simulation_test_commands(context)? {
             context.build(command.arg("--no-run"))?;
@@ -382,7 +310,7 @@ fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {
 /// `sim` crate a second time and run for seconds, so it is not optimised for them.
 fn simulation_test_commands(context: &mut StepContext<'_>) -> Result<[Command; 2]> {
     let mut unit = context.cargo(BuildMode::Simulation, "test");
-    unit.args(["--quiet", "--package", "sim", "--lib"]);
+    unit.args(["--package", "sim", "--lib"]);
     unit.args(["--config", "profile.sim.package.sim.opt-level=0"]);
     let mut integration = cargo_test(context, BuildMode::Simulation)?;
     integration.args(["--test", "*"]);
@@ -392,15 +320,13 @@ fn simulation_test_commands(context: &mut StepContext<'_>) -> Result<[Command; 2
 fn documentation(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut command = context.cargo(BuildMode::Real, "doc");
     command.env("RUSTDOCFLAGS", "-D warnings");
-    context.build(command.args(["--quiet", "--no-deps"]).args(BuildMode::Real.packages()))?;
+    context.build(command.arg("--no-deps").args(BuildMode::Real.packages()))?;
     Ok(Outcome::Passed(String::new()))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use super::{STEPS, duration, log_name};
+    use super::{STEPS, log_name};
 
     fn selected(line: &str) -> Option<Vec<&'static str>> {
         let crate::Command::Test(options) = crate::parse(&format!("test {line}"))? else {
@@ -440,11 +366,5 @@ mod tests {
     #[test]
     fn step_name_maps_to_a_log_file_name() {
         assert_eq!(log_name("client: kafka-python"), "client-kafka-python.log");
-    }
-
-    #[test]
-    fn duration_shows_minutes_from_60_seconds() {
-        assert_eq!(duration(Duration::from_millis(59_900)), "59.9 s");
-        assert_eq!(duration(Duration::from_secs(125)), "2 m 05 s");
     }
 }

@@ -7,6 +7,7 @@
 pub mod cache;
 pub mod conda;
 mod libclang;
+pub mod progress;
 pub mod project;
 pub mod python;
 mod rocksdb;

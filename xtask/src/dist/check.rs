@@ -6,7 +6,7 @@ use crate::clients;
 use crate::cluster::single_node;
 use crate::project::{Missing, require};
 use crate::scratch::Scratch;
-use crate::step::{BUILD_TIMEOUT, Outcome, StepContext};
+use crate::step::{Outcome, StepContext};
 use crate::toolchain::BuildMode;
 use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
@@ -18,9 +18,6 @@ use testkit::{Cli, recreate_dir};
 const BINARY_VARIABLE: &str = "OTTLA_PACKAGED";
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
-/// The time of two builds: RocksDB's and Ottla's.
-const CARGO_INSTALL_TIMEOUT: Duration = BUILD_TIMEOUT.saturating_mul(2);
 
 /// Files that both packages must have, below their prefix.
 const EXPECTED_FILES: [&str; 8] = [
@@ -83,7 +80,7 @@ pub(crate) fn cargo_install(context: &mut StepContext<'_>) -> Result<Outcome> {
     install.env("CARGO_TARGET_DIR", context.project.target.join("install"));
     let url = format!("file://{}", repository.display());
     install.args(["--locked", "--profile=production", "--git", &url, "broker"]);
-    context.log.run(&mut install, CARGO_INSTALL_TIMEOUT)?;
+    context.build(&mut install)?;
 
     let binary = scratch.0.join("bin/ottla");
     let printed = output(Command::new(&binary).arg("--version"))?;

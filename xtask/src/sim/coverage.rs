@@ -49,7 +49,7 @@ pub(super) fn run(project: &Project, options: &Options) -> Result<ExitCode> {
 
 /// A step of `cargo xtask test`: the campaign reaches every required marker.
 pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
-    stage.build(super::build(stage.toolchain).arg("--quiet"))?;
+    stage.build(&mut super::build(stage.toolchain))?;
     let program = super::program(stage.project);
     let markers = Markers::measure(stage.project, &program, SWARM_SEEDS, |_| {})?;
     stage.log.note(&markers.report()?)?;

@@ -10,7 +10,8 @@ const LIST: &str = "sim/regression-seeds.txt";
 pub(crate) fn check(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let project = stage.project;
     let runs = parse(&std::fs::read_to_string(project.root.join(LIST))?).context(LIST)?;
-    stage.build(super::build(stage.toolchain).arg("--quiet"))?;
+    stage.build(&mut super::build(stage.toolchain))?;
+    stage.log.note(&format!("running the {} seeds of {LIST}", runs.len()))?;
     let failures = parallel::map(&runs, |run| {
         let logs = project.target.join("xtask-logs/seeds").join(&run.scenario);
         std::fs::create_dir_all(&logs)?;

@@ -7,6 +7,7 @@
 //! if the client history has an anomaly. `seed N counted COUNT ..` reports the anomalies that were
 //! traced to a late EndTxn, and `seed N schedule FILE` the stored schedule of a failure.
 
+use crate::watchdog::{self, Limit};
 use anyhow::{Context, Result};
 use std::fmt;
 use std::fs::File;
@@ -15,8 +16,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use testkit::Process;
 
-/// A run that takes longer is considered hung: waiting in simulated time costs almost nothing.
-const TIME_MAX: Duration = Duration::from_secs(300);
+/// A run that computes longer is considered hung: waiting in simulated time costs almost nothing.
+const CPU_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// The number of output lines shown for a failed run.
 const TAIL: usize = 12;
@@ -110,12 +111,13 @@ impl SeedRun {
             .stdin(Stdio::null())
             .stdout(output.try_clone().context("duplicating the log file handle")?)
             .stderr(output);
-        let status = Process::spawn(command)?.wait_or_kill(TIME_MAX)?;
+        let status =
+            watchdog::wait(&mut Process::spawn(command)?, &log, Limit::CpuTime(CPU_TIME_MAX))?;
         let text = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
         let reason = match status {
-            Some(status) if status.success() => None,
-            Some(status) => Some(status.to_string()),
-            None => Some(format!("timed out after {TIME_MAX:?}")),
+            Ok(status) if status.success() => None,
+            Ok(status) => Some(status.to_string()),
+            Err(reason) => Some(format!("timed out: {reason}")),
         };
         Ok(Self::parse(&text, seed, reason, &log))
     }

@@ -1,17 +1,13 @@
 //! Compiles RocksDB's static library from the sources that its bindings include.
 
 use super::{BINDINGS, Bindings};
-use crate::cache;
 use crate::toolchain::Environment;
+use crate::{cache, progress};
 use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::Duration;
 
 const ARCHIVE: &str = "librocksdb.a";
-
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The number of source files per compilation unit. Most compile time goes to shared headers, and
 /// RocksDB supports unity builds (`make unity_test`).
@@ -74,17 +70,12 @@ fn build(scratch: &Path, bindings: &Bindings, libclang: &Environment) -> Result<
         .args(["--config", "profile.release.opt-level=2"])
         .env("RUSTFLAGS", cpu_flags())
         .envs(libclang.iter().cloned());
-    let status = std::thread::scope(|scope| {
-        let (_building, ended) = channel::<()>();
-        scope.spawn(move || {
-            while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                let names = outputs(scratch).map(|file| file.file_name());
-                let done = names.filter(|name| name.to_string_lossy().contains("unit_")).count();
-                eprintln!("compiling RocksDB: {done} of {units} units");
-            }
-        });
-        cargo.status()
-    });
+    let show = || {
+        let names = outputs(scratch).map(|file| file.file_name());
+        let done = names.filter(|name| name.to_string_lossy().contains("unit_")).count();
+        eprintln!("compiling RocksDB: {done} of {units} units");
+    };
+    let status = progress::while_running(show, || cargo.status());
     ensure!(status.context("running cargo build")?.success(), "the RocksDB build failed");
     let archive = outputs(scratch).find(|file| file.file_name() == ARCHIVE);
     Ok(archive.with_context(|| format!("no {ARCHIVE} below {}", scratch.display()))?.path())
