@@ -23,12 +23,11 @@ mod systemd;
 
 use std::{fmt, future, io, process::ExitCode};
 
+use base::config::broker_keys;
 use clap::{Parser, Subcommand};
 use client::env::{Entropy as _, SystemEntropy};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::runtime::Handle;
-
-use crate::config::broker_keys;
 
 pub use error::Error;
 pub use exit::Exit;

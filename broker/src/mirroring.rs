@@ -24,6 +24,11 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    cluster::{BrokerChannel, ClusterView, ReadBarrier},
+    config::BrokerConfig,
+    runtime::Env,
+};
 use client::net::Net;
 use metadata::{
     ClusterImage,
@@ -37,6 +42,10 @@ use protocol::{
         describe_mirrors::MirrorProblem,
     },
 };
+use replica_manager::{
+    Key, Partitions,
+    throttle::{Side, Throttle, ThrottleKind},
+};
 use tokio::{
     sync::Notify,
     task::JoinHandle,
@@ -44,16 +53,7 @@ use tokio::{
 };
 use tracing::error;
 
-use crate::{
-    cluster::{BrokerChannel, ClusterView, ReadBarrier},
-    config::BrokerConfig,
-    coordinators::group::GroupCoordinator,
-    replica_manager::{
-        Key, Partitions,
-        throttle::{Side, Throttle, ThrottleKind},
-    },
-    runtime::Env,
-};
+use crate::coordinators::group::GroupCoordinator;
 use partition_copy::PartitionCopy;
 use source::Source;
 

@@ -19,8 +19,19 @@ mod usage_reporter;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use base::{
+    cluster::{KnownVoters, MetadataFollower, PeerNets, STALE_CONTROLLER},
+    config::{BrokerConfig, topic_config},
+    error::Error,
+    metrics::Metrics,
+    network::Acceptor,
+    remote_storage,
+    runtime::{Env, Shutdown, blocking},
+    security::{Audit, Authenticator, NodeTls},
+};
 use controller::Controller;
 use futures_util::future::BoxFuture;
+use replica_manager::log_dirs::LogManager;
 use tiering::ObjectStore;
 use tokio::{
     task::JoinHandle,
@@ -31,15 +42,6 @@ use tracing::{error, info, warn};
 use crate::{
     admin::{AdminPort, NodePhase, Phase},
     api::Broker,
-    cluster::{KnownVoters, MetadataFollower, PeerNets, STALE_CONTROLLER},
-    config::{BrokerConfig, topic_config},
-    error::Error,
-    metrics::Metrics,
-    network::Acceptor,
-    remote_storage,
-    replica_manager::log_dirs::LogManager,
-    runtime::{Env, Shutdown, blocking},
-    security::{Audit, Authenticator, NodeTls},
 };
 use assembly::{assemble, start_controller, supervisor};
 use critical_tasks::CriticalTasks;
@@ -457,7 +459,8 @@ pub(crate) mod tests {
     use client::{Admin, Cluster, ClusterOptions, Endpoint, NewTopic};
 
     use super::*;
-    use crate::{config::Sources, coordinators::group::OFFSETS_TOPIC};
+    use crate::coordinators::group::OFFSETS_TOPIC;
+    use base::config::Sources;
 
     /// Starts a single-node cluster on ephemeral ports. The first address is for clients.
     pub(crate) async fn single_node(directory: &std::path::Path) -> Node {

@@ -18,19 +18,19 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use base::{
+    cluster::{BrokerChannel, ClusterView, Forwarder},
+    config::{BrokerConfig, group_layers},
+    metrics::Counter,
+    runtime::{Env, Shutdown},
+};
 use client::env::{Clock, Entropy};
 use coordinator::share::{AcknowledgeType, Acknowledgements, DeliveryConfig, Refusal};
 use metadata::config::ShareDelivery;
 use protocol::{ErrorCode, GroupId, MemberId, PartitionIndex, TopicId};
+use replica_manager::Partitions;
 
-use crate::{
-    cluster::{BrokerChannel, ClusterView, Forwarder},
-    config::{BrokerConfig, group_layers},
-    coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version},
-    metrics::Counter,
-    replica_manager::Partitions,
-    runtime::{Env, Shutdown},
-};
+use crate::coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version};
 pub(crate) use fetch::FetchLimits;
 pub(crate) use handle::PendingWrite;
 use handle::{Attachment, SharePartitionHandle};

@@ -155,7 +155,7 @@ mod tests {
     /// `no-false-damage` would silently miss a reworded or moved message.
     #[test]
     fn broker_has_each_damage_message() {
-        let sources = read_all(&Path::new("..").join(DAMAGE_TARGET.replace("::", "/src/")));
+        let sources = read_all(&Path::new("..").join(DAMAGE_TARGET.replace("::", "/")).join("src"));
         for message in DAMAGE_MESSAGES {
             assert!(sources.contains(&format!("\"{message}")), "{DAMAGE_TARGET} lacks {message:?}");
         }

@@ -21,14 +21,18 @@ struct Layering {
 
 const CRATES: &[Layering] = &[
     Layering {
-        source: "broker/src",
+        source: "broker/base/src",
         layers: &[
             &["runtime"],
             &["config", "error", "metrics"],
             &["security"],
             &["network"],
             &["cluster", "remote_storage"],
-            &["replica_manager"],
+        ],
+    },
+    Layering {
+        source: "broker/src",
+        layers: &[
             &["coordinators"],
             &["mirroring", "share_partitions"],
             &["api", "admin"],

@@ -100,6 +100,12 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         if file.starts_with("client/") && line.contains("(planted_bugs)") {
             violations.push(format!("line {number}: the released `--cfg museum` must work too"));
         }
+        if file.starts_with("broker/base/")
+            && !file.contains("/runtime/log")
+            && line.contains("tracing::")
+        {
+            violations.push(format!("line {number}: use `runtime::log`, which names the logger"));
+        }
         for document in EXTERNAL_DOCUMENTS.iter().filter(|document| line.contains(**document)) {
             violations.push(format!(
                 "line {number}: `{document}` is outside the repository: state the fact in place"
@@ -128,6 +134,13 @@ mod tests {
         let text = "//! Tasks.\nuse madsim::task;\n";
         assert_eq!(violations("broker/src/node.rs", text).len(), 1);
         assert!(violations("sim/src/world.rs", text).is_empty());
+    }
+
+    #[test]
+    fn base_logs_only_through_its_own_macros() {
+        let text = "//! A.\nuse tracing::info;\n";
+        assert_eq!(violations("broker/base/src/network.rs", text).len(), 1);
+        assert!(violations("broker/base/src/runtime/log.rs", text).is_empty());
     }
 
     #[test]

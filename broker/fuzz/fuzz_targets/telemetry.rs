@@ -3,9 +3,9 @@
 #![no_main]
 
 // Included, so that the whole broker needs no instrumented build.
-#[path = "../../src/metrics/telemetry/otlp.rs"]
+#[path = "../../base/src/metrics/telemetry/otlp.rs"]
 mod otlp;
-#[path = "../../src/metrics/telemetry/protobuf.rs"]
+#[path = "../../base/src/metrics/telemetry/protobuf.rs"]
 mod protobuf;
 
 use libfuzzer_sys::fuzz_target;

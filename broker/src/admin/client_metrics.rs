@@ -3,17 +3,17 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
+use base::{
+    metrics::telemetry::{Labels, Report},
+    runtime::blocking,
+};
 use hyper::StatusCode;
 
 use super::{
     exposition::Format,
     http::{self, Response},
 };
-use crate::{
-    api::Broker,
-    metrics::telemetry::{Labels, Report},
-    runtime::blocking,
-};
+use crate::api::Broker;
 
 /// One sample for each client, with the facts about it as labels.
 const INFO: &str = "ottla_client_info";

@@ -21,6 +21,7 @@ mod transactions;
 
 use std::sync::Arc;
 
+use base::{cluster::BrokerChannel, runtime::build_info};
 use futures_util::future::join;
 use protocol::BrokerId;
 
@@ -28,7 +29,7 @@ use super::{
     catalog,
     exposition::{Exposition, Format, LabelFilter},
 };
-use crate::{api::Broker, cluster::BrokerChannel, runtime::build_info};
+use crate::api::Broker;
 use groups::{EndOffsetClient, GroupMetrics};
 use process::ProcessMetrics;
 use shares::ShareMetrics;

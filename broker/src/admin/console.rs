@@ -36,6 +36,10 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    runtime::build_info,
+    security::{Operation, Resource},
+};
 use hyper::{
     Method, StatusCode,
     header::{
@@ -54,11 +58,7 @@ use super::{
     login::Logins,
     viewer::Viewer,
 };
-use crate::{
-    api::Broker,
-    runtime::build_info,
-    security::{Operation, Resource},
-};
+use crate::api::Broker;
 
 /// The limit on concurrent API requests. Further ones are refused rather than queued, because a
 /// waiting request holds one of the server's connections, which the probes need too.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use base::config::generated_page::{GeneratedPage, code_list};
+
 use super::{catalog::SECTIONS, exposition::Metric};
-use crate::config::generated_page::{GeneratedPage, code_list};
 
 fn row(metric: &Metric) -> [String; 4] {
     [

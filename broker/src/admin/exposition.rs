@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use crate::metrics::{BUCKET_BOUNDS, HistogramSnapshot};
+use base::metrics::{BUCKET_BOUNDS, HistogramSnapshot};
 
 const INFALLIBLE: &str = "writing to a String cannot fail";
 
@@ -205,7 +205,7 @@ fn seconds(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Histogram;
+    use base::metrics::Histogram;
 
     #[test]
     fn histogram_buckets_are_cumulative() {

@@ -8,12 +8,13 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
+use base::metrics::count;
 use protocol::{Offset, TopicPartition};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use super::own_cluster;
-use crate::{api::Broker, metrics::count};
+use crate::api::Broker;
 
 /// The limit on warnings per search.
 const WARNINGS_MAX: usize = 10;

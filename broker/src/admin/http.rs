@@ -23,7 +23,7 @@ pub(super) struct Request {
     #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console reads it.
     pub(super) peer: SocketAddr,
     /// The principal of the client's certificate, if it presented one.
-    pub(super) principal: Option<crate::security::Principal>,
+    pub(super) principal: Option<base::security::Principal>,
     pub(super) is_tls: bool,
     #[cfg_attr(not(feature = "cli"), allow(dead_code))] // Only the console's actions read it.
     pub(super) body: Body,

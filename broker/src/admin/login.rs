@@ -12,6 +12,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use base::{
+    network::ListenerKind,
+    runtime::blocking,
+    security::{FailedLogin, Principal},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use hyper::{
@@ -27,12 +32,7 @@ use super::{
     http::{self, Request, Response},
     viewer::Viewer,
 };
-use crate::{
-    api::Broker,
-    network::ListenerKind,
-    runtime::blocking,
-    security::{FailedLogin, Principal},
-};
+use crate::api::Broker;
 
 /// The limit on the users whose passwords are recognized without a derivation.
 const VERIFIED_MAX: usize = 1024;

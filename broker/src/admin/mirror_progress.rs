@@ -1,8 +1,7 @@
 //! Sums the progress of a mirror's partitions, for the metrics and the console.
 
+use base::metrics::count;
 use protocol::api::describe_mirrors::{DescribedMirror, MirrorPartition, MirrorTopic};
-
-use crate::metrics::count;
 
 /// A lag is `None` without partitions, and if that of one partition is unknown: a partial sum would
 /// pass for the whole.

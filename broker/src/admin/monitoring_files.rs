@@ -4,11 +4,11 @@
 
 use std::{fs, path::Path};
 
+use base::metrics::{Phase, RequestKind, StoreOperation};
 use protocol::{ApiKey, ErrorCode};
 use serde_json::Value;
 
 use super::{catalog::SECTIONS, exposition::Kind};
-use crate::metrics::{Phase, RequestKind, StoreOperation};
 
 /// The labels that Prometheus adds to every series.
 const TARGET_LABELS: [&str; 3] = ["job", "cluster", "instance"];

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use hyper::{Method, StatusCode, header::ACCEPT};
 
 #[cfg(feature = "cli")]
@@ -12,10 +13,7 @@ use super::{
     http::{self, Request, Response},
     login::Logins,
 };
-use crate::{
-    api::Broker,
-    security::{Operation, Resource},
-};
+use crate::api::Broker;
 
 /// The state that the routes share between requests.
 pub(super) struct Routes {

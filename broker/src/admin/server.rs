@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use base::{runtime::Shutdown, security::ListenerTls};
 use client::net::{Listener, Stream};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -28,7 +29,7 @@ use super::{
     health::{NodePhase, Probes},
     http::{Body, Request},
 };
-use crate::{api::Broker, runtime::Shutdown, security::ListenerTls};
+use crate::api::Broker;
 
 /// The limit on concurrent connections. Further ones wait in the kernel's accept queue.
 const CONNECTIONS_MAX: usize = 64;

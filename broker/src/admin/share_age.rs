@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use base::{config::group_layers, runtime::blocking};
 use futures_util::{StreamExt as _, stream};
 use metadata::{ClusterImage, config::ShareDelivery};
 use protocol::{
@@ -12,7 +13,7 @@ use protocol::{
 };
 use tokio::time::sleep;
 
-use crate::{api::Broker, config::group_layers, runtime::blocking, share_partitions::LogRead};
+use crate::{api::Broker, share_partitions::LogRead};
 
 /// The limit on one lookup's time. The ages that it has not found by then are unknown.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,13 +2,11 @@
 
 use std::{fmt, net::IpAddr, sync::Arc};
 
+use base::security::{Authorizer, Operation, Principal, Resource};
 use protocol::TopicName;
 
 use super::exposition::LabelFilter;
-use crate::{
-    api::Broker,
-    security::{Authorizer, Operation, Principal, Resource},
-};
+use crate::api::Broker;
 
 /// Without an authorizer, a viewer sees everything.
 pub(super) struct Viewer {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use protocol::{
     ErrorCode, TransactionProtocol,
     api::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse},
@@ -14,7 +15,6 @@ use crate::{
         group::{OFFSETS_TOPIC, partition_for},
         transaction::AddPartitions,
     },
-    security::Operation,
 };
 
 /// The first version that may return PRODUCER_FENCED.

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, TopicPartition, TransactionProtocol,
     api::add_partitions_to_txn::{
@@ -19,7 +20,6 @@ use crate::{
         transaction::AddPartitions,
         verification::{Rejections, add_or_verify, reject_all},
     },
-    security::{Operation, Resource},
 };
 
 /// The first version that may return PRODUCER_FENCED.

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use ::metadata::{ACLS_PER_REQUEST_MAX, ClusterImage};
+use base::{
+    network::ListenerKind,
+    security::{Audit, Operation, Resource},
+};
 use controller::Controller;
 use protocol::{
     ErrorCode, Request,
@@ -15,11 +19,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    security::{Audit, Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) const NO_AUTHORIZER: &str = "No Authorizer is configured: set authorizer.class.name.";
 

@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use ::metadata::ClusterImage;
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::api::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntryResult,
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

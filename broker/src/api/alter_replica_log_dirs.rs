@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, TopicName, TopicPartition,
     api::alter_replica_log_dirs::{
@@ -11,10 +12,7 @@ use protocol::{
     },
 };
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use coordinator::{ShareStateStep, Topic, share::NO_START_OFFSET};
 use protocol::{
     ErrorCode, TopicName,
@@ -23,10 +24,7 @@ use super::shared::{
     share_access::{self, Failure, failure},
     topic_access,
 };
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn alter(
     broker: Arc<Broker>,

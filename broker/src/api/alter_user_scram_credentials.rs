@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{ClusterImage, scram_credential_record};
+use base::security::{Operation, Resource, derive_scram_keys};
 use controller::Controller;
 use protocol::{
     ErrorCode, ScramMechanism,
@@ -15,10 +16,7 @@ use protocol::{
 use tracing::info;
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource, derive_scram_keys},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

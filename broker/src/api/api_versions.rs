@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::network::ListenerKind;
 use metadata::{Feature, MetadataVersion};
 use protocol::{
     ApiKey, BrokerId, ErrorCode,
@@ -14,7 +15,6 @@ use protocol::{
 use crate::{
     api::{Broker, RequestContext, table::Api, update_features::METADATA_VERSION_ALIAS},
     build_info,
-    network::ListenerKind,
 };
 
 /// The `client_software_name` of Ottla's client library.

@@ -3,23 +3,25 @@
 use std::sync::Arc;
 
 use arc_swap::Guard;
+use base::{
+    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
+    config::{BrokerConfig, dynamic::DynamicConfig},
+    metrics::Metrics,
+    network::SocketServer,
+    runtime::{Env, ShutdownPhases},
+    security::{Audit, Authenticator, Authorizer, TokenSigner, quota::QuotaManager},
+};
 use controller::Controller;
 use metadata::{ClusterImage, Feature};
 use protocol::{BrokerId, ErrorCode};
+use replica_manager::ReplicaManager;
 
 use crate::{
-    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
-    config::{BrokerConfig, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator, markers::MarkerWriter, share::ShareCoordinator,
         transaction::TransactionCoordinator, verification::TransactionVerifier,
     },
-    metrics::Metrics,
     mirroring::Mirrors,
-    network::SocketServer,
-    replica_manager::ReplicaManager,
-    runtime::{Env, ShutdownPhases},
-    security::{Audit, Authenticator, Authorizer, TokenSigner, quota::QuotaManager},
     share_partitions::SharePartitionManager,
 };
 
@@ -37,7 +39,7 @@ pub(crate) struct Broker {
     pub(crate) authorizer: Arc<Authorizer>,
     /// The authorizer of the controller listeners.
     pub(crate) controller_authorizer: Arc<Authorizer>,
-    pub(crate) tls: Arc<crate::security::NodeTls>,
+    pub(crate) tls: Arc<base::security::NodeTls>,
     pub(crate) socket_server: SocketServer,
     pub(crate) quotas: Arc<QuotaManager>,
     /// Present if delegation tokens are enabled.

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, GroupId, TopicName,
     api::consumer_group_describe::{
@@ -11,10 +12,7 @@ use protocol::{
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 const HIDDEN_TOPICS: &str = "The group is assigned a topic that the client may not describe.";
 

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use coordinator::Response;
 use protocol::{
     ErrorCode,
@@ -12,10 +13,7 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, NewToken};
+use base::security::{Operation, Principal, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -15,10 +16,7 @@ use super::shared::{
     active_controller::decide_or_forward,
     token_access::{check_login, signer},
 };
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Principal, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

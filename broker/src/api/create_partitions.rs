@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::ClusterImage;
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode, TopicName,
@@ -12,10 +13,7 @@ use protocol::{
 };
 
 use super::shared::{active_controller::decide_or_forward, throttling::mutations};
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ::metadata::ClusterImage;
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode, TopicName,
@@ -13,10 +14,7 @@ use protocol::{
 };
 
 use super::shared::{active_controller::decide_or_forward, auto_creation, throttling::mutations};
-use crate::{
-    api::{Broker, RequestContext, metadata::is_internal},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, metadata::is_internal};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

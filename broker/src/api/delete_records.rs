@@ -6,6 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, Offset, TopicName,
     api::delete_records::{
@@ -13,14 +14,11 @@ use protocol::{
         DeleteRecordsResponse, DeleteRecordsTopicResult,
     },
 };
+use replica_manager::partition::Partition;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::{
-    api::{Broker, RequestContext, metadata::is_internal},
-    replica_manager::partition::Partition,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, metadata::is_internal};
 
 /// How often the low watermark is polled. Followers need a fetch or two to advance.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

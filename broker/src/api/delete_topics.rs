@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ::metadata::ClusterImage;
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode, TopicId, TopicName,
@@ -12,10 +13,7 @@ use protocol::{
 };
 
 use super::shared::{active_controller::decide_or_forward, throttling::mutations};
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// The first version with the `topics` field, whose entries hold a name or an id.
 const STATES_FROM: i16 = 6;

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     acl::AclFilter,
@@ -9,11 +13,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext, alter_acls::NO_AUTHORIZER},
-    network::ListenerKind,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, alter_acls::NO_AUTHORIZER};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode,
     api::describe_client_quotas::{DescribeClientQuotasRequest, DescribeClientQuotasResponse},
 };
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use ::metadata::BrokerRegistration;
+use base::{
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
 use protocol::{
     BrokerId, ErrorCode,
     api::describe_cluster::{
@@ -11,11 +15,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext, metadata::reported_controller_id},
-    network::ListenerKind,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, metadata::reported_controller_id};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;

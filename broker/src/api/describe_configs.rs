@@ -14,6 +14,11 @@ use ::metadata::{
         ConfigEntry, Layers, Overrides, describe_group, describe_subscription, describe_topic,
     },
 };
+use base::{
+    config::{describe_broker, describe_cluster_default, group_layers, to_wire, topic_config},
+    network::ListenerKind,
+    security::Operation,
+};
 use protocol::{
     BrokerId, ErrorCode,
     api::describe_configs::{
@@ -26,12 +31,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::shared::{broker_loggers, config_access};
-use crate::{
-    api::{Broker, RequestContext},
-    config::{describe_broker, describe_cluster_default, group_layers, to_wire, topic_config},
-    network::ListenerKind,
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 /// The limit on the groups and subscriptions in one request. Any name is valid for them, and each
 /// result is a hundred times larger than its entry in the request.

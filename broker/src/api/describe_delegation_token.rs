@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::record::DelegationTokenRecord;
+use base::security::{Operation, Resource, TokenSigner};
 use protocol::{
     ErrorCode,
     api::describe_delegation_token::{
@@ -14,10 +15,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::shared::token_access::{check_login, signer};
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource, TokenSigner},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -2,16 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, GroupId,
     api::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup},
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

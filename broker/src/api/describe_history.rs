@@ -3,15 +3,13 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, TopicId,
     api::describe_history::{DescribeHistoryRequest, DescribeHistoryResponse},
 };
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,
@@ -42,7 +40,7 @@ pub(super) async fn handle(
 
 #[cfg(feature = "cli")]
 fn read(broker: &Broker, request: &DescribeHistoryRequest) -> DescribeHistoryResponse {
-    use crate::metrics::history::Window;
+    use base::metrics::history::Window;
     let Some(window) = Window::new(request.interval_ms, request.first_timestamp, request.count)
     else {
         return refusal(ErrorCode::InvalidRequest);

@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, PartitionIndex, TopicName,
     api::describe_log_dirs::{
@@ -14,12 +15,9 @@ use protocol::{
         DescribeLogDirsResult, DescribeLogDirsTopic,
     },
 };
+use replica_manager::log_dirs::{DiskSpaceState, LogDirHandle};
 
-use crate::{
-    api::{Broker, RequestContext},
-    replica_manager::log_dirs::{DiskSpaceState, LogDirHandle},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 type Logs = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 

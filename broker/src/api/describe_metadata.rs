@@ -4,18 +4,18 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{MetadataRecord, RecordBatch};
+use base::{
+    config::broker_key,
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::describe_metadata::{DescribeMetadataRequest, DescribeMetadataResponse},
 };
 
 use super::shared::config_access::may_describe;
-use crate::{
-    api::{Broker, RequestContext},
-    config::broker_key,
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// A page ends with the topic that takes its records past this size.
 const PAGE_BYTES_MAX: usize = 1 << 20;

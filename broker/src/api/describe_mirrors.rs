@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode,
     api::describe_mirrors::{DescribeMirrorsRequest, DescribeMirrorsResponse},
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -2,6 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::{
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode, Offset, PartitionIndex, TopicName,
     api::describe_producers::{
@@ -9,13 +13,9 @@ use protocol::{
         TopicResponse,
     },
 };
+use replica_manager::partition::ActiveProducer;
 
-use crate::{
-    api::{Broker, RequestContext},
-    replica_manager::partition::ActiveProducer,
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

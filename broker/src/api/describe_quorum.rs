@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -10,11 +14,7 @@ use protocol::{
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -6,6 +6,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use base::{
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode, Offset, TopicName, TopicPartition,
     api::describe_replicas::{
@@ -13,13 +17,9 @@ use protocol::{
         PARTITIONS_MAX,
     },
 };
+use replica_manager::partition::{Partition, ReplicaStatus};
 
-use crate::{
-    api::{Broker, RequestContext},
-    replica_manager::partition::{Partition, ReplicaStatus},
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// The limit on topics whose problems a response describes. The others are counted.
 const PROBLEM_TOPICS_MAX: usize = 5;

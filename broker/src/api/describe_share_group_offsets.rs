@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use base::security::{Operation, Resource};
 use coordinator::share::NO_START_OFFSET;
 use protocol::{
     PartitionIndex, TopicName,
@@ -24,7 +25,6 @@ use super::shared::{
 };
 use crate::{
     api::{Broker, RequestContext},
-    security::{Operation, Resource},
     share_partitions::PartitionKey,
 };
 

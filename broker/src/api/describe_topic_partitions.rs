@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{ClusterImage, Partition, Topic, validate_topic_name};
+use base::security::{Operation, Resource};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicName,
     api::describe_topic_partitions::{
@@ -12,10 +13,7 @@ use protocol::{
     },
 };
 
-use crate::{
-    api::{Broker, RequestContext, metadata::is_internal},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, metadata::is_internal};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

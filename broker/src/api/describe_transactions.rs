@@ -2,6 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::{
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     TransactionalId,
     api::describe_transactions::{
@@ -10,11 +14,7 @@ use protocol::{
 };
 
 use super::shared::transaction_access;
-use crate::{
-    api::{Broker, RequestContext},
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

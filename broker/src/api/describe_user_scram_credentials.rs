@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode,
     api::describe_user_scram_credentials::{
@@ -11,10 +12,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

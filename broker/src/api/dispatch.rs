@@ -15,6 +15,13 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
+    network::{
+        Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling,
+        LoginLimits, MemoryPermit, Outcome,
+    },
+};
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
@@ -26,13 +33,6 @@ use super::{
     sasl_authenticate,
     shared::{listing, login::Login, throttling::Meter},
     table::Api,
-};
-use crate::{
-    metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
-    network::{
-        Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling,
-        LoginLimits, MemoryPermit, Outcome,
-    },
 };
 
 /// The limit on the elements of all arrays in a request. A Fetch names some hundred thousand partitions

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, Partition};
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -14,10 +15,7 @@ use protocol::{
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -9,6 +9,11 @@ use std::{
     },
 };
 
+use base::{
+    config::RecordsAccess,
+    network::{Frame, ListenerKind, MemoryPermit, Outcome},
+    security::{Operation, Principal, Resource},
+};
 use bytes::Bytes;
 use protocol::{
     ApiKey, ErrorCode, RequestHeader,
@@ -17,12 +22,7 @@ use protocol::{
 use tracing::debug;
 
 use super::shared::active_controller::controller_for_cluster_action;
-use crate::{
-    api::{Broker, RequestContext, dispatch::Call, table::Api},
-    config::RecordsAccess,
-    network::{Frame, ListenerKind, MemoryPermit, Outcome},
-    security::{Operation, Principal, Resource},
-};
+use crate::api::{Broker, RequestContext, dispatch::Call, table::Api};
 
 /// The APIs that a broker accepts in an Envelope: those of the console's actions.
 const ACTION_APIS: [ApiKey; 8] = [

@@ -5,6 +5,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use base::security::{Operation, Resource, ResourceType};
 use protocol::{
     ErrorCode,
     acl::{Access, Explanation, Reason},
@@ -12,10 +13,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource, ResourceType},
-};
+use crate::api::{Broker, RequestContext};
 
 type Failure = (ErrorCode, Option<&'static str>);
 

@@ -16,26 +16,26 @@ mod wait;
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    metrics::{Waits, count},
+    network::Attachments,
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     BrokerId, ErrorCode, TopicId, TopicName,
     api::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse},
+};
+use replica_manager::{
+    fetch_session::{FetchContext, FetchPartition, FetchTopic, SessionRequest},
+    partition::{FetchIsolation, Follower, Stall},
+    served_by::ServedBy,
 };
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::shared::throttling::limit_fetch;
-use crate::{
-    api::{Broker, RequestContext, dispatch::Reply},
-    metrics::{Waits, count},
-    network::Attachments,
-    replica_manager::{
-        fetch_session::{FetchContext, FetchPartition, FetchTopic, SessionRequest},
-        partition::{FetchIsolation, Follower, Stall},
-        served_by::ServedBy,
-    },
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext, dispatch::Reply};
 
 /// The first version that a follower may serve (KIP-392).
 const FETCH_FROM_FOLLOWER_FROM: i16 = 11;

@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     BrokerId, ErrorCode,
     api::find_coordinator::{
@@ -24,7 +25,6 @@ use crate::{
         share::{self, SHARE_STATE_TOPIC},
         transaction,
     },
-    security::{Operation, Resource},
 };
 
 /// The first version that takes several keys (KIP-699).

@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use protocol::{
     ErrorCode,
     api::heartbeat::{HeartbeatRequest, HeartbeatResponse},
 };
 
 use super::shared::group_access::coordinator_of;
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

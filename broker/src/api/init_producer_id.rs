@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource, ResourceType};
 use protocol::{
     ErrorCode, ProducerEpoch, ProducerId, TransactionalId,
     api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse},
@@ -16,7 +17,6 @@ use super::shared::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
     coordinators::internal_topics::TRANSACTIONS_TOPIC,
-    security::{Operation, Resource, ResourceType},
 };
 
 /// The first version that may return PRODUCER_FENCED.

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use coordinator::Response;
 use protocol::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, ResourceType};
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode,
     api::{
@@ -18,10 +19,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// In the order of Kafka's response.
 const TYPES: [i8; 5] = [

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode,
     api::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup},
 };
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
+use base::{metrics::Waits, runtime::YieldBudget, security::Operation};
 use futures_util::{StreamExt as _, stream};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicName,
@@ -12,21 +13,16 @@ use protocol::{
     },
     bug,
 };
+use replica_manager::{
+    partition::{FetchIsolation, OffsetSpec, TimestampAndOffset},
+    served_by::ServedBy,
+};
 use tokio::time::Instant;
 
 use super::shared::topic_access;
-use crate::{
-    api::{
-        Broker, RequestContext,
-        dispatch::{Reply, time_suspensions},
-    },
-    metrics::Waits,
-    replica_manager::{
-        partition::{FetchIsolation, OffsetSpec, TimestampAndOffset},
-        served_by::ServedBy,
-    },
-    runtime::YieldBudget,
-    security::Operation,
+use crate::api::{
+    Broker, RequestContext,
+    dispatch::{Reply, time_suspensions},
 };
 
 /// The first version whose client understands OFFSET_NOT_AVAILABLE (KIP-207).

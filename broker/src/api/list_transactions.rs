@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -7,6 +7,10 @@
 use std::sync::Arc;
 
 use ::metadata::config::{MirrorConfig, is_mirror_connection_key};
+use base::{
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -15,11 +19,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::{alter_acls::NO_AUTHORIZER, shared::active_controller::decide_or_forward};
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::metadata::{ClusterImage, Partition, Topic};
+use base::security::{Operation, Resource};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName,
     api::metadata::{
@@ -12,10 +13,7 @@ use protocol::{
 };
 
 use super::shared::auto_creation;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// The first version that can request a topic by id alone.
 const BY_ID_FROM: i16 = 12;

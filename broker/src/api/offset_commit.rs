@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use coordinator::Response;
 use metadata::{ClusterImage, Topic};
 use protocol::{
@@ -14,10 +15,7 @@ use protocol::{
 };
 
 use super::shared::{group_access, topic_access};
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 /// The first version that names topics by id.
 const TOPIC_ID_FROM: i16 = 10;

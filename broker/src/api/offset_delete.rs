@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use base::security::{Operation, Resource};
 use coordinator::Response;
 use protocol::{
     ErrorCode,
@@ -13,10 +14,7 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

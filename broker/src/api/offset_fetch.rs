@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use base::security::{Operation, Resource};
 use metadata::ClusterImage;
 use protocol::{
     ErrorCode, GroupId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
@@ -25,7 +26,6 @@ use super::shared::group_access::{await_offsets_topic, coordinator_of};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::group::OffsetsView,
-    security::{Operation, Resource},
 };
 
 /// The first version that names topics by id.

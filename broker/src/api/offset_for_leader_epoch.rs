@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, TopicName,
     api::offset_for_leader_epoch::{
@@ -13,11 +17,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::shared::topic_access;
-use crate::{
-    api::{Broker, RequestContext},
-    runtime::YieldBudget,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,15 +3,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::security::{Operation, Resource};
 use controller::failure_detection::probe_broker::{
     ProbeBrokerRequest, ProbeBrokerResponse, TIMEOUT_MAX, responds_within,
 };
 use protocol::ErrorCode;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

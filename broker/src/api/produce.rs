@@ -10,6 +10,11 @@ mod transactional;
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    metrics::Waits,
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use bytes::{Bytes, BytesMut};
 use protocol::{
     ApiKey, ErrorCode, Offset, PartitionIndex, Timestamp,
@@ -18,6 +23,9 @@ use protocol::{
         TopicProduceData, TopicProduceResponse,
     },
     records::BatchHeader,
+};
+use replica_manager::partition::{
+    Acks, AppendInfo, AppendResult, Partition, ProduceContext, RecordError, RefusedBatch,
 };
 use tokio::{
     sync::oneshot,
@@ -28,18 +36,10 @@ use super::shared::{
     current_leaders::add_to_produce,
     topic_access::{TopicRef, authorize_named},
 };
-use crate::{
-    api::{
-        Broker, RequestContext,
-        dispatch::{Reply, time_suspensions},
-        metadata::is_internal,
-    },
-    metrics::Waits,
-    replica_manager::partition::{
-        Acks, AppendInfo, AppendResult, Partition, ProduceContext, RecordError, RefusedBatch,
-    },
-    runtime::YieldBudget,
-    security::{Operation, Resource},
+use crate::api::{
+    Broker, RequestContext,
+    dispatch::{Reply, time_suspensions},
+    metadata::is_internal,
 };
 use transactional::Verified;
 

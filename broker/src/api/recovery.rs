@@ -3,6 +3,11 @@
 
 use std::sync::Arc;
 
+use base::{
+    network::ListenerKind,
+    runtime::blocking,
+    security::{Operation, Resource},
+};
 use controller::{
     Controller,
     disaster_recovery::{
@@ -17,12 +22,7 @@ use protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::shared::active_controller::{controller_for_cluster_action, decide_or_forward};
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    runtime::blocking,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn generation(
     broker: Arc<Broker>,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, Offset, PartitionIndex, TopicId,
     api::{
@@ -10,12 +11,9 @@ use protocol::{
         scrub_replica::{DamagedRange, ScrubReplicaRequest, ScrubReplicaResponse},
     },
 };
+use replica_manager::partition::Partition;
 
 use super::{Broker, RequestContext};
-use crate::{
-    replica_manager::partition::Partition,
-    security::{Operation, Resource},
-};
 
 /// The replica, if the client may perform `operation` on the cluster.
 fn replica(

@@ -6,10 +6,10 @@ use std::{
 };
 
 use ::metadata::config::ClientAttributes;
+use base::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
 
 use super::shared::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
-use crate::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
 
 /// State that handlers keep between the requests of one connection.
 #[derive(Debug, Default)]

@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    metrics::{RequestKind, RequestSummary, Waiting},
+    network::{EncodedResponse, Frame, Handling, Outcome},
+};
 use protocol::{
     ApiKey, CorrelationId, Secret,
     api::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
@@ -10,11 +14,7 @@ use protocol::{
 use sasl::session::Response;
 use tokio::time::Instant;
 
-use crate::{
-    api::{Broker, RequestContext, dispatch::Reply, request_context::ConnectionState},
-    metrics::{RequestKind, RequestSummary, Waiting},
-    network::{EncodedResponse, Frame, Handling, Outcome},
-};
+use crate::api::{Broker, RequestContext, dispatch::Reply, request_context::ConnectionState};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

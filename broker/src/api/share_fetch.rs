@@ -6,6 +6,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use base::{
+    network::{Attachments, MemoryPermit},
+    security::Operation,
+};
 use bytes::Bytes;
 use coordinator::share::{Acknowledgements, AcquireLimits, Refusal};
 use protocol::{
@@ -29,8 +33,6 @@ use super::shared::{
 };
 use crate::{
     api::{Broker, RequestContext, dispatch::Reply},
-    network::{Attachments, MemoryPermit},
-    security::Operation,
     share_partitions::{
         FetchLimits, GroupSettings, PartitionKey, PendingWrite, SessionRequest, ShareSession,
     },

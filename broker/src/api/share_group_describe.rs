@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, GroupId,
     api::share_group_describe::{
@@ -10,10 +11,7 @@ use protocol::{
 };
 
 use super::shared::share_access::{self, Failure, failure};
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 const HIDDEN_TOPICS: &str = "The group is assigned a topic that the client may not describe.";
 

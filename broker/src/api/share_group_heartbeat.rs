@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use coordinator::Response;
 use protocol::{
     ErrorCode,
@@ -12,10 +13,7 @@ use super::shared::{
     group_access,
     share_access::{self, Failure, failure},
 };
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use coordinator::share::{NO_START_OFFSET, Refusal, StateRequest};
 use protocol::{
     ErrorCode, PartitionIndex,
@@ -17,7 +18,6 @@ use protocol::{
 use crate::{
     api::{Broker, RequestContext},
     coordinators::share::StateResult,
-    security::{Operation, Resource},
 };
 
 /// Defines a handler from its conversions: of a partition's data into a [`StateRequest`], and of a

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use base::security::{Operation, Resource};
 use protocol::{
     ErrorCode, GroupId,
     api::streams_group_describe::{
@@ -13,10 +14,7 @@ use super::shared::{
     share_access::Failure,
     streams_access::{self, failure},
 };
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 const HIDDEN_TOPICS: &str = "The group's topology has a topic that the client may not describe.";
 

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::{Operation, Resource};
 use coordinator::{Response, StreamsHeartbeat, TOPIC_CREATION_TIME_MAX, topology_topics};
 use protocol::{
     ErrorCode, GroupId, Message,
@@ -27,7 +28,6 @@ use crate::{
     coordinators::{
         group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
     },
-    security::{Operation, Resource},
 };
 
 /// The limit on the topics of one CreateTopics request, since the controller limits its partitions.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use coordinator::Response;
 use protocol::api::streams_group_topology_description_update::{
     StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest,
@@ -14,10 +15,7 @@ use super::shared::{
     share_access::Failure,
     streams_access::{self, failure},
 };
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use coordinator::Response;
 use protocol::{
     ErrorCode,
@@ -9,10 +10,7 @@ use protocol::{
 };
 
 use super::shared::group_access;
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

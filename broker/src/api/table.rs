@@ -3,14 +3,14 @@
 
 use std::{ops::RangeInclusive, sync::Arc};
 
+use base::{
+    metrics::Waiting,
+    network::{Handling, ListenerKind},
+};
 use bytes::Bytes;
 use protocol::{ApiKey, Request};
 
 use super::{dispatch::Call, *};
-use crate::{
-    metrics::Waiting,
-    network::{Handling, ListenerKind},
-};
 
 /// A served API.
 #[derive(Debug)]
@@ -229,7 +229,7 @@ impl Api {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::generated_page::GeneratedPage;
+    use base::config::generated_page::GeneratedPage;
 
     #[test]
     fn api_page_is_up_to_date() {

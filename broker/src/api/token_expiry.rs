@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, TokenChange};
+use base::network::ListenerKind;
 use bytes::Bytes;
 use controller::Controller;
 use protocol::{
@@ -19,10 +20,7 @@ use super::shared::{
     active_controller::decide_or_forward,
     token_access::{check_login, signer},
 };
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn renew(
     broker: Arc<Broker>,

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::security::Operation;
 use protocol::{
     ErrorCode, PartitionIndex, Sequence, TransactionProtocol,
     api::txn_offset_commit::{
@@ -10,6 +11,7 @@ use protocol::{
         TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
     },
 };
+use replica_manager::partition::VerificationGuard;
 
 use super::{
     offset_commit::{readable_topic, remove_unknown},
@@ -18,8 +20,6 @@ use super::{
 use crate::{
     api::{Broker, RequestContext},
     coordinators::verification::GuardedPartition,
-    replica_manager::partition::VerificationGuard,
-    security::Operation,
 };
 
 /// The first version whose clients handle COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).

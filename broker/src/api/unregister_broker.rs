@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ::metadata::ClusterImage;
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -10,10 +11,7 @@ use protocol::{
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

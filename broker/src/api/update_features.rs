@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ::metadata::{ClusterImage, Feature, MetadataVersion};
+use base::security::{Operation, Resource};
 use controller::Controller;
 use protocol::{
     ErrorCode,
@@ -10,10 +11,7 @@ use protocol::{
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// The name under which Kafka's tools see `metadata.version`, whose levels are not Kafka's.
 pub(super) const METADATA_VERSION_ALIAS: &str = "ottla.metadata.version";

@@ -3,13 +3,11 @@
 
 use std::sync::Arc;
 
+use base::security::Audit;
 use protocol::api::update_mirror::{UpdateMirrorRequest, UpdateMirrorResponse};
 
 use super::shared::active_controller::controller_for_cluster_action;
-use crate::{
-    api::{Broker, RequestContext},
-    security::Audit,
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn handle(
     broker: Arc<Broker>,

@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    network::ListenerKind,
+    security::{Operation, Resource},
+};
 use controller::Controller;
 use protocol::{
     ErrorCode, Request,
@@ -14,11 +18,7 @@ use protocol::{
 };
 
 use super::shared::active_controller::decide_or_forward;
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 pub(super) async fn add(
     broker: Arc<Broker>,

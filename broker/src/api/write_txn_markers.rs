@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use base::{
+    runtime::YieldBudget,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse},
@@ -10,8 +14,6 @@ use protocol::{
 use crate::{
     api::{Broker, RequestContext},
     coordinators::markers::MarkerWriter,
-    runtime::YieldBudget,
-    security::{Operation, Resource},
 };
 
 pub(super) async fn handle(

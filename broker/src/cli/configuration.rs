@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
+use base::config::{BrokerConfig, ConfigError, Loaded, Logins, Sources, read_text};
 use clap::Args;
-
-use crate::config::{BrokerConfig, ConfigError, Loaded, Logins, Sources, read_text};
 
 use super::{Process, host_name};
 

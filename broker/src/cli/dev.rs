@@ -11,6 +11,7 @@ mod tiered;
 
 use std::{path::PathBuf, sync::Arc};
 
+use base::{config::BrokerConfig, runtime::blocking};
 use clap::{Args, ValueEnum};
 use client::env::{Entropy as _, SystemEntropy};
 use serde_json::Value;
@@ -26,7 +27,7 @@ use super::{
     logging::LogFormat,
     start::{console_url, example_commands},
 };
-use crate::{Env, config::BrokerConfig, node::identity, runtime::blocking};
+use crate::{Env, node::identity};
 
 const EXAMPLES: &str = "\
 Examples:

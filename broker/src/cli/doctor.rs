@@ -23,6 +23,11 @@ mod upgrade;
 
 use std::{io, time::Duration};
 
+use base::{
+    cluster::PeerNets,
+    config::{BrokerConfig, Loaded},
+    runtime::blocking,
+};
 use clap::{Args, ValueEnum};
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -32,11 +37,6 @@ use self::{
     finding::{Finding, Report},
 };
 use super::{Error, Process, configuration::Configuration};
-use crate::{
-    cluster::PeerNets,
-    config::{BrokerConfig, Loaded},
-    runtime::blocking,
-};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -171,7 +171,7 @@ async fn bounded<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Sources;
+    use base::config::Sources;
 
     /// A single node with these settings.
     pub(super) fn config(sets: &[&str]) -> BrokerConfig {

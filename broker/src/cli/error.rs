@@ -2,9 +2,8 @@
 
 use std::io;
 
+use base::config;
 use protocol::ErrorCode;
-
-use crate::config;
 
 use super::exit::Exit;
 

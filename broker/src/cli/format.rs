@@ -1,15 +1,12 @@
 //! `ottla format`: writes the cluster id and node id to a node's directories, like Kafka's storage
 //! tool.
 
+use base::config::{ClusterId, InitialUser, Loaded, Logins};
 use clap::Args;
 use protocol::{Secret, Uuid};
 use tracing::warn;
 
-use crate::{
-    DirectoryFormatted, Env, FormatMode, InitialControllers,
-    config::{ClusterId, InitialUser, Loaded, Logins},
-    format_node,
-};
+use crate::{DirectoryFormatted, Env, FormatMode, InitialControllers, format_node};
 
 use super::{Error, Process, configuration::Configuration};
 

@@ -1,10 +1,9 @@
 //! The host name that a listener without a host advertises: the fully qualified one, as in Kafka. On
 //! other machines the short name often does not resolve, and that of a Kubernetes pod never does.
 
+use base::config::BrokerConfig;
 use dns_lookup::{AddrInfoHints, getaddrinfo};
 use metadata::config::Overrides;
-
-use crate::config::BrokerConfig;
 
 /// The name to advertise in place of the machine's `short` one, if there is a better one. `config` was
 /// loaded with the short name. DNS is asked only if a listener advertises it.
@@ -40,7 +39,7 @@ mod tests {
     use tls::generate::Authority;
 
     use super::*;
-    use crate::config::Sources;
+    use base::config::Sources;
 
     const FULL: &str = "kafka-0.kafka-headless";
 

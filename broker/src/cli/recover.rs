@@ -4,6 +4,10 @@ mod report;
 
 use std::path::{Path, PathBuf};
 
+use base::{
+    config::{BrokerConfig, Loaded},
+    runtime::blocking,
+};
 use clap::{Args, ValueEnum};
 use client::Endpoint;
 use controller::disaster_recovery::backup::Backup;
@@ -14,9 +18,7 @@ use self::report::Report;
 use super::{Error, Process, configuration::Configuration};
 use crate::{
     Env,
-    config::{BrokerConfig, Loaded},
     recover::{self, RecoverError, RecoverOptions},
-    runtime::blocking,
 };
 
 const EXAMPLES: &str = "\

@@ -5,6 +5,10 @@
 
 use std::{future, mem, sync::Arc};
 
+use base::{
+    config::{Loaded, Logins},
+    remote_storage::{self, Bucket},
+};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use tiering::{
@@ -15,10 +19,6 @@ use tools::{RestoreFlags, RestoreTarget};
 use tracing::warn;
 
 use super::{Error, Process, configuration::Configuration};
-use crate::{
-    config::{Loaded, Logins},
-    remote_storage::{self, Bucket},
-};
 
 /// The most manifests that are being read at once.
 const READS_MAX: usize = 32;

@@ -2,14 +2,11 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use base::config::{Address, BrokerConfig, Loaded, SecurityProtocol};
 use clap::Args;
 use tracing::{info, warn};
 
-use crate::{
-    Env, Node, build_info,
-    config::{Address, BrokerConfig, Loaded, SecurityProtocol},
-    node::advertised_check,
-};
+use crate::{Env, Node, build_info, node::advertised_check};
 
 use super::{
     Error, Process, attached, configuration::Configuration, logging::LogFormat, systemd::Systemd,
@@ -172,7 +169,7 @@ async fn either(one: impl Future<Output = ()>, other: impl Future<Output = ()>) 
 
 #[cfg(test)]
 mod tests {
-    use crate::config::Sources;
+    use base::config::Sources;
 
     use super::*;
 

@@ -17,15 +17,14 @@ mod uncommitted;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use base::{cluster::ClusterView, config::BrokerConfig, runtime::Env};
 use metadata::ClusterImage;
 use protocol::{ErrorCode, GroupId, TopicName, TopicPartition};
+use replica_manager::partition::Partition;
 
 use super::{
     runtime::{CoordinatorRuntime, Shard, ShardContext},
     share::ShareCoordinator,
-};
-use crate::{
-    cluster::ClusterView, config::BrokerConfig, replica_manager::partition::Partition, runtime::Env,
 };
 pub(crate) use committed_offsets::AppendedOffsets;
 use group_configs::KnownGroupConfigs;

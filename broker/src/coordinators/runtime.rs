@@ -23,13 +23,14 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use base::runtime::blocking;
 use metadata::ClusterImage;
 use protocol::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
+use replica_manager::partition::Partition;
 use store::Stores;
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use crate::{replica_manager::partition::Partition, runtime::blocking};
 pub(crate) use lease::Lease;
 pub(crate) use log_chunk::LogEntry;
 pub(crate) use shard::Shard;

@@ -6,21 +6,21 @@ mod shard;
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    cluster::{BrokerChannel, ClusterView},
+    config::BrokerConfig,
+    runtime::Env,
+};
 use coordinator::share::{Refusal, StateRequest};
 use metadata::{ClusterImage, Feature};
 use protocol::{
     ErrorCode, TopicPartition,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
 };
+use replica_manager::partition::Partition;
 use tokio::time::timeout;
 
 use super::runtime::{CoordinatorRuntime, ShardContext};
-use crate::{
-    cluster::{BrokerChannel, ClusterView},
-    config::BrokerConfig,
-    replica_manager::partition::Partition,
-    runtime::Env,
-};
 use shard::ShareShard;
 
 /// The topic that holds the state of share-partitions.

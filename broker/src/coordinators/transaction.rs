@@ -14,6 +14,11 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    cluster::{ClusterView, ProducerIds},
+    config::BrokerConfig,
+    runtime::Env,
+};
 use client::env::Clock;
 use coordinator::transaction::{ProducerIdAndEpoch, Request, Response, TransactionRecord};
 use metadata::ClusterImage;
@@ -22,17 +27,12 @@ use protocol::{
     TransactionalId,
     api::{describe_transactions::TransactionState, end_txn::EndTxnRequest},
 };
+use replica_manager::partition::Partition;
 use tokio::sync::Semaphore;
 
 use super::{
     markers::MarkerSender,
     runtime::{CoordinatorRuntime, Shard, ShardContext},
-};
-use crate::{
-    cluster::{ClusterView, ProducerIds},
-    config::BrokerConfig,
-    replica_manager::partition::Partition,
-    runtime::Env,
 };
 pub(crate) use coordinator::transaction::ConnectionId;
 use shard::{OutcomeCounts, TransactionShard, TransactionShardConfig};

@@ -10,6 +10,10 @@ use std::{
     sync::Arc,
 };
 
+use base::{
+    cluster::{BrokerChannel, ClusterView},
+    config::BrokerConfig,
+};
 use client::net::Net;
 use protocol::{
     BrokerId, ErrorCode, ProducerEpoch, ProducerId, Sequence, Timestamp, TopicPartition,
@@ -19,14 +23,10 @@ use protocol::{
     },
     bug,
 };
+use replica_manager::partition::{Partition, VerificationGuard};
 use tracing::debug;
 
 use super::transaction::{AddPartitions, TransactionCoordinator, partition_for};
-use crate::{
-    cluster::{BrokerChannel, ClusterView},
-    config::BrokerConfig,
-    replica_manager::partition::{Partition, VerificationGuard},
-};
 
 /// The partitions that may not be written, with the reason.
 pub(crate) type Rejections = BTreeMap<TopicPartition, ErrorCode>;

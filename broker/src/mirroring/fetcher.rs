@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use base::metrics::count;
 use client::{Connection, Endpoint, warnings::Warnings};
 use futures_util::{StreamExt as _, stream};
 use protocol::{
@@ -22,6 +23,10 @@ use protocol::{
     sometimes,
 };
 use replica::FetchPosition;
+use replica_manager::{
+    FetchSessionHandler, Key,
+    partition::{FollowerFetch, MirrorAppendError, MirrorLog},
+};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
@@ -35,13 +40,6 @@ use super::{
     response::{self, Appends, Cursor},
     router::Route,
     source::{self, failed},
-};
-use crate::{
-    metrics::count,
-    replica_manager::{
-        FetchSessionHandler, Key,
-        partition::{FollowerFetch, MirrorAppendError, MirrorLog},
-    },
 };
 
 /// The first Fetch version that returns the log start offset.

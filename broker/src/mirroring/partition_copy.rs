@@ -10,11 +10,11 @@ use metadata::record::MirrorTopicRecord;
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp, TopicId, api::describe_mirrors::MirrorPartition,
 };
+use replica_manager::partition::{MirrorLog, Partition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::{Problem, lock, problem};
-use crate::replica_manager::partition::{MirrorLog, Partition};
 
 /// A partition that has all records counts as current for this long after the last response. An idle fetch takes
 /// `replica.fetch.wait.max.ms`.

@@ -14,9 +14,9 @@ use protocol::{
     records::{BatchError, BatchHeader, Batches, set_partition_leader_epoch},
     sometimes,
 };
+use replica_manager::partition::MirrorLog;
 
 use super::{Problem, problem};
-use crate::replica_manager::partition::MirrorLog;
 
 /// The most offsets that a mirror skips at once. They take one segment for every 2^31.
 const GAP_OFFSETS_MAX: i64 = 1 << 42;

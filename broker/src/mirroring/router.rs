@@ -17,6 +17,7 @@ use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicName,
     api::metadata::{MetadataResponse, MetadataResponseTopic},
 };
+use replica_manager::Key;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -29,7 +30,6 @@ use super::{
     response::COPY_AGAIN,
     source::{self, UNREACHABLE},
 };
-use crate::replica_manager::Key;
 
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(5) };
 

@@ -7,10 +7,10 @@ use metadata::{ClusterImage, record::MirrorRecord};
 use protocol::api::describe_mirrors::{
     DescribeMirrorsRequest, DescribedMirror, MirrorPartition, MirrorTopic,
 };
+use replica_manager::Key;
 use tokio::time::timeout;
 
 use super::{Context, Mirror, Mirrors, lock, partition_copy::millis, problem};
-use crate::replica_manager::Key;
 
 /// The time limit for another broker's description. Its partitions then count as unknown.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);

@@ -1,5 +1,6 @@
 //! The configs of a mirror topic, from those of its source. No I/O.
 
+use base::config::topic_config::with_layers;
 use metadata::{
     ClusterImage, ConfigResource,
     config::{Effect, Layers, MirrorConfig, Overrides, TopicConfig, describe_topic, topic_key},
@@ -13,7 +14,6 @@ use protocol::{
 };
 
 use super::{Mirror, Problem, problem};
-use crate::config::topic_config::with_layers;
 
 /// The starts of the keys of tiered storage.
 const TIERED_KEY_STARTS: [&str; 2] = ["local.retention.", "remote."];

@@ -10,6 +10,11 @@
 
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
+use base::{
+    cluster::PeerNets,
+    config::{Address, BrokerConfig, Listener, SecurityProtocol},
+    network::ListenerKind,
+};
 use client::{
     Connection, ConnectionOptions,
     net::Net,
@@ -27,12 +32,7 @@ use client::{
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::{
-    cluster::PeerNets,
-    config::{Address, BrokerConfig, Listener, SecurityProtocol},
-    network::ListenerKind,
-    node::Node,
-};
+use crate::node::Node;
 
 /// The timeout for connecting, and for each of the two requests.
 const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(3);

@@ -2,15 +2,24 @@
 
 use std::sync::Arc;
 
+use base::{
+    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
+    config::{self, Address, BrokerConfig, Voter, dynamic::DynamicConfig},
+    error::Error,
+    metrics::Metrics,
+    network::SocketServer,
+    remote_storage::RemoteStorage,
+    runtime::{Env, ShutdownPhases, Supervisor},
+    security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
+};
 use controller::{Controller, ControllerConfig, ControllerEnv, VoterEndpoint};
 use metadata::Settings;
+use replica_manager::{ReplicaManager, log_dirs::LogManager};
 use tiering::ObjectStore;
 
 use super::{authorizers, identity};
 use crate::{
     api::Broker,
-    cluster::{ClusterView, Forwarder, PeerNets, ProducerIds, ReadBarrier},
-    config::{self, Address, BrokerConfig, Voter, dynamic::DynamicConfig},
     coordinators::{
         group::GroupCoordinator,
         markers::{MarkerSender, MarkerWriter},
@@ -18,14 +27,7 @@ use crate::{
         transaction::TransactionCoordinator,
         verification::TransactionVerifier,
     },
-    error::Error,
-    metrics::Metrics,
     mirroring::Mirrors,
-    network::SocketServer,
-    remote_storage::RemoteStorage,
-    replica_manager::{ReplicaManager, log_dirs::LogManager},
-    runtime::{Env, ShutdownPhases, Supervisor},
-    security::{Audit, Authenticator, NodeTls, TokenSigner, quota::QuotaManager},
     share_partitions::SharePartitionManager,
 };
 

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use base::{
+    config::BrokerConfig,
+    security::{Audit, Authorizer, Principal},
+};
 use controller::Controller;
 use sasl::Mechanism;
 use tokio::task::JoinHandle;
 use tracing::warn;
 
-use crate::{
-    api::Broker,
-    config::BrokerConfig,
-    security::{Audit, Authorizer, Principal},
-};
+use crate::api::Broker;
 
 /// The authorizers of the broker and of the controller. A node with one role has only one.
 pub(super) fn create(

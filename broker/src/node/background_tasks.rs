@@ -5,7 +5,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    cluster::ControllerSearch,
+    runtime::{Supervisor, blocking},
+};
 use futures_util::future::BoxFuture;
+use replica_manager::log_dirs::LogDirHandle;
 use tokio::{task::JoinHandle, time::timeout};
 use tracing::error;
 
@@ -13,9 +18,6 @@ use super::{metadata_publisher::BrokerMetadataPublisher, usage_reporter};
 use crate::{
     admin::hanging_transactions,
     api::{Broker, create_offsets_topic_for_mirrors},
-    cluster::ControllerSearch,
-    replica_manager::log_dirs::LogDirHandle,
-    runtime::{Supervisor, blocking},
 };
 
 /// The longest interval between `flush.ms` checks. It applies even if

@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use base::error::Error;
 use tokio::{sync::Notify, task::JoinHandle};
-
-use crate::error::Error;
 
 /// Tasks that the node cannot run without. An error or a panic in one of them stops the process,
 /// rather than leave a broker that only looks healthy.

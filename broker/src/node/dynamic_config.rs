@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use base::config::dynamic::DynamicValues;
 use metadata::{ClusterImage, ConfigResource};
 use tokio::task::JoinHandle;
 
-use crate::{api::Broker, config::dynamic::DynamicValues};
+use crate::api::Broker;
 
 /// Must precede the image's replica changes: the first image's logs are recovered with its
 /// `num.recovery.threads.per.data.dir`.

@@ -9,6 +9,10 @@ use std::{
     sync::Arc,
 };
 
+use base::{
+    remote_storage::{Bucket, RemoteStorage},
+    runtime::Supervisor,
+};
 use metadata::ClusterImage;
 use protocol::{
     Stored as _, TopicId,
@@ -23,12 +27,7 @@ use tokio::{
 };
 use tracing::warn;
 
-use crate::{
-    api::Broker,
-    coordinators::group::ShardTerm,
-    remote_storage::{Bucket, RemoteStorage},
-    runtime::Supervisor,
-};
+use crate::{api::Broker, coordinators::group::ShardTerm};
 
 /// The largest upload of one shard. It holds about a million offsets.
 const UPLOAD_BYTES_MAX: usize = 64 << 20;

@@ -17,19 +17,19 @@ use std::{
     sync::Arc,
 };
 
+use base::{
+    config::{BrokerConfig, ConfigError, Origin},
+    error::Error,
+    runtime::Env,
+    security::initial_credential,
+};
 use controller::{Format, VoterEndpoint, VoterKey, format};
 use metadata::ClusterImage;
 use protocol::{BrokerId, DirectoryId};
 use storage::{LogDir, MetaProperties};
 use tracing::{error, info, warn};
 
-use crate::{
-    config::{BrokerConfig, ConfigError, Origin},
-    error::Error,
-    node::{InitialController, InitialControllers},
-    runtime::Env,
-    security::initial_credential,
-};
+use crate::node::{InitialController, InitialControllers};
 
 /// The directory of the controller's store, within `metadata.log.dir`.
 const STORE_DIRECTORY: &str = "controller";

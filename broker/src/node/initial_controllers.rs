@@ -3,10 +3,9 @@
 
 use std::{fmt, str::FromStr};
 
+use base::config::{Address, BrokerConfig};
 use controller::{VoterEndpoint, VoterKey};
 use protocol::{BrokerId, DirectoryId};
-
-use crate::config::{Address, BrokerConfig};
 
 /// The initial voters that a controller is formatted with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -160,7 +159,7 @@ impl fmt::Display for InitialController {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::Sources;
+    use base::config::Sources;
 
     use super::*;
 

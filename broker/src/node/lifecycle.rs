@@ -5,6 +5,12 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use base::{
+    cluster::{ChannelError, ChannelTimeouts, ClusterView, ControllerChannel},
+    config::BrokerConfig,
+    error::Error,
+    runtime::Shutdown,
+};
 use client::warnings::Warnings;
 use metadata::Feature;
 use protocol::{
@@ -14,19 +20,12 @@ use protocol::{
         broker_registration::{BrokerRegistrationRequest, Listener},
     },
 };
+use replica_manager::log_dirs::{AppendWatch, LogManager};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
 use tracing::{debug, info, warn};
-
-use crate::{
-    cluster::{ChannelError, ChannelTimeouts, ClusterView, ControllerChannel},
-    config::BrokerConfig,
-    error::Error,
-    replica_manager::log_dirs::{AppendWatch, LogManager},
-    runtime::Shutdown,
-};
 
 /// The heartbeat interval until the broker is unfenced. It is short because each step of startup
 /// waits for a heartbeat. A new image triggers one sooner.

@@ -2,18 +2,18 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use client::net::Listener as Bound;
-use tokio::task::JoinHandle;
-use tracing::error;
-
-use crate::{
-    api::{Broker, RequestHandler},
+use base::{
     config::{Address, BrokerConfig, Listener},
     error::Error,
     network::{Acceptor, ListenerKind},
     runtime::Env,
     security::NodeTls,
 };
+use client::net::Listener as Bound;
+use tokio::task::JoinHandle;
+use tracing::error;
+
+use crate::api::{Broker, RequestHandler};
 
 /// The node's listeners. They are bound early, so that a port conflict is reported before the logs
 /// and the controller start.

@@ -4,15 +4,12 @@ mod log_reports;
 
 use std::sync::Arc;
 
+use base::{cluster::MetadataPublisher, runtime::blocking::preemption_point};
 use metadata::ClusterImage;
+use replica_manager::KeptLogs;
 use tokio::sync::Mutex;
 
-use crate::{
-    api::{Broker, is_internal},
-    cluster::MetadataPublisher,
-    replica_manager::KeptLogs,
-    runtime::blocking::preemption_point,
-};
+use crate::api::{Broker, is_internal};
 
 /// Serializes all changes to the set of hosted partitions.
 #[derive(Debug)]

@@ -12,6 +12,7 @@ mod target;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
+use base::{config::BrokerConfig, runtime::Env};
 use controller::{
     disaster_recovery::backup::Backup,
     rebuild::{INDEX_MARGIN, RebuiltQuorum, TERM_MARGIN},
@@ -27,7 +28,6 @@ pub use self::{
     sources::{Origin, Source},
     survey::Unreachable,
 };
-use crate::{config::BrokerConfig, runtime::Env};
 
 /// The inputs of a recovery, besides the node's configuration.
 #[derive(Clone, Debug, Default)]

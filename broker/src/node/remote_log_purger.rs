@@ -8,6 +8,7 @@ mod schedule;
 
 use std::sync::Arc;
 
+use base::remote_storage::RemoteStorage;
 use client::{backoff::Backoff, warnings::Warnings};
 use metadata::{Purge, RemoteLogs};
 use tiering::StoreError;
@@ -15,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use self::{pass::Pass, schedule::Schedule};
-use crate::{api::Broker, remote_storage::RemoteStorage};
+use crate::api::Broker;
 
 /// Why a pass ended early.
 #[derive(Debug, thiserror::Error)]

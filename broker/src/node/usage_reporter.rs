@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use base::runtime::blocking;
 use metadata::MetadataVersion;
 use protocol::{
     TopicId,
@@ -13,7 +14,7 @@ use protocol::{
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::{api::Broker, runtime::blocking};
+use crate::api::Broker;
 
 /// The interval between reports, in heartbeat intervals: 10 s by default.
 const HEARTBEATS_PER_REPORT: u32 = 5;

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, convert::Infallible, pin::pin};
 
+use base::{metrics::count, runtime::blocking};
 use bytes::Bytes;
 use coordinator::share::DeadLetter;
 use metadata::ConfigResource;
@@ -19,13 +20,13 @@ use protocol::{
     bug,
     records::{Batch, BatchBuilder, BatchOptions, DECOMPRESSED_BYTES_MAX, Record},
 };
+use replica_manager::partition::FetchIsolation;
 use tracing::{debug, warn};
 
 use super::{
     read::LogRead,
     task::{ATTEMPTS_PER_WARNING, Task},
 };
-use crate::{metrics::count, replica_manager::partition::FetchIsolation, runtime::blocking};
 
 /// The limit on the records of one Produce request.
 const RECORDS_MAX: usize = 500;

@@ -2,22 +2,22 @@
 
 use std::{ops::Range, sync::Arc};
 
+use base::{
+    network::{MemoryBudget, MemoryPermit},
+    runtime::YieldBudget,
+};
 use bytes::Bytes;
 use coordinator::share::{AcquireLimits, SharePartition};
 use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords, bug};
+use replica_manager::{
+    partition::{FetchIsolation, FetchWaiter},
+    served_by::ServedBy,
+};
 use tokio::time::{Instant, timeout};
 
 use super::{
     Attachment, GroupSettings, PartitionKey, SharePartitionHandle, SharePartitionManager,
     ShareSession, read::LogRead,
-};
-use crate::{
-    network::{MemoryBudget, MemoryPermit},
-    replica_manager::{
-        partition::{FetchIsolation, FetchWaiter},
-        served_by::ServedBy,
-    },
-    runtime::YieldBudget,
 };
 
 /// A response may use at most the free response memory divided by this, as for Fetch.

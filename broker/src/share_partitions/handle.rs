@@ -9,16 +9,14 @@ use std::{
 
 use coordinator::share::{DeliveryConfig, SharePartition};
 use protocol::{ErrorCode, GroupId, LeaderEpoch, Offset, bug, share_record::ShareSnapshotKey};
+use replica_manager::partition::{FetchIsolation, FetchWaiter, FetchWaiters, Partition};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
 };
 
 use super::{SharePartitionManager, lock};
-use crate::{
-    coordinators::runtime::Lease,
-    replica_manager::partition::{FetchIsolation, FetchWaiter, FetchWaiters, Partition},
-};
+use crate::coordinators::runtime::Lease;
 
 #[derive(Debug)]
 pub(super) struct SharePartitionHandle {

@@ -5,12 +5,12 @@ use std::{collections::BTreeSet, ops::Range};
 use bytes::Bytes;
 use coordinator::share::LogBatch;
 use protocol::{ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, records::Batches};
-
-use super::SharePartitionHandle;
-use crate::replica_manager::{
+use replica_manager::{
     partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches},
     served_by::ServedBy,
 };
+
+use super::SharePartitionHandle;
 
 /// Whole batches, from the one that contains the requested offset.
 #[derive(Debug, Default)]

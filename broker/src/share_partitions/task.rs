@@ -3,21 +3,19 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::runtime::Timer;
 use client::backoff::Backoff;
 use coordinator::share::{SharePartition, StateRequest};
 use metadata::config::ShareOffsetReset;
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue};
+use replica_manager::{
+    partition::{FetchIsolation, FetchWaiter, OffsetSpec},
+    served_by::ServedBy,
+};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::{SharePartitionHandle, SharePartitionManager, dead_letters, lock};
-use crate::{
-    replica_manager::{
-        partition::{FetchIsolation, FetchWaiter, OffsetSpec},
-        served_by::ServedBy,
-    },
-    runtime::Timer,
-};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =

@@ -1,12 +1,10 @@
 //! The metrics of automatic balancing.
 
+use base::metrics::count;
 use controller::Controller;
 use metadata::balance::BalancerState;
 
-use crate::{
-    admin::{catalog, exposition::Exposition},
-    metrics::count,
-};
+use crate::admin::{catalog, exposition::Exposition};
 
 pub(super) fn write(controller: &Controller, page: &mut Exposition) {
     let status = controller.balancer_status();

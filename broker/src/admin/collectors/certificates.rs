@@ -1,7 +1,8 @@
 //! The metrics of TLS: handshakes, reloads and the expiry of certificates.
 
+use base::security::{ListenerTls, NodeTls};
+
 use super::{super::exposition::Exposition, catalog};
-use crate::security::{ListenerTls, NodeTls};
 
 pub(super) fn write(node: &NodeTls, page: &mut Exposition) {
     let mut family = page.family(&catalog::TLS_CERTIFICATE_EXPIRY);

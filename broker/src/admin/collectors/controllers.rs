@@ -5,13 +5,11 @@
 
 use std::sync::Arc;
 
+use base::metrics::count;
 use controller::Controller;
 use metadata::{ClusterImage, ElectionKind, record::FenceReason};
 
-use crate::{
-    admin::{catalog, exposition::Exposition},
-    metrics::count,
-};
+use crate::admin::{catalog, exposition::Exposition};
 
 #[derive(Debug, Default)]
 struct ClusterCounts {

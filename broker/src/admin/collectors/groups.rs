@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use base::runtime::blocking;
 use client::{Admin, Isolation, OffsetSpec};
 use futures_util::future::join_all;
 use metadata::ClusterImage;
@@ -30,7 +31,6 @@ use crate::{
         group::{GroupShard, OffsetsView},
         runtime::Shard,
     },
-    runtime::blocking,
 };
 
 /// The limit on consumer lag series. Those that sort first by group id are reported.

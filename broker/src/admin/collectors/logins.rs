@@ -1,12 +1,13 @@
 //! The metrics of SASL logins, for each listener that uses SASL.
 
-use crate::{
-    admin::{
-        catalog,
-        exposition::{Exposition, Metric},
-    },
+use base::{
     metrics::count,
     security::{Authenticator, ListenerAuthenticator},
+};
+
+use crate::admin::{
+    catalog,
+    exposition::{Exposition, Metric},
 };
 
 /// A metric, and the accessor of its value if the listener has one.

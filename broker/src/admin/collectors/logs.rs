@@ -4,11 +4,11 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use protocol::{DirectoryId, TopicName};
+use replica_manager::{log_dirs::LogDirHandle, partition::ReplicaUsage};
 
 use crate::{
     admin::{catalog, exposition::Exposition},
     api::Broker,
-    replica_manager::{log_dirs::LogDirHandle, partition::ReplicaUsage},
 };
 
 /// The limit on topics with a size series. The largest are reported.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::metrics::count;
 use protocol::api::describe_mirrors::DescribedMirror;
 
 use crate::{
@@ -11,7 +12,6 @@ use crate::{
         mirror_progress::{Progress, known, read_only_topics},
     },
     api::Broker,
-    metrics::count,
     mirroring::Totals,
 };
 

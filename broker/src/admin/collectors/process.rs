@@ -9,11 +9,9 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
-use crate::{
-    admin::{catalog, exposition::Exposition},
-    metrics::count,
-    runtime::blocking,
-};
+use base::{metrics::count, runtime::blocking};
+
+use crate::admin::{catalog, exposition::Exposition};
 
 const DESCRIPTORS: &str = "/proc/self/fd";
 

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use base::metrics::Metrics;
 use protocol::quota::QuotaKey;
 
-use crate::{
-    admin::{catalog, exposition::Exposition},
-    metrics::Metrics,
-};
+use crate::admin::{catalog, exposition::Exposition};
 
 pub(super) fn write(metrics: &Metrics, page: &mut Exposition) {
     let mut counts = page.family(&catalog::QUOTA_THROTTLED);

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::atomic::Ordering};
 
+use base::metrics::{RemoteMetrics, StoreOperation, count};
 use protocol::TopicName;
+use replica_manager::partition::TierStatus;
 
 use crate::{
     admin::{
@@ -10,8 +12,6 @@ use crate::{
         exposition::{Exposition, Metric},
     },
     api::Broker,
-    metrics::{RemoteMetrics, StoreOperation, count},
-    replica_manager::partition::TierStatus,
 };
 
 /// The limit on topics with series, taken in name order. The totals cover every topic.

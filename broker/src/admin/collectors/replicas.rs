@@ -6,8 +6,13 @@ use std::{
     sync::{Arc, PoisonError},
 };
 
+use base::metrics::{Counter, Traffic, count};
 use metadata::{DamagedLog, record::DamageKind};
 use protocol::BrokerId;
+use replica_manager::{
+    log_dirs::DiskSpaceState,
+    partition::{Partition, ReplicaStatus},
+};
 
 use crate::{
     admin::{
@@ -15,11 +20,6 @@ use crate::{
         exposition::{Exposition, Metric},
     },
     api::Broker,
-    metrics::{Counter, Traffic, count},
-    replica_manager::{
-        log_dirs::DiskSpaceState,
-        partition::{Partition, ReplicaStatus},
-    },
 };
 
 /// The limit on per-partition lag series. The largest lags are reported.

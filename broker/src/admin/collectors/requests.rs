@@ -1,14 +1,12 @@
 //! Request and connection metrics. An API has latency series once it has been used, and an error
 //! code once it has been returned.
 
+use base::metrics::{ListenerMetrics, Metrics, Phase, RequestKind, Requests, count};
 use protocol::ApiKey;
 
-use crate::{
-    admin::{
-        catalog,
-        exposition::{Exposition, Metric},
-    },
-    metrics::{ListenerMetrics, Metrics, Phase, RequestKind, Requests, count},
+use crate::admin::{
+    catalog,
+    exposition::{Exposition, Metric},
 };
 
 /// A metric of each listener, and the accessor of its value.

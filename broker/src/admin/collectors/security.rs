@@ -1,7 +1,9 @@
 //! The metrics of authorization and of the audit log.
 
+use base::metrics::count;
+
 use super::{super::exposition::Exposition, catalog};
-use crate::{api::Broker, metrics::count};
+use crate::api::Broker;
 
 pub(super) fn write(broker: &Broker, page: &mut Exposition) {
     page.family(&catalog::AUTHORIZATION_DENIALS).value(broker.audit.denials.get());

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use base::{cluster::BrokerChannel, metrics::count};
 use metadata::ClusterImage;
 use protocol::{
     GroupId, TopicPartition, api::list_groups::ListGroupsRequest, share_record::ShareSnapshotKey,
@@ -18,8 +19,6 @@ use crate::{
         share_age::{self, Backlog},
     },
     api::Broker,
-    cluster::BrokerChannel,
-    metrics::count,
 };
 
 /// The limit on one metric's series. Those that sort first by group id are reported.

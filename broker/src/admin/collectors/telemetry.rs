@@ -1,9 +1,8 @@
 //! The amount of client telemetry that this broker holds.
 
-use crate::{
-    admin::{catalog, exposition::Exposition},
-    metrics::{count, telemetry::Telemetry},
-};
+use base::metrics::{count, telemetry::Telemetry};
+
+use crate::admin::{catalog, exposition::Exposition};
 
 pub(super) fn write(telemetry: &Telemetry, page: &mut Exposition) {
     let (clients, reports) = telemetry.reports();

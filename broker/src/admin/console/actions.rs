@@ -16,6 +16,7 @@ mod topics;
 
 use std::time::Duration;
 
+use base::config::{ConsoleSettings, RecordsAccess};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -31,13 +32,10 @@ use self::{
 use super::{
     Console, REQUEST_TIMEOUT, REQUESTS_MAX, error::ApiError, guard, json_response, source::Source,
 };
-use crate::{
-    admin::{
-        http::{self, BodyError, Request, Response},
-        login::Logins,
-        viewer::Viewer,
-    },
-    config::{ConsoleSettings, RecordsAccess},
+use crate::admin::{
+    http::{self, BodyError, Request, Response},
+    login::Logins,
+    viewer::Viewer,
 };
 pub(super) use topics::DESTRUCTIVE_KEYS;
 

@@ -3,6 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use base::{
+    config::{self, broker_key, describe_broker, describe_cluster_default, effect, topic_config},
+    security::{Operation, Resource},
+};
 use metadata::{
     ConfigResource,
     config::{
@@ -22,10 +26,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{error::ApiError, listing::Listing, query::Query, source::Source};
-use crate::{
-    config::{self, broker_key, describe_broker, describe_cluster_default, effect, topic_config},
-    security::{Operation, Resource},
-};
 
 /// The value of `broker` that selects the cluster-wide defaults.
 const DEFAULTS: &str = "default";

@@ -6,6 +6,10 @@ mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::{
+    config::group_layers,
+    security::{Operation, Resource},
+};
 use metadata::config::ShareDelivery;
 use protocol::{
     BrokerId, GroupId, TopicPartition,
@@ -26,13 +30,9 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::{
-    config::group_layers,
-    coordinators::{
-        group::{OFFSETS_TOPIC, partition_for},
-        share::{DEAD_LETTERS_FROM, share_version},
-    },
-    security::{Operation, Resource},
+use crate::coordinators::{
+    group::{OFFSETS_TOPIC, partition_for},
+    share::{DEAD_LETTERS_FROM, share_version},
 };
 
 /// The limit on the groups whose members and offsets one request fetches.

@@ -8,12 +8,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use base::config::{ConsoleSettings, RecordsAccess};
 use hyper::{
     header::{CONTENT_TYPE, HOST, ORIGIN},
     http::request::Parts,
 };
-
-use crate::config::{ConsoleSettings, RecordsAccess};
 
 /// Headers by which a proxy reveals that the peer address is not the client's.
 const PROXY_HEADERS: [&str; 6] =
@@ -122,7 +121,6 @@ pub(super) fn check_action(
 pub(super) fn admits(access: RecordsAccess, head: &Parts, peer: IpAddr) -> bool {
     match access {
         RecordsAccess::All => true,
-        RecordsAccess::None => false,
         RecordsAccess::Loopback => {
             // A proxy or sidecar on this machine also connects from loopback. Most either add a
             // header, or pass on the Host that the remote client used.
@@ -131,6 +129,7 @@ pub(super) fn admits(access: RecordsAccess, head: &Parts, peer: IpAddr) -> bool 
             let names_loopback = host.is_some_and(|it| it.is_loopback());
             peer.to_canonical().is_loopback() && names_loopback && !is_proxied
         }
+        _ => false,
     }
 }
 
@@ -198,18 +197,18 @@ impl Host {
 
 #[cfg(test)]
 mod tests {
+    use base::config::{BrokerConfig, Sources};
+
     use super::*;
 
     fn settings() -> ConsoleSettings {
-        ConsoleSettings {
-            is_enabled: true,
-            records_access: RecordsAccess::Loopback,
-            actions_access: RecordsAccess::Loopback,
-            search_bytes_per_second_max: 1 << 20,
-            allowed_hosts: vec!["proxy.example.com".to_owned(), "*.ops.example.com".to_owned()],
-            own_hosts: ["node-1.example.com".to_owned()].into(),
-            schema_registry: None,
-        }
+        let mut settings = BrokerConfig::load(&Sources::default()).unwrap().config.console;
+        settings.records_access = RecordsAccess::Loopback;
+        settings.actions_access = RecordsAccess::Loopback;
+        settings.allowed_hosts =
+            vec!["proxy.example.com".to_owned(), "*.ops.example.com".to_owned()];
+        settings.own_hosts = ["node-1.example.com".to_owned()].into();
+        settings
     }
 
     fn head(headers: &[(&str, &str)]) -> Parts {
@@ -310,7 +309,8 @@ mod tests {
         let head = head(&[("host", "localhost"), json, (ACTION_HEADER, "1")]);
         let remote = "192.0.2.7".parse().unwrap();
         assert_eq!(check_action(&head, remote, &settings()), Err(Refusal::ActionsNotLoopback));
-        let open = ConsoleSettings { actions_access: RecordsAccess::All, ..settings() };
+        let mut open = settings();
+        open.actions_access = RecordsAccess::All;
         assert_eq!(check_action(&head, remote, &open), Ok(()));
     }
 

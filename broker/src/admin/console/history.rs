@@ -9,6 +9,7 @@ mod traffic;
 
 use std::{sync::Arc, time::Duration};
 
+use base::metrics::history::TICK_MS;
 use client::env::Clock;
 use tokio::time::sleep;
 
@@ -16,7 +17,7 @@ pub(super) use self::{
     node::History,
     routes::{group_lag, traffic},
 };
-use crate::{api::Broker, metrics::history::TICK_MS};
+use crate::api::Broker;
 
 /// Starts the samplers, unless the console is off. Returns the samples of this node's latencies.
 pub(super) fn start(broker: &Arc<Broker>) -> Arc<History> {

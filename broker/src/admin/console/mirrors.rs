@@ -4,6 +4,7 @@
 
 use std::slice;
 
+use base::security::Operation;
 use protocol::api::describe_mirrors::{
     DescribeMirrorsRequest, DescribedMirror, MirrorPartition, MirrorProblem, MirrorTopic,
 };
@@ -17,10 +18,7 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::{
-    admin::mirror_progress::{Progress, known, read_only_topics},
-    security::Operation,
-};
+use crate::admin::mirror_progress::{Progress, known, read_only_topics};
 
 /// The limit on the problems, and on the waits, that are listed for one mirror.
 const LISTED_MAX: usize = 20;

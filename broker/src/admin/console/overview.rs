@@ -5,6 +5,7 @@ use std::{
     sync::Mutex,
 };
 
+use base::network::ListenerKind;
 use client::{Endpoint, connection::api_versions_request};
 use futures_util::future::join_all;
 use metadata::{BrokerRegistration, record::FenceReason};
@@ -27,7 +28,6 @@ use super::{
     replication::PartitionCounts,
     source::Source,
 };
-use crate::network::ListenerKind;
 
 /// A voter responds to its leader several times a second.
 const VOTER_SILENCE_MS_MAX: i64 = 5_000;

@@ -10,11 +10,10 @@ use std::{
     time::Duration,
 };
 
+use base::{cluster::PeerNets, network::ListenerKind};
 use client::{Connection, ConnectionOptions, Endpoint};
 use protocol::Request;
 use tokio::time::timeout;
-
-use crate::{cluster::PeerNets, network::ListenerKind};
 
 /// The timeout of one request, with connecting. A page needs at most three in sequence.
 const CALL_TIMEOUT: Duration = Duration::from_millis(2500);

@@ -52,7 +52,7 @@ pub(super) async fn call_active<R: Request>(
     }
     let mut calls = FuturesUnordered::new();
     for endpoint in &endpoints {
-        calls.push(source.peers.call(crate::network::ListenerKind::Controller, endpoint, request));
+        calls.push(source.peers.call(base::network::ListenerKind::Controller, endpoint, request));
     }
     while let Some(result) = calls.next().await {
         if let Some(response) = result.ok().filter(|response| error_of(response).is_none()) {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::security::{Operation, Resource};
 use metadata::{Partition, Topic};
 use protocol::{
     BrokerId, PartitionIndex, TopicName,
@@ -14,7 +15,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{configs, error::ApiError, listing::Listing, query::Query, source::Source};
-use crate::security::{Operation, Resource};
 
 const THROTTLE_KEYS: [&str; 3] = [
     "ottla.reassignment.throttle.bytes.per.second",

@@ -13,6 +13,7 @@ mod throttle;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use base::security::Operation;
 use metadata::Topic;
 use protocol::{
     BrokerId, Offset, PartitionIndex, Timestamp, TopicPartition,
@@ -37,7 +38,6 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::security::Operation;
 
 /// The time after which a request reads no further record. A page shows progress at this interval.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(1);

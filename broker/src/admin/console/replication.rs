@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::config::topic_config;
 use metadata::{ConfigResource, Partition, Topic, record::DamageKind};
 use protocol::{BrokerId, effective_min_insync_replicas};
 use serde::Serialize;
 
 use super::source::Source;
-use crate::config::topic_config;
 
 /// A partition's replication state, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

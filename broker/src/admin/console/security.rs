@@ -4,6 +4,10 @@
 
 use std::{cmp::Ordering, collections::BTreeMap, sync::Arc};
 
+use base::{
+    runtime::blocking,
+    security::{Operation, Resource},
+};
 use metadata::ClusterImage;
 use protocol::{
     ScramMechanism,
@@ -14,10 +18,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{error::ApiError, listing::Listing, query::Query, source::Source};
-use crate::{
-    runtime::blocking,
-    security::{Operation, Resource},
-};
 
 #[derive(Serialize)]
 struct AclRow<'a> {

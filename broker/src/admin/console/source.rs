@@ -7,17 +7,14 @@ use std::{
     time::Duration,
 };
 
+use base::security::{Operation, Resource};
 use client::{Endpoint, connection::api_versions_request};
 use futures_util::future::join_all;
 use metadata::{ClusterImage, Topic};
 use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
 
 use super::{error::ApiError, peers::Peers};
-use crate::{
-    admin::viewer::Viewer,
-    api::Broker,
-    security::{Operation, Resource},
-};
+use crate::{admin::viewer::Viewer, api::Broker};
 
 const WARNINGS_MAX: usize = 10;
 
@@ -129,7 +126,7 @@ impl<'a> Source<'a> {
         request: &R,
     ) -> Result<R::Response, String> {
         let endpoint = self.endpoint(id).ok_or("it is not registered")?;
-        self.peers.call(crate::network::ListenerKind::Broker, &endpoint, request).await
+        self.peers.call(base::network::ListenerKind::Broker, &endpoint, request).await
     }
 
     /// Sends the requests concurrently. Returns the responses, and warns about each failure.

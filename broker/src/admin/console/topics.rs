@@ -2,6 +2,10 @@
 
 use std::{cmp::Ordering, collections::BTreeMap};
 
+use base::{
+    config::topic_config,
+    security::{Operation, Resource},
+};
 use metadata::{Partition, Topic};
 use protocol::{
     BrokerId, PartitionIndex, TopicPartition,
@@ -22,12 +26,8 @@ use super::{
     replication::{MinIsr, PartitionCounts, State},
     source::Source,
 };
-use crate::{
-    config::topic_config,
-    coordinators::{
-        group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
-    },
-    security::{Operation, Resource},
+use crate::coordinators::{
+    group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
 };
 
 #[derive(Serialize)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::security::{Operation, Resource};
 use protocol::{
     BrokerId, TopicPartition,
     api::{
@@ -18,10 +19,7 @@ use super::{
     query::Query,
     source::Source,
 };
-use crate::{
-    coordinators::internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
-    security::{Operation, Resource},
-};
+use crate::coordinators::internal_topics::{TRANSACTIONS_TOPIC, transaction_version};
 
 /// The limit on the open transactions that one request describes in order to sort them by age.
 const DESCRIBED_MAX: usize = 5_000;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::cluster::ControllerChannel;
 use controller::VoterEndpoint;
 use protocol::{
     ErrorCode, PartitionIndex,
@@ -12,7 +13,7 @@ use protocol::{
 };
 use tokio::time::sleep;
 
-use crate::{api::Broker, cluster::ControllerChannel};
+use crate::api::Broker;
 
 /// How long a controller may take to respond, before the next one is tried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use base::{config::topic_config, runtime::blocking};
 use client::{Connection, ConnectionOptions};
 use futures_util::future::{join, join_all};
 use metadata::{
@@ -15,7 +16,7 @@ use tokio::{
 };
 
 use super::{ActiveQuorum, is_online};
-use crate::{api::Broker, config::topic_config, runtime::blocking};
+use crate::api::Broker;
 
 /// How long the active controller may take to be found and to respond. An election takes less.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(3);

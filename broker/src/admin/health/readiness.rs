@@ -11,11 +11,12 @@ use std::{
     time::Duration,
 };
 
+use base::{cluster::STALE_CONTROLLER, config::Roles};
 use metadata::IsrRejoin;
 use tokio::time::sleep;
 
 use super::{ActiveQuorum, is_online};
-use crate::{api::Broker, cluster::STALE_CONTROLLER, config::Roles};
+use crate::api::Broker;
 
 /// How often a voter that is catching up checks its progress.
 const VOTER_CHECK_INTERVAL: Duration = Duration::from_millis(20);

@@ -2,11 +2,19 @@
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc};
 
+use base::{metrics::Waits, network::Attachments, security::Operation};
 use bytes::Bytes;
 use protocol::{
     BrokerId, ErrorCode, Offset, PartitionIndex,
     api::fetch::{EpochEndOffset, PartitionData},
     bug, sometimes,
+};
+use replica_manager::{
+    fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
+    partition::{
+        FetchIsolation, FetchOrigin, LocatedRecords, LogReadInfo, Partition, PendingRead,
+        ReadShortcuts, ReadSpec, Records, StoredBatches,
+    },
 };
 use tiering::FollowerLog;
 use tokio::time::Instant;
@@ -15,21 +23,9 @@ use super::{
     Fetch,
     throttling::{PassThrottles, Throttling},
 };
-use crate::{
-    api::{
-        dispatch::time_suspensions,
-        shared::topic_access::{TopicRef, authorize_named},
-    },
-    metrics::Waits,
-    network::Attachments,
-    replica_manager::{
-        fetch_session::{CachedOffsets, FetchPartition, FetchTopic},
-        partition::{
-            FetchIsolation, FetchOrigin, LocatedRecords, LogReadInfo, Partition, PendingRead,
-            ReadShortcuts, ReadSpec, Records, StoredBatches,
-        },
-    },
-    security::Operation,
+use crate::api::{
+    dispatch::time_suspensions,
+    shared::topic_access::{TopicRef, authorize_named},
 };
 
 /// The last version whose clients do not refresh their metadata on KAFKA_STORAGE_ERROR.

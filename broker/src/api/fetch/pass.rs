@@ -4,10 +4,19 @@
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
+use base::{
+    metrics::Waits,
+    network::{Attachments, MemoryPermit},
+    runtime::YieldBudget,
+};
 use protocol::{
     ErrorCode,
     api::fetch::{FetchResponse, FetchableTopicResponse},
     bug,
+};
+use replica_manager::{
+    fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
+    partition::{FetchOrigin, FetchWaiter, Reader},
 };
 use tokio::time::Instant;
 
@@ -17,16 +26,7 @@ use super::{
     throttling::{PassThrottles, Throttling},
     wait::Wakeup,
 };
-use crate::{
-    api::shared::current_leaders::add_to_fetch,
-    metrics::Waits,
-    network::{Attachments, MemoryPermit},
-    replica_manager::{
-        fetch_session::{FetchPartition, FetchTopic, ReadScope, SessionPartitions},
-        partition::{FetchOrigin, FetchWaiter, Reader},
-    },
-    runtime::YieldBudget,
-};
+use crate::api::shared::current_leaders::add_to_fetch;
 
 /// The pause between reads of a fetch that is short of `min_bytes` while appends keep arriving.
 const READING_INTERVAL: Duration = Duration::from_millis(5);

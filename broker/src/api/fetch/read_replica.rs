@@ -3,17 +3,15 @@
 
 use std::sync::Arc;
 
+use base::config::ReplicaSelector;
 use protocol::{BrokerId, ErrorCode};
+use replica_manager::{
+    fetch_session::FetchPartition,
+    partition::{Partition, ReadSpec},
+};
 
 use super::{Fetch, partition_read::PartitionResult};
-use crate::{
-    api::{Broker, RequestContext},
-    config::ReplicaSelector,
-    replica_manager::{
-        fetch_session::FetchPartition,
-        partition::{Partition, ReadSpec},
-    },
-};
+use crate::api::{Broker, RequestContext};
 
 /// The active brokers in a consumer's rack that have its listener. Empty if this broker is in that
 /// rack too, because the leader has each record first.

@@ -4,13 +4,13 @@
 use std::{sync::Arc, time::Duration};
 
 use protocol::{BrokerId, ErrorCode};
-
-use super::{Fetch, partition_read::PartitionResult};
-use crate::replica_manager::{
+use replica_manager::{
     fetch_session::FetchPartition,
     partition::{Follower, Partition, ReadSpec},
     throttle::{PartitionPolicy, Policies, Side, ThrottleKind, ThrottlePermit, Throttles},
 };
+
+use super::{Fetch, partition_read::PartitionResult};
 
 /// How a throttle treated the read of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

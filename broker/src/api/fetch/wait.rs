@@ -5,16 +5,13 @@ use std::{
     time::Duration,
 };
 
+use base::{config::ReplicaSelector, runtime::Timer};
 use futures_util::future::select_all;
 use protocol::bug;
+use replica_manager::partition::{FetchWaiter, PendingRead};
 use tokio::time::Instant;
 
 use super::Fetch;
-use crate::{
-    config::ReplicaSelector,
-    replica_manager::partition::{FetchWaiter, PendingRead},
-    runtime::Timer,
-};
 
 /// How long after its arrival a fetch that acknowledges records waits for more, before a higher high
 /// watermark alone completes it. Under steady load the next batch carries that high watermark; an

@@ -3,19 +3,18 @@
 //! One question to the coordinator covers all partitions on which the transaction is not yet open.
 //! The connection's task awaits the answer, so the producer's later requests cannot overtake this one.
 
+use base::{runtime::YieldBudget, security::Operation};
 use bytes::BytesMut;
 use protocol::{
     ErrorCode, ProducerEpoch, ProducerId, TransactionProtocol, api::produce::ProduceRequest,
     records::BatchHeader,
 };
+use replica_manager::partition::{RefusedBatch, VerificationGuard};
 
 use super::{Destination, authorize_topic, writable_partition};
 use crate::{
     api::{Broker, RequestContext, metadata::is_internal, shared::transaction_access},
     coordinators::verification::{GuardedPartition, Rejections},
-    replica_manager::partition::{RefusedBatch, VerificationGuard},
-    runtime::YieldBudget,
-    security::Operation,
 };
 
 /// The first version that may return TRANSACTION_ABORTABLE.

@@ -6,14 +6,14 @@
 use std::sync::atomic::Ordering;
 
 use ::metadata::ClusterImage;
-use controller::Controller;
-use protocol::{ErrorCode, Request};
-
-use crate::{
-    api::{Broker, RequestContext},
+use base::{
     network::ListenerKind,
     security::{Operation, Resource},
 };
+use controller::Controller;
+use protocol::{ErrorCode, Request};
+
+use crate::api::{Broker, RequestContext};
 
 /// Runs `decide` on a controller listener, and forwards the request on a broker listener.
 ///

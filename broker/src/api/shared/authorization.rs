@@ -1,12 +1,12 @@
 //! The authorization checks of a request, for its principal and its client's address.
 
-use protocol::ApiKey;
-
-use crate::api::{Broker, RequestContext};
-use crate::{
+use base::{
     network::ListenerKind,
     security::{Authorizer, Operation, Resource, ResourceType},
 };
+use protocol::ApiKey;
+
+use crate::api::{Broker, RequestContext};
 
 impl RequestContext {
     /// The authorizer of the request's listener.

@@ -5,6 +5,10 @@
 
 use std::time::Duration;
 
+use base::{
+    config::BrokerConfig,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode, Message, TopicName,
     api::create_topics::{
@@ -18,13 +22,11 @@ use tracing::{info, warn};
 use super::transaction_access;
 use crate::{
     api::{Broker, RequestContext},
-    config::BrokerConfig,
     coordinators::{
         group::OFFSETS_TOPIC,
         internal_topics::TRANSACTIONS_TOPIC,
         share::{SHARE_STATE_TOPIC, share_version},
     },
-    security::{Operation, Resource},
 };
 
 /// How long a Metadata request waits for its topics to be created.

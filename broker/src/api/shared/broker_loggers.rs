@@ -5,6 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::{
+    network::ListenerKind,
+    runtime::log_levels::{LEVEL_NAMES, LogLevels, ROOT, level_name},
+    security::{Operation, Resource},
+};
 use protocol::{
     BrokerId, ErrorCode,
     api::{
@@ -18,12 +23,7 @@ use protocol::{
 use tracing::{Level, enabled, level_filters::LevelFilter, warn};
 
 use super::config_alteration::failure;
-use crate::{
-    api::{Broker, RequestContext},
-    network::ListenerKind,
-    runtime::log_levels::{LEVEL_NAMES, LogLevels, ROOT, level_name},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 type Refusal = (ErrorCode, String);
 

@@ -1,12 +1,10 @@
 //! The ACL resource that protects each kind of configuration resource.
 
 use ::metadata::ResourceType;
+use base::security::{Operation, Resource};
 use protocol::{ErrorCode, TopicName};
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// Checks DescribeConfigs or AlterConfigs. It must precede any validation, whose messages may quote
 /// the node's files and settings.

@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 
 use ::metadata::{ClusterImage, ConfigResource, ResourceType, config::Overrides};
+use base::security::Operation;
 use controller::Controller;
 use protocol::{ErrorCode, Request, api::incremental_alter_configs::AlterConfigsResourceResponse};
 
 use super::{active_controller::decide_or_forward, config_access, tls_alteration};
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 /// A request that alters the configuration of resources.
 pub(in crate::api) trait Alteration: Request {

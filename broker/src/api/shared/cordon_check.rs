@@ -2,6 +2,10 @@
 //! because it knows log directories only by id.
 
 use ::metadata::{CORDONED_LOG_DIRS, ResourceType};
+use base::{
+    config::cordon,
+    security::{Operation, Resource},
+};
 use protocol::{
     ErrorCode,
     api::incremental_alter_configs::{
@@ -10,11 +14,7 @@ use protocol::{
 };
 
 use super::config_alteration::failure;
-use crate::{
-    api::{Broker, RequestContext},
-    config::cordon,
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// Takes the resources that would cordon an unknown directory of this broker out of a request, and
 /// returns their results.

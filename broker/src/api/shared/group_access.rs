@@ -3,6 +3,7 @@
 
 use std::{fmt, sync::Arc};
 
+use base::security::{Operation, Resource};
 use coordinator::{ClientContext, Effects, Groups, Now, RequestId, Response, TopicAccess};
 use protocol::{ErrorCode, GroupId, TopicName};
 
@@ -13,7 +14,6 @@ use crate::{
         group::{AppendedOffsets, GroupShard, OFFSETS_TOPIC},
         runtime::Shard,
     },
-    security::{Operation, Resource},
 };
 
 /// Errors: GROUP_AUTHORIZATION_FAILED.

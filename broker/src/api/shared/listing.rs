@@ -4,7 +4,7 @@
 //! not fit the budget is dropped, and built again when its memory is reserved. These APIs only read, so
 //! the repetition has no effect.
 
-use crate::network::{MemoryBudget, MemoryPermit, Outcome};
+use base::network::{MemoryBudget, MemoryPermit, Outcome};
 
 /// A response up to this size never waits. A connection queues no further one behind it.
 const UNRESERVED_BYTES_MAX: usize = 1 << 20;
@@ -41,7 +41,7 @@ mod tests {
     use futures_util::{FutureExt as _, poll};
 
     use super::*;
-    use crate::network::EncodedResponse;
+    use base::network::EncodedResponse;
 
     #[tokio::test]
     async fn large_response_waits_for_an_unread_one_but_a_small_one_does_not() {

@@ -11,6 +11,10 @@ use std::{
     },
 };
 
+use base::{
+    network::{ConnectionContext, LoginLimits},
+    security::{FailedLogin, ListenerAuthenticator, Principal},
+};
 use bytes::Bytes;
 use protocol::{ApiKey, Secret};
 use sasl::{
@@ -21,10 +25,6 @@ use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use crate::api::Broker;
-use crate::{
-    network::{ConnectionContext, LoginLimits},
-    security::{FailedLogin, ListenerAuthenticator, Principal},
-};
 
 /// The login of one connection.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! The steps that the requests of share groups have in common.
 
+use base::security::Operation;
 use protocol::ErrorCode;
 
 use super::{auto_creation, group_access};
 use crate::{
     api::{Broker, RequestContext},
     coordinators::share::{SHARE_STATE_TOPIC, share_version},
-    security::Operation,
 };
 
 /// An error code and its message.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use ::metadata::ClusterImage;
+use base::{network::ListenerKind, security::scram_credential};
 use sasl::{
     Identity,
     scram::{Algorithm, Credential},
 };
 
 use crate::api::Broker;
-use crate::{network::ListenerKind, security::scram_credential};
 
 /// The stored credentials of a node at one moment.
 #[derive(Debug)]

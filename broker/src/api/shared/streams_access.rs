@@ -1,13 +1,11 @@
 //! The first step of the requests of Streams groups.
 
+use base::security::Operation;
 use metadata::Feature;
 use protocol::{ErrorCode, GroupId};
 
 use super::{group_access, share_access::Failure};
-use crate::{
-    api::{Broker, RequestContext},
-    security::Operation,
-};
+use crate::api::{Broker, RequestContext};
 
 const FEATURE_DISABLED: &str = "Streams groups are disabled, because streams.version is 0. Once every \
                                 node runs a release with Streams groups, run `ottla cluster upgrade`.";

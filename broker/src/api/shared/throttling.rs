@@ -16,12 +16,7 @@ use std::{
 };
 
 use ::metadata::quota::{ClientQuotas, QuotaClient};
-use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{ApiKey, Message, bug, quota::QuotaKey};
-use tokio::time::Instant;
-
-use crate::api::{Broker, RequestContext, dispatch::Reply};
-use crate::{
+use base::{
     metrics::{Waits, count},
     network::ListenerKind,
     security::{
@@ -29,6 +24,11 @@ use crate::{
         quota::{Allowance, QuotaManager},
     },
 };
+use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::{ApiKey, Message, bug, quota::QuotaKey};
+use tokio::time::Instant;
+
+use crate::api::{Broker, RequestContext, dispatch::Reply};
 pub(in crate::api) use fetch::{limit_fetch, limit_fetch_bytes};
 
 /// The delay that a connection's last request has caused, until the connection takes it.

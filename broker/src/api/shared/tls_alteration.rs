@@ -5,13 +5,11 @@ use ::metadata::{
     ConfigResource, ResourceType,
     config::{Overrides, listener_tls_key},
 };
+use base::security::{Operation, Resource};
 use protocol::{ErrorCode, api::incremental_alter_configs::AlterConfigsResourceResponse};
 
 use super::config_alteration::{Alteration, failure};
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// Checks a request's changes of this broker's stores. `Ok(true)` if it has any. A resource with an
 /// invalid change is taken out of the request, and its result is the error.

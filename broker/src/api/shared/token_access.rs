@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
+use base::security::{Principal, TokenSigner};
 use protocol::ErrorCode;
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Principal, TokenSigner},
-};
+use crate::api::{Broker, RequestContext};
 
 /// Refuses a client that has not proved an identity of its own: one on a PLAINTEXT listener, one
 /// without a TLS certificate, and one that could otherwise prolong its token for ever.

@@ -1,12 +1,10 @@
 //! The authorization of topics. It precedes every error of a lookup, so that a principal without
 //! the right cannot tell whether a topic or a partition exists, or which broker leads it.
 
+use base::security::{Operation, Resource};
 use protocol::{ErrorCode, TopicId, TopicName};
 
-use crate::{
-    api::{Broker, RequestContext},
-    security::{Operation, Resource},
-};
+use crate::api::{Broker, RequestContext};
 
 /// A topic as a request names it.
 #[derive(Clone, Copy, Debug)]

@@ -1,12 +1,12 @@
 //! The steps that all transactional requests share: authorization, the feature level, and the error
 //! codes of older versions.
 
+use base::security::{Operation, Resource};
 use protocol::{ErrorCode, TransactionalId};
 
 use crate::{
     api::{Broker, RequestContext},
     coordinators::{internal_topics::transaction_version, transaction::ConnectionId},
-    security::{Operation, Resource},
 };
 
 /// The reason for refusing transactions at `transaction.version` 0.

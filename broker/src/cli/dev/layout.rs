@@ -5,13 +5,14 @@ use std::path::Path;
 
 use testkit::{Layout, Listener, Node, Properties, Role, supervisor::NODES_MAX};
 
+use base::config::{BrokerConfig, ConfigError, Sources, remote_storage::OPTION_PREFIX};
+
 use super::{
     super::Error,
     Dev,
     credentials::{AUTHORITY_FILE, Credentials, KEY_STORE_FILE, NODE_SUBJECT, USER},
     failed, tiered,
 };
-use crate::config::{BrokerConfig, ConfigError, Sources, remote_storage::OPTION_PREFIX};
 
 const NODES_DEFAULT: u16 = 3;
 

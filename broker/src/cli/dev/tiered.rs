@@ -3,7 +3,7 @@
 
 use std::{fs, io, path::Path};
 
-use crate::config::remote_storage::{StoreUrl, URL_KEY};
+use base::config::remote_storage::{StoreUrl, URL_KEY};
 
 /// The object store, below the cluster's directory.
 const BUCKET: &str = "bucket";

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use base::{config::BrokerConfig, security::NodeTls};
 use client::env::{Clock as _, SystemClock};
 
 use super::finding::{About, Finding};
-use crate::{config::BrokerConfig, security::NodeTls};
 
 const DAY_SECONDS: i64 = 24 * 3600;
 

@@ -2,11 +2,11 @@
 
 use std::{fs, ops::Range, path::Path};
 
+use base::config::Address;
 use client::env::{Clock as _, SystemClock};
 use protocol::Timestamp;
 
 use super::finding::{Finding, Status};
-use crate::config::Address;
 
 /// The years 2025 to 2099, in milliseconds since 1970.
 const PLAUSIBLE_MS: Range<i64> = 1_735_689_600_000..4_102_444_800_000;

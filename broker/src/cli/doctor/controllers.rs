@@ -2,6 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use base::{
+    cluster::PeerNets,
+    config::{Address, BrokerConfig},
+};
 use client::{
     Connection, ConnectionOptions,
     env::{Clock as _, SystemClock},
@@ -23,10 +27,6 @@ use super::{
     clock::Sample,
     finding::{Finding, Status},
     resolver::NETWORK_TIME_MAX,
-};
-use crate::{
-    cluster::PeerNets,
-    config::{Address, BrokerConfig},
 };
 
 /// The result of contacting one controller.

@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base::config::BrokerConfig;
 use futures_util::future::join_all;
 use protocol::Timestamp;
 use rustix::fs::{Access, access};
@@ -19,7 +20,7 @@ use super::{
     finding::Finding,
     lock::{self, Holder},
 };
-use crate::{config::BrokerConfig, node::identity::store_path};
+use crate::node::identity::store_path;
 
 /// How many entries of a directory are inspected.
 const ENTRIES_MAX: usize = 10_000;

@@ -6,8 +6,9 @@ use std::{fs, path::Path};
 
 use rustix::process::{Resource, getrlimit};
 
+use base::config::BrokerConfig;
+
 use super::finding::{Finding, Size};
-use crate::config::BrokerConfig;
 
 /// The stores, the runtimes and the links between nodes need up to half of this many descriptors.
 const OPEN_FILES_MIN: u64 = 512;

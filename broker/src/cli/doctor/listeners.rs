@@ -3,6 +3,11 @@
 
 use std::{io, net::IpAddr};
 
+use base::{
+    cluster::PeerNets,
+    config::{Address, BrokerConfig, Listener},
+    network::ListenerKind,
+};
 use client::net::{Net as _, Tcp};
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -12,12 +17,7 @@ use super::{
     finding::{About, Finding, Status},
     resolver::{NETWORK_TIME_MAX, is_loopback, resolve},
 };
-use crate::{
-    cluster::PeerNets,
-    config::{Address, BrokerConfig, Listener},
-    network::ListenerKind,
-    node::advertised_check::{Access, CheckFailure, Identity, probe},
-};
+use crate::node::advertised_check::{Access, CheckFailure, Identity, probe};
 
 pub(super) async fn check(
     config: &BrokerConfig,

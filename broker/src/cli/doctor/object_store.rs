@@ -2,6 +2,13 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use base::{
+    config::{
+        BrokerConfig,
+        remote_storage::{OPTION_PREFIX, StoreKind, StoreUrl, URL_KEY},
+    },
+    remote_storage::{self, failure},
+};
 use bytes::Bytes;
 use client::env::{Entropy as _, SystemEntropy};
 use rustix::fs::{Access, access};
@@ -11,13 +18,6 @@ use tokio::time::timeout;
 use super::{
     DISK_TIME_MAX, NodeState, bounded,
     finding::{About, Finding},
-};
-use crate::{
-    config::{
-        BrokerConfig,
-        remote_storage::{OPTION_PREFIX, StoreKind, StoreUrl, URL_KEY},
-    },
-    remote_storage::{self, failure},
 };
 
 /// The timeout of each request. It exceeds the client's timeout for connecting, whose error says more.

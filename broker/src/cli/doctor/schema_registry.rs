@@ -1,7 +1,8 @@
 //! The console's schema registry: its key and trust stores, and whether it accepts the login.
 
+use base::config::BrokerConfig;
+
 use super::{DISK_TIME_MAX, bounded, finding::Finding};
-use crate::config::BrokerConfig;
 
 pub(super) async fn check(config: &BrokerConfig) -> Option<Finding> {
     let about = Finding::of("schema-registry", config.console.schema_registry.as_ref()?);

@@ -1,8 +1,9 @@
 //! Names the settings that have another effect than in 0.1.0, and can stop a cluster that worked with
 //! it. The other checks fail if this node is at fault, but they can't see its clients.
 
+use base::config::{BrokerConfig, Sources, has_jvm_trust_store};
+
 use super::finding::Finding;
-use crate::config::{BrokerConfig, Sources, has_jvm_trust_store};
 
 pub(super) fn check(config: &BrokerConfig, sources: &Sources) -> Vec<Finding> {
     let mut findings = Vec::new();

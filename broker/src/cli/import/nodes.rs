@@ -2,6 +2,10 @@
 
 use std::{collections::BTreeMap, io, path::PathBuf};
 
+use base::{
+    config::{BrokerConfig, ClusterId, Loaded},
+    security::initial_credential,
+};
 use clap::Args;
 use controller::{Format, VoterEndpoint, VoterKey, format::format_with_records};
 use import::{Cluster, Layout, Node};
@@ -11,9 +15,7 @@ use tracing::warn;
 use crate::{
     Env,
     cli::{Error, Process, configuration::Configuration},
-    config::{BrokerConfig, ClusterId, Loaded},
     node::identity::store_path,
-    security::initial_credential,
 };
 
 /// The flags that describe the new cluster.
@@ -49,7 +51,7 @@ impl Nodes {
         for config in files.chain(self.config.is_empty().then_some(None)) {
             let configuration = Configuration { config, sets: self.sets.clone(), strict: false };
             let Loaded { config, warnings } =
-                configuration.load_with(process, crate::config::Logins::Optional)?;
+                configuration.load_with(process, base::config::Logins::Optional)?;
             warnings.iter().for_each(|warning| warn!("{warning}"));
             configs.push(config);
         }

@@ -2,8 +2,9 @@
 
 use import::SourceSecurity;
 
+use base::config::BrokerConfig;
+
 use super::nodes::Configs;
-use crate::config::BrokerConfig;
 
 /// The protections that the source had and the new cluster lacks.
 pub(super) fn problems(source: SourceSecurity, configs: &Configs) -> Vec<String> {

@@ -5,13 +5,12 @@
 
 use std::fmt::{self, Write as _};
 
+use base::runtime::log_levels::logger_of;
 use serde_json::Value;
 use tracing::{
     Event, Level,
     field::{Field, Visit},
 };
-
-use crate::runtime::log_levels::logger_of;
 
 /// A longer message or value is truncated. Log collectors split a long line, and its second part
 /// would start with a client's text.

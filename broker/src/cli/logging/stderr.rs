@@ -11,6 +11,7 @@ use std::{
     },
 };
 
+use base::runtime::log_levels::{DATA_LOSS, Levels, LogLevels};
 use tracing::{
     Event, Level, Metadata, Subscriber,
     level_filters::LevelFilter,
@@ -34,7 +35,6 @@ use super::{
     line::{Fields, LogLine},
     repeats::Repeats,
 };
-use crate::runtime::log_levels::{DATA_LOSS, Levels, LogLevels};
 
 /// The process's log output.
 #[derive(Debug)]

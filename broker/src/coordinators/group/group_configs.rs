@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use base::config::{BrokerConfig, group_layers};
 use coordinator::{GroupConfig, GroupConfigs, ShareGroupConfig, StreamsGroupConfig};
 use metadata::{
     ClusterImage,
     config::{GroupOverrides, ShareOverrides, StreamsOverrides},
 };
 use protocol::GroupId;
-
-use crate::config::{BrokerConfig, group_layers};
 
 /// The group configurations of one image, on this node.
 #[derive(Debug)]

@@ -1,12 +1,13 @@
 //! Reads all committed offsets of a shard, for their upload to the object store.
 
+use base::runtime::blocking;
 use protocol::{
     LeaderEpoch, Offset, PartitionIndex, TopicId,
     group_record::{OffsetCommitKey, OffsetCommitValue},
 };
 
 use super::{GroupShard, OffsetsView};
-use crate::{coordinators::runtime::Shard, runtime::blocking};
+use crate::coordinators::runtime::Shard;
 
 /// One leadership of a partition of `__consumer_offsets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

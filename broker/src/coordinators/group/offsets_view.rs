@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use base::runtime::blocking;
 use bytes::Bytes;
 use coordinator::{GroupConfig, Groups};
 use protocol::{
@@ -11,7 +12,7 @@ use protocol::{
 };
 use store::Error;
 
-use crate::{coordinators::runtime::View, runtime::blocking};
+use crate::coordinators::runtime::View;
 
 /// How many entries are read from the store at a time.
 pub(super) const SCAN_MAX: usize = 1000;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use base::cluster::{ClusterView, ReadBarrier};
 use coordinator::{Response, ShareStateChanges, ShareStateStep, StateChange, share::StateRequest};
 use futures_util::{StreamExt as _, stream};
 use protocol::{ErrorCode, GroupId, share_record::ShareSnapshotKey};
@@ -12,10 +13,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::GroupShard;
-use crate::{
-    cluster::{ClusterView, ReadBarrier},
-    coordinators::{runtime::Shard, share::ShareCoordinator},
-};
+use crate::coordinators::{runtime::Shard, share::ShareCoordinator};
 
 /// The limit on one attempt's requests in flight.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;

@@ -8,12 +8,10 @@ use protocol::{
     ErrorCode, GroupId, PartitionIndex, TransactionProtocol,
     api::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse},
 };
+use replica_manager::partition::{Partition, TransactionMarker, VerificationGuard};
 
 use super::GroupCoordinator;
-use crate::{
-    coordinators::runtime::{BatchKind, Effects},
-    replica_manager::partition::{Partition, TransactionMarker, VerificationGuard},
-};
+use crate::coordinators::runtime::{BatchKind, Effects};
 
 impl GroupCoordinator {
     /// The hosted `__consumer_offsets` partition of a group.

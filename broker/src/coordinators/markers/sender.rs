@@ -9,6 +9,11 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    cluster::{BrokerChannel, ClusterView, ReadBarrier},
+    config::BrokerConfig,
+    runtime::Env,
+};
 use client::{backoff::Backoff, env::Entropy};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use protocol::{
@@ -18,16 +23,11 @@ use protocol::{
     },
     bug, sometimes,
 };
+use replica_manager::partition::TransactionMarker;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::MarkerWriter;
-use crate::{
-    cluster::{BrokerChannel, ClusterView, ReadBarrier},
-    config::BrokerConfig,
-    replica_manager::partition::TransactionMarker,
-    runtime::Env,
-};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =

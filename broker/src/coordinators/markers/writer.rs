@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use base::cluster::{ClusterView, ReadBarrier};
 use client::env::Clock;
 use futures_util::{StreamExt as _, stream};
 use protocol::{
@@ -15,19 +16,16 @@ use protocol::{
     },
     bug,
 };
+use replica_manager::{
+    Partitions,
+    partition::{Partition, TransactionMarker},
+};
 use tokio::time::{Instant, timeout};
 
 use super::acknowledged::{AcknowledgedMarkers, Admission, MarkerNumber, ProducerPartition};
-use crate::{
-    cluster::{ClusterView, ReadBarrier},
-    coordinators::{
-        group::{GroupCoordinator, OFFSETS_TOPIC},
-        internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
-    },
-    replica_manager::{
-        Partitions,
-        partition::{Partition, TransactionMarker},
-    },
+use crate::coordinators::{
+    group::{GroupCoordinator, OFFSETS_TOPIC},
+    internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
 };
 
 /// How many partitions of one marker are written at a time.

@@ -13,10 +13,10 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, Sequence, bug,
     records::{BatchBuilder, BatchOptions},
 };
+use replica_manager::partition::Partition;
 use tokio::sync::oneshot;
 
 use super::{BatchKind, Effects, StateMachine};
-use crate::replica_manager::partition::Partition;
 
 /// How many background timers fire in a row before requests get the lock again.
 const BACKGROUND_TIMERS_MAX: usize = 16;

@@ -23,14 +23,14 @@ use std::{
     time::Duration,
 };
 
+use base::cluster::ActiveController;
 use controller::failure_detection::LEADERSHIP_LEASE;
 use protocol::bug;
+use replica_manager::partition::Partition;
 use tokio::{
     sync::Mutex,
     time::{Instant, timeout},
 };
-
-use crate::{cluster::ActiveController, replica_manager::partition::Partition};
 
 /// How long a request waits for a confirmation. It covers the election of a new active controller.
 const WAIT_MAX: Duration = Duration::from_secs(2);

@@ -12,9 +12,14 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    cluster::ActiveController,
+    runtime::{Shutdown, blocking},
+};
 use client::env::Clock;
 use coordinator::{Now, RequestId};
 use protocol::{ErrorCode, Offset, bug, records::BatchError, sometimes};
+use replica_manager::partition::{CommitState, FetchWaiter, Partition};
 use storage::FirstBatch;
 use tokio::{
     sync::Notify,
@@ -30,11 +35,6 @@ use super::{
     log_chunk::LogChunk,
     view::{Stamp, View},
     view_stores::ViewStores,
-};
-use crate::{
-    cluster::ActiveController,
-    replica_manager::partition::{CommitState, FetchWaiter, Partition},
-    runtime::{Shutdown, blocking},
 };
 
 /// How much of the log is read at a time.

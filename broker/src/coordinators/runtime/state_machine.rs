@@ -9,9 +9,9 @@ use std::{
 use bytes::Bytes;
 use coordinator::{Now, RequestId};
 use protocol::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TransactionProtocol};
+use replica_manager::partition::{TransactionMarker, VerificationGuard};
 
 use super::{LogEntry, Shard, View, ViewUpdate};
-use crate::replica_manager::partition::{TransactionMarker, VerificationGuard};
 
 /// A record's key and value. A tombstone has no value.
 pub(crate) type RawRecord = (Bytes, Option<Bytes>);

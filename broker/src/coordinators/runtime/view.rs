@@ -6,12 +6,12 @@
 
 use std::{ops::Range, sync::Arc};
 
+use base::runtime::{Shutdown, blocking};
 use bytes::Bytes;
 use protocol::{LeaderEpoch, Offset, PartitionIndex, Stored, TopicId};
 use store::{Batch, Durability, Entry, Error, Order, Store};
 
 use super::view_stores::{OpenStore, StoreHealth};
-use crate::runtime::{Shutdown, blocking};
 
 /// The leader epoch in the stamp of an empty view.
 const NO_EPOCH: LeaderEpoch = LeaderEpoch(-1);

@@ -10,12 +10,13 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use base::runtime::Shutdown;
 use protocol::{PartitionIndex, TopicId};
+use replica_manager::partition::Partition;
 use store::{Batch, Durability, Order, Store, Stores};
 use tracing::warn;
 
 use super::view::key_range;
-use crate::{replica_manager::partition::Partition, runtime::Shutdown};
 
 type Key = (TopicId, PartitionIndex);
 

@@ -1,5 +1,6 @@
 //! Sends a [`StateRequest`] to another broker, as one of Kafka's five share state requests.
 
+use base::cluster::BrokerChannel;
 use coordinator::share::StateRequest;
 use protocol::{
     BrokerId, ErrorCode,
@@ -12,7 +13,6 @@ use protocol::{
 };
 
 use super::StateResult;
-use crate::cluster::BrokerChannel;
 
 /// `None` if there is no response. The value has only the fields that the response has.
 pub(super) async fn call(

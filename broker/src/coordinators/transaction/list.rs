@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base::runtime::blocking;
 use coordinator::transaction::{StoredTransactions as _, TransactionFilter};
 use protocol::{
     ErrorCode, TransactionalId,
@@ -10,10 +11,7 @@ use protocol::{
 };
 
 use super::{TransactionCoordinator, shard::TransactionShard, view::TransactionsView};
-use crate::{
-    coordinators::{internal_topics::TRANSACTIONS_TOPIC, runtime::Shard},
-    runtime::blocking,
-};
+use crate::coordinators::{internal_topics::TRANSACTIONS_TOPIC, runtime::Shard};
 
 /// How many requests may read the idle ids at once. Each may list millions of them.
 pub(super) const FULL_SCANS_MAX: usize = 2;

@@ -6,18 +6,16 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use base::runtime::Shutdown;
 use coordinator::{Now, transaction::Markers};
 use futures_util::future::join_all;
 use protocol::{ErrorCode, LeaderEpoch, TopicPartition, TransactionalId, bug};
+use replica_manager::partition::TransactionMarker;
 use tracing::warn;
 
-use crate::{
-    coordinators::{
-        markers::MarkerSender,
-        runtime::{Effects, Shard, StateMachine},
-    },
-    replica_manager::partition::TransactionMarker,
-    runtime::Shutdown,
+use crate::coordinators::{
+    markers::MarkerSender,
+    runtime::{Effects, Shard, StateMachine},
 };
 
 /// The marker tasks of one loaded state machine. Dropping it cancels them.

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use base::cluster::ClusterView;
 use coordinator::{
     Now, RequestId,
     transaction::{
@@ -17,17 +18,14 @@ use coordinator::{
     },
 };
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol, TransactionalId};
+use replica_manager::partition::Partition;
 use tracing::info;
 
 use super::{marker_task::MarkerTasks, view::TransactionsView};
-use crate::{
-    cluster::ClusterView,
-    coordinators::{
-        internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
-        markers::MarkerSender,
-        runtime::{Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate},
-    },
-    replica_manager::partition::Partition,
+use crate::coordinators::{
+    internal_topics::{TRANSACTIONS_TOPIC, transaction_version},
+    markers::MarkerSender,
+    runtime::{Effects, LogEntry, RawRecord, Shard, StateMachine, View, ViewUpdate},
 };
 
 #[derive(Clone, Debug)]

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use base::{
+    config::{BrokerConfig, ClusterId},
+    error::Error,
+    runtime::Env,
+};
 use controller::format;
 use tracing::{info, warn};
 
-use crate::{
-    config::{BrokerConfig, ClusterId},
-    error::Error,
-    node::InitialControllers,
-    runtime::Env,
-};
+use crate::node::InitialControllers;
 
 use super::{
     Directories, FormatMode, STORE_DIRECTORY, format_node, format_store, paths, store_path,
@@ -24,7 +24,7 @@ pub(super) fn format_empty_directories(
     directories: Directories,
     cluster_id: &ClusterId,
 ) -> Result<(), Error> {
-    let ClusterId { id, origin } = cluster_id;
+    let ClusterId { id, origin, .. } = cluster_id;
     let known = directories.cluster_id(config)?;
     let mut empty = BTreeSet::new();
     for (path, dir) in &directories.opened {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use base::{cluster::PeerNets, config::BrokerConfig, runtime::Env};
 use client::{Connection, ConnectionOptions, net::Net};
 use controller::{
     disaster_recovery::{
@@ -15,7 +16,6 @@ use metadata::record::QuorumGeneration;
 use protocol::{BrokerId, ErrorCode};
 
 use super::{Origin, RecoverError, Source};
-use crate::{cluster::PeerNets, config::BrokerConfig, runtime::Env};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -7,6 +7,11 @@ use std::{
     sync::Arc,
 };
 
+use base::{
+    cluster::GenerationFile,
+    config::BrokerConfig,
+    runtime::{Env, blocking},
+};
 use controller::{
     VoterEndpoint, VoterKey,
     disaster_recovery::backup::Backup,
@@ -20,12 +25,7 @@ use storage::{LogDir, MetaProperties, disk::Lock};
 use store::Store;
 
 use super::RecoverError;
-use crate::{
-    cluster::GenerationFile,
-    config::BrokerConfig,
-    node::identity::store_path,
-    runtime::{Env, blocking},
-};
+use crate::node::identity::store_path;
 
 /// The directory, within `metadata.log.dir`, of the stores that were replaced.
 const OLD_STORES: &str = "old-controllers";

@@ -25,33 +25,33 @@ const AREAS: [(&str, &[&str]); 8] = [
         "tiered storage",
         &[
             "broker/tiering/src/",
-            "broker/src/remote_storage/",
+            "broker/base/src/remote_storage/",
             "broker/src/node/remote_log_purger",
-            "broker/src/replica_manager/remote_log",
-            "broker/src/replica_manager/partition/tier",
+            "broker/replica_manager/src/remote_log",
+            "broker/replica_manager/src/partition/tier",
         ],
     ),
-    ("mirrors", &["broker/src/mirroring", "broker/src/replica_manager/partition/mirror"]),
+    ("mirrors", &["broker/src/mirroring", "broker/replica_manager/src/partition/mirror"]),
     (
         "repair",
         &[
-            "broker/src/replica_manager/repairer",
-            "broker/src/replica_manager/scrubber",
-            "broker/src/replica_manager/partition/maintenance/damage",
-            "broker/src/replica_manager/partition/maintenance/repair",
-            "broker/src/replica_manager/partition/maintenance/scrub",
+            "broker/replica_manager/src/repairer",
+            "broker/replica_manager/src/scrubber",
+            "broker/replica_manager/src/partition/maintenance/damage",
+            "broker/replica_manager/src/partition/maintenance/repair",
+            "broker/replica_manager/src/partition/maintenance/scrub",
             "broker/storage/src/log/check",
             "broker/storage/src/log/damage",
             "broker/storage/src/log/repair",
             "broker/storage/src/log/salvage",
         ],
     ),
-    ("replica manager", &["broker/src/replica_manager"]),
+    ("replica manager", &["broker/replica_manager/src"]),
     ("coordinators", &["broker/src/coordinators"]),
     (
         "cluster, controller",
         &[
-            "broker/src/cluster",
+            "broker/base/src/cluster",
             "controller/src/controller",
             "controller/src/quorum_loop",
             "controller/src/metadata_poll",
@@ -62,8 +62,8 @@ const AREAS: [(&str, &[&str]); 8] = [
 ];
 
 /// Parts of the paths of tests, and of the adapters that the simulator replaces with its own.
-const EXCLUDED: [&str; 5] =
-    ["tests", "test_data", "disk/os", "disk/cachestat", "remote_storage/stores"];
+const EXCLUDED: [&str; 6] =
+    ["tests", "test_data", "sync/explored", "disk/os", "disk/cachestat", "remote_storage/stores"];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     [RULES].into_iter().chain(AREAS.map(|(name, _)| name)).chain([DROPPED_CALLS])

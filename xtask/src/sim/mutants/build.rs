@@ -12,10 +12,12 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 /// The crates with mutants, and `simdisk`, which has the tests of `storage` under disk faults.
-const TESTED_DIRECTORIES: [&str; 8] = [
+const TESTED_DIRECTORIES: [&str; 10] = [
     "broker",
+    "broker/base",
     "broker/coordinator",
     "broker/replica",
+    "broker/replica_manager",
     "broker/storage",
     "broker/tiering",
     "controller",

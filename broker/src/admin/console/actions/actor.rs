@@ -5,6 +5,10 @@
 
 use std::time::Duration;
 
+use base::{
+    cluster::Requester,
+    security::{Operation, Resource},
+};
 use client::{Connection, ConnectionOptions};
 use hyper::StatusCode;
 use metadata::Topic;
@@ -17,11 +21,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Actions, audit_entry::AuditEntry, failure::Failure};
 use crate::{
     admin::{console::source::Source, http},
-    cluster::Requester,
     coordinators::{
         group::OFFSETS_TOPIC, internal_topics::TRANSACTIONS_TOPIC, share::SHARE_STATE_TOPIC,
     },
-    security::{Operation, Resource},
 };
 
 /// The client id of the enclosed requests, which quotas can name.

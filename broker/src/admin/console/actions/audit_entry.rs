@@ -6,13 +6,11 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use base::security::{ActionOutcome, Audit, ConsoleAction, Principal, Resource, ResourceType};
 use serde_json::Value;
 
 use super::failure::Failure;
-use crate::{
-    admin::console::error::ApiError,
-    security::{ActionOutcome, Audit, ConsoleAction, Principal, Resource, ResourceType},
-};
+use crate::admin::console::error::ApiError;
 
 pub(super) struct AuditEntry<'a> {
     /// `None` for a request that can change nothing.

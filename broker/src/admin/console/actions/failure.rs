@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use base::security::ActionOutcome;
 use hyper::StatusCode;
 use protocol::{ErrorCode, TopicPartition};
 use serde_json::{Value, json};
 
-use crate::{admin::console::error::ApiError, security::ActionOutcome};
+use crate::admin::console::error::ApiError;
 
 /// The status of an action that may or may not have taken effect.
 const UNKNOWN: StatusCode = StatusCode::GATEWAY_TIMEOUT;

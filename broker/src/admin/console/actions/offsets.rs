@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use base::security::{Operation, Resource};
 use metadata::Topic;
 use protocol::{
     BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition,
@@ -26,13 +27,10 @@ use super::{
     failure::{Failure, Results, report},
     topics::STRING_BYTES_MAX,
 };
-use crate::{
-    admin::console::{
-        groups::{self, Found},
-        listing::Long,
-        logs::{ByPartition, Logs, READ_UNCOMMITTED},
-    },
-    security::{Operation, Resource},
+use crate::admin::console::{
+    groups::{self, Found},
+    listing::Long,
+    logs::{ByPartition, Logs, READ_UNCOMMITTED},
 };
 
 /// The limit on the partitions of one reset.

@@ -1,5 +1,9 @@
 //! The actions that append one record: a new one, or a copy of a stored one.
 
+use base::{
+    runtime::blocking,
+    security::{Operation, Resource},
+};
 use bytes::Bytes;
 use client::partitioner::partition_of;
 use metadata::Topic;
@@ -21,11 +25,7 @@ use super::{
     failure::Failure,
     payload::Payload,
 };
-use crate::{
-    admin::console::{error::ApiError, guard, listing::Long},
-    runtime::blocking,
-    security::{Operation, Resource},
-};
+use crate::admin::console::{error::ApiError, guard, listing::Long};
 
 /// The limit on the headers of a record. In memory, an empty one is thirty times its stored size.
 const HEADERS_MAX: usize = 10_000;

@@ -6,10 +6,10 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
+use base::security::Principal;
 use hyper::HeaderMap;
 
 use super::{check_limit, failure::Failure};
-use crate::security::Principal;
 
 /// The optional header with an id that the client has chosen for one request.
 const ID_HEADER: &str = "x-ottla-request-id";

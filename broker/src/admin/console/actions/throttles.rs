@@ -7,9 +7,8 @@ use std::{
     time::Duration,
 };
 
+use base::security::Principal;
 use tokio::time::Instant;
-
-use crate::security::Principal;
 
 /// The limit on the users that are throttled at the same time.
 const USERS_MAX: usize = 1024;

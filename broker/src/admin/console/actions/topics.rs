@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::security::Operation;
 use futures_util::future::join_all;
 use metadata::{Topic, config::topic_key};
 use protocol::{
@@ -28,7 +29,6 @@ use super::{
     check_confirmation, check_limit,
     failure::{Failure, Results, report},
 };
-use crate::security::Operation;
 
 /// The keys of which another value can delete or lose records.
 pub(in crate::admin::console) const DESTRUCTIVE_KEYS: [&str; 12] = [

@@ -3,6 +3,10 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use base::{
+    metrics::history::{LagSample, TICK_MS},
+    runtime::blocking,
+};
 use futures_util::future::join;
 use protocol::{GroupId, Offset, PartitionIndex, TopicId, share_record::ShareSnapshotKey};
 
@@ -10,8 +14,6 @@ use super::next_tick;
 use crate::{
     admin::collectors::{groups, shares},
     api::Broker,
-    metrics::history::{LagSample, TICK_MS},
-    runtime::blocking,
 };
 
 /// How long a sample waits for leaders or share coordinators. The lag is unknown without them.

@@ -6,16 +6,15 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    metrics::{BUCKET_BOUNDS, Metrics, Phase, RequestKind},
+    runtime::Shutdown,
+};
 use client::env::Clock;
 use protocol::ApiKey;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-
-use crate::{
-    metrics::{BUCKET_BOUNDS, Metrics, Phase, RequestKind},
-    runtime::Shutdown,
-};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 

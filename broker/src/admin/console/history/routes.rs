@@ -1,5 +1,9 @@
 //! `/api/traffic` and `/api/lag`: the samples of all brokers, for the cluster, a topic or a group.
 
+use base::{
+    metrics::history::Resolution,
+    security::{Operation, Resource},
+};
 use futures_util::future::join_all;
 use protocol::{
     ErrorCode,
@@ -10,11 +14,7 @@ use protocol::{
 use serde_json::{Value, json};
 
 use super::merge;
-use crate::{
-    admin::console::{error::ApiError, query::Query, source::Source},
-    metrics::history::Resolution,
-    security::{Operation, Resource},
-};
+use crate::admin::console::{error::ApiError, query::Query, source::Source};
 
 /// How long after its end an incomplete interval is left out, because a broker may yet sample it.
 const SETTLE_MS: i64 = 4000;

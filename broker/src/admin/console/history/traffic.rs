@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
+use base::{
+    metrics::history::{Amounts, STEP_BACK_MAX, TICK_MS, TrafficSample},
+    runtime::blocking,
+};
 use protocol::TopicId;
 use tokio::time::Instant;
 
 use super::next_tick;
-use crate::{
-    api::Broker,
-    metrics::history::{Amounts, STEP_BACK_MAX, TICK_MS, TrafficSample},
-    runtime::blocking,
-};
+use crate::api::Broker;
 
 const TICK: Duration = Duration::from_millis(TICK_MS.unsigned_abs());
 

@@ -7,13 +7,13 @@ use std::{
     time::Duration,
 };
 
+use base::runtime::priority;
 use tokio::{
     sync::{Semaphore, oneshot},
     time::{Instant, sleep_until},
 };
 
 use super::super::error::ApiError;
-use crate::runtime::priority;
 
 /// The limit on concurrent reads, each of which may hold tens of megabytes.
 const READS_MAX: usize = 2;

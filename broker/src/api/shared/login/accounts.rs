@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::{network::ListenerKind, runtime::blocking, security::ListenerAuthenticator};
 use bytes::Bytes;
 use protocol::Secret;
 use sasl::{
@@ -11,12 +12,7 @@ use sasl::{
 use tracing::debug;
 
 use super::Login;
-use crate::{
-    api::{Broker, shared::stored_logins::StoredLogins},
-    network::ListenerKind,
-    runtime::blocking,
-    security::ListenerAuthenticator,
-};
+use crate::api::{Broker, shared::stored_logins::StoredLogins};
 
 impl Login {
     /// Runs one step of an exchange. `None` if it has no result, and the client should reconnect.

@@ -4,14 +4,12 @@
 //! window's quota is never delivered. Here a fetch within the quota always gets its first batch, and
 //! the fetch after it is throttled.
 
+use base::security::quota::Allowance;
 use protocol::{api::fetch::FetchRequest, quota::QuotaKey};
 use tokio::time::Instant;
 
 use super::to_millis;
-use crate::{
-    api::{Broker, RequestContext},
-    security::quota::Allowance,
-};
+use crate::api::{Broker, RequestContext};
 
 /// The session epochs that create a session, and that fetch without one.
 const EPOCH_INITIAL: i32 = 0;

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use ::metadata::quota::AppliedQuota;
+use base::security::quota::QuotaManager;
 use controller::Controller;
 use protocol::{
     ErrorCode, TopicName,
@@ -22,10 +23,7 @@ use protocol::{
 use tokio::time::Instant;
 
 use super::to_millis;
-use crate::{
-    api::{Broker, RequestContext, metadata::is_internal},
-    security::quota::QuotaManager,
-};
+use crate::api::{Broker, RequestContext, metadata::is_internal};
 
 /// The first versions that know THROTTLING_QUOTA_EXCEEDED. Older ones are only delayed.
 const CREATE_TOPICS_STRICT_FROM: i16 = 6;

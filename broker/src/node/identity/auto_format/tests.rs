@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use crate::{config::Sources, node::identity::Identity};
+use base::config::Sources;
+
+use crate::node::identity::Identity;
 
 use super::*;
 

@@ -1,0 +1,307 @@
+//! The quorum generation that this broker has accepted.
+//!
+//! Every connection to a controller starts with an exchange of generations. A newer one is stored in
+//! the log directories before anything else is sent, and from then on no request goes to, and no
+//! response is taken from, a controller of another one. Controllers from before a disaster recovery
+//! therefore have no effect on this broker, even if they form a majority. The same exchange refuses a
+//! controller of another cluster or quorum: see [`OwnQuorum`].
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use client::{Connection, warnings::Warnings};
+use controller::disaster_recovery::generation::QuorumGenerationRequest;
+use metadata::record::QuorumGeneration;
+use protocol::{DirectoryId, ErrorCode, bug};
+use storage::{
+    disk::{Disk, read_file, replace_file},
+    properties,
+};
+
+use super::own_quorum::{OwnQuorum, directories};
+use crate::{
+    error::Error,
+    runtime::{blocking, log::warn},
+};
+
+/// A file that holds one generation, in each log directory.
+#[derive(Clone, Copy, Debug)]
+pub struct GenerationFile(&'static str);
+
+impl GenerationFile {
+    /// The generation that the broker has accepted.
+    pub const ACCEPTED: Self = Self("quorum-generation.properties");
+    /// The generation whose metadata the directory's logs were last compared with.
+    pub const APPLIED: Self = Self("applied-generation.properties");
+
+    /// Generation 0 if the file is missing. Blocks.
+    pub fn read(self, disk: &dyn Disk, dir: &Path) -> Result<QuorumGeneration, storage::Error> {
+        let path = dir.join(self.0);
+        match read_file(disk, &path) {
+            Ok(None) => Ok(QuorumGeneration::default()),
+            Ok(Some(bytes)) => parse(&properties::decode(&bytes)).ok_or_else(|| {
+                let reason = "expected version=1, number=NUMBER and id=ID; copy the file from \
+                              another broker";
+                storage::Error::Malformed { path, reason: reason.to_owned() }
+            }),
+            Err(source) => Err(storage::Error::Io { path, source }),
+        }
+    }
+
+    /// Logs a failure, and returns whether the file is durable. Blocks.
+    pub fn write(self, disk: &dyn Disk, dir: &Path, generation: QuorumGeneration) -> bool {
+        let text = format!("version=1\nnumber={}\nid={}\n", generation.number, generation.id);
+        let written = replace_file(disk, &dir.join(self.0), text.as_bytes());
+        let log =
+            |error: &io::Error| warn!(path = %dir.display(), %error, "failed to write {}", self.0);
+        written.inspect_err(log).is_ok()
+    }
+}
+
+fn parse(text: &str) -> Option<QuorumGeneration> {
+    let properties = properties::parse(text).ok()?;
+    let value = |key: &str| Some(properties.iter().find(|found| found.key == key)?.value.as_str());
+    value("version").filter(|version| *version == "1")?;
+    Some(QuorumGeneration {
+        number: value("number")?.parse().ok()?,
+        id: value("id")?.parse().ok()?,
+    })
+}
+
+/// The quorum that a controller belonged to when a connection to it was opened.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Admission {
+    generation: QuorumGeneration,
+    initial_voters: Arc<[DirectoryId]>,
+}
+
+/// Admits the controllers of one quorum and generation.
+#[derive(Debug, Default)]
+pub struct GenerationGate {
+    cluster_id: String,
+    pub quorum: OwnQuorum,
+    accepted: Mutex<QuorumGeneration>,
+    /// Held while the files are written. `None` on a node without the broker role.
+    dirs: Mutex<Option<Dirs>>,
+    refusals: Mutex<Warnings>,
+}
+
+#[derive(Debug)]
+struct Dirs {
+    disk: Arc<dyn Disk>,
+    paths: Vec<PathBuf>,
+}
+
+impl GenerationGate {
+    pub(super) fn new(cluster_id: String) -> Self {
+        Self { cluster_id, ..Self::default() }
+    }
+
+    pub fn accepted(&self) -> QuorumGeneration {
+        *locked(&self.accepted)
+    }
+
+    /// Takes the newest generation of the log directories, and stores it in the others.
+    ///
+    /// # Errors
+    /// A file is unreadable or malformed.
+    pub async fn load(
+        self: &Arc<Self>,
+        disk: Arc<dyn Disk>,
+        paths: Vec<PathBuf>,
+    ) -> Result<(), Error> {
+        let gate = Arc::clone(self);
+        let loaded = blocking::spawn(move || {
+            let mut dirs = locked(&gate.dirs);
+            let read = |path: &PathBuf| GenerationFile::ACCEPTED.read(&*disk, path);
+            let stored = paths.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+            let known = [gate.accepted()].into_iter().chain(stored.iter().copied());
+            let newest = known.max_by_key(|generation| generation.number).unwrap_or_default();
+            for (path, _) in paths.iter().zip(&stored).filter(|(_, stored)| **stored != newest) {
+                GenerationFile::ACCEPTED.write(&*disk, path, newest);
+            }
+            *locked(&gate.accepted) = newest;
+            *dirs = Some(Dirs { disk, paths });
+            Ok::<_, storage::Error>(())
+        });
+        Ok(loaded.await.expect("reading a file doesn't panic")?)
+    }
+
+    /// Exchanges generations on a new connection, and returns the quorum that it belongs to.
+    ///
+    /// # Errors
+    /// The request failed, or the controller must not be used.
+    pub(super) async fn exchange(
+        self: &Arc<Self>,
+        connection: &Connection,
+    ) -> Result<Admission, client::Error> {
+        let (cluster_id, own) = (self.cluster_id.clone(), self.accepted());
+        let theirs = match connection.version_of::<QuorumGenerationRequest>() {
+            // A build without this API cannot run a recovered quorum.
+            Err(_) => Ok(Admission::default()),
+            Ok(_) if bug!(BrokerAcceptsOlderGeneration) => {
+                Ok(Admission { generation: own, ..Admission::default() })
+            }
+            Ok(_) => {
+                let request = QuorumGenerationRequest { cluster_id, generation: own };
+                let response = connection.call(&request).await?;
+                let is_other_cluster = response.error_code == ErrorCode::InconsistentClusterId;
+                let refusal = is_other_cluster.then(|| self.other_cluster(&response.cluster_id));
+                self.quorum.record_cluster(connection.address(), refusal.as_deref());
+                match response.error_code {
+                    ErrorCode::None => Ok(Admission {
+                        generation: response.generation,
+                        initial_voters: directories(&response.initial_voters).into(),
+                    }),
+                    error => Err(refusal.unwrap_or_else(|| error.to_string())),
+                }
+            }
+        };
+        let admitted = async {
+            let theirs = theirs?;
+            self.accept(theirs.generation).await?;
+            self.check_quorum(theirs.generation, &theirs.initial_voters).map(|()| theirs)
+        };
+        admitted.await.map_err(|reason| {
+            self.report_refusal(connection.address(), &reason);
+            let source = Arc::new(io::Error::other(reason));
+            client::Error::Connect { address: connection.address().into(), source }
+        })
+    }
+
+    /// An older build does not send its cluster id.
+    fn other_cluster(&self, theirs: &str) -> String {
+        let theirs = match theirs {
+            "" => "another cluster".to_owned(),
+            id => format!("cluster {id}"),
+        };
+        format!("it belongs to {theirs}, but this node was formatted for {}", self.cluster_id)
+    }
+
+    pub(super) fn report_refusal(&self, controller: &str, reason: &str) {
+        if locked(&self.refusals).are_due() {
+            warn!(controller, reason, "controller refused");
+        }
+    }
+
+    /// The id of a recovered generation identifies its quorum, whose voters are new.
+    ///
+    /// # Errors
+    /// The reason why the controller must not be used.
+    pub fn check_quorum(
+        &self,
+        generation: QuorumGeneration,
+        initial_voters: &[DirectoryId],
+    ) -> Result<(), String> {
+        if generation.is_recovered() { Ok(()) } else { self.quorum.check(initial_voters) }
+    }
+
+    /// Whether a controller may still be used. The broker may have accepted a newer generation since,
+    /// or have reached its first quorum.
+    pub(super) fn still_admits(&self, admission: &Admission) -> bool {
+        admission.generation == self.accepted()
+            && self.check_quorum(admission.generation, &admission.initial_voters).is_ok()
+    }
+
+    /// Checks a controller's generation, and stores it if it is newer.
+    ///
+    /// # Errors
+    /// The reason why the controller must not be used.
+    pub(super) async fn accept(
+        self: &Arc<Self>,
+        theirs: QuorumGeneration,
+    ) -> Result<QuorumGeneration, String> {
+        if theirs.supersedes(self.accepted()) {
+            let gate = Arc::clone(self);
+            let stored = blocking::spawn(move || gate.store(theirs)).await;
+            stored.expect("writing a file doesn't panic");
+        }
+        match self.accepted() {
+            own if own == theirs => Ok(own),
+            own if theirs.supersedes(own) => {
+                Err(format!("no log directory could store its quorum generation {theirs}"))
+            }
+            own if own.supersedes(theirs) => Err(format!(
+                "it has no metadata of quorum generation {own}, which this broker has accepted"
+            )),
+            own => Err(format!(
+                "its quorum generation {theirs} and this broker's, {own}, come from different \
+                 recoveries; run `ottla recover` once more, on the only controller"
+            )),
+        }
+    }
+
+    /// Accepts a newer generation, if at least one directory stores it. Blocks.
+    fn store(&self, generation: QuorumGeneration) {
+        let dirs = locked(&self.dirs);
+        let before = self.accepted();
+        if !generation.supersedes(before) {
+            return;
+        }
+        let is_durable = dirs.as_ref().is_none_or(|Dirs { disk, paths }| {
+            let write = |path: &&PathBuf| GenerationFile::ACCEPTED.write(&**disk, path, generation);
+            paths.iter().filter(write).count() > 0
+        });
+        if is_durable {
+            *locked(&self.accepted) = generation;
+            warn!(%generation, %before, "accepted the quorum generation of a disaster recovery");
+        }
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Uuid;
+    use storage::disk::OsDisk;
+
+    use super::*;
+
+    fn generation(number: i32, id: u8) -> QuorumGeneration {
+        QuorumGeneration { number, id: Uuid([id; 16]) }
+    }
+
+    async fn start(dirs: &[&Path]) -> Arc<GenerationGate> {
+        let gate = Arc::<GenerationGate>::default();
+        let paths = dirs.iter().map(|dir| dir.to_path_buf()).collect();
+        gate.load(Arc::new(OsDisk), paths).await.unwrap();
+        gate
+    }
+
+    #[tokio::test]
+    async fn older_and_rival_generations_are_refused_after_a_restart() {
+        let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        start(&[old.path()]).await.accept(generation(2, 1)).await.unwrap();
+        // The first directory is replaced after the second one was added.
+        drop(start(&[old.path(), new.path()]).await);
+        let gate = start(&[new.path()]).await;
+        for refused in [QuorumGeneration::default(), generation(1, 1), generation(2, 9)] {
+            assert!(gate.accept(refused).await.is_err(), "{refused}");
+        }
+        assert_eq!(gate.accept(generation(2, 1)).await, Ok(generation(2, 1)));
+        assert_eq!(gate.accept(generation(3, 9)).await, Ok(generation(3, 9)));
+    }
+
+    #[tokio::test]
+    async fn generation_that_cannot_be_stored_is_not_accepted() {
+        let dir = tempfile::tempdir().unwrap();
+        let gate = start(&[&dir.path().join("missing")]).await;
+        assert!(gate.accept(generation(1, 1)).await.is_err());
+        assert_eq!(gate.accepted(), QuorumGeneration::default());
+    }
+
+    #[test]
+    fn malformed_files_are_refused() {
+        let id = Uuid([1; 16]);
+        assert_eq!(parse(&format!("version=1\nnumber=4\nid={id}\n")), Some(generation(4, 1)));
+        for text in ["", "version=1\nnumber=4\n", &format!("version=2\nnumber=4\nid={id}\n")] {
+            assert_eq!(parse(text), None, "{text:?}");
+        }
+    }
+}

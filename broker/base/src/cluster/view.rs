@@ -1,0 +1,85 @@
+//! The state that every client of the controller needs: this broker's registration, the metadata
+//! cache, and the controller channels.
+
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicI64, Ordering},
+};
+
+use client::{Connection, ConnectionOptions, net::Net};
+use controller::failure_detection::probe_broker::expecting;
+use protocol::{
+    BrokerEpoch, BrokerId,
+    api::{api_versions::ApiVersionsRequest, broker_heartbeat::PurgedRemoteLog},
+};
+
+use super::{
+    ActiveController, ControllerChannel, ControllerChannels, GenerationGate, MetadataCache,
+    applied_position::AppliedPosition,
+};
+use crate::config::BrokerConfig;
+
+/// This node's identity, and its view of the cluster.
+#[derive(Debug)]
+pub struct ClusterView {
+    pub cluster_id: String,
+    pub node_id: BrokerId,
+    broker_epoch: AtomicI64,
+    pub metadata: MetadataCache,
+    pub active_controller: Arc<ActiveController>,
+    pub generation: Arc<GenerationGate>,
+    pub position: Arc<AppliedPosition>,
+    /// The remote logs that this broker has purged. Heartbeats report them.
+    pub purged_remote_logs: Mutex<Vec<PurgedRemoteLog>>,
+    /// Opens a dedicated channel, for requests that may wait long.
+    pub channels: ControllerChannels,
+    /// The shared channel, for requests that get a prompt response.
+    pub channel: ControllerChannel,
+}
+
+impl ClusterView {
+    pub fn new(config: &BrokerConfig, net: Arc<dyn Net>, cluster_id: String) -> Self {
+        let active_controller = Arc::<ActiveController>::default();
+        let generation = Arc::new(GenerationGate::new(cluster_id.clone()));
+        let (active, gate) = (Arc::clone(&active_controller), Arc::clone(&generation));
+        let channels = ControllerChannels::new(config, net, active, gate);
+        Self {
+            cluster_id,
+            node_id: config.node_id,
+            broker_epoch: AtomicI64::new(-1),
+            metadata: MetadataCache::new(config.request_timeout),
+            active_controller,
+            generation,
+            position: Arc::default(),
+            purged_remote_logs: Mutex::default(),
+            channel: channels.open(config.request_timeout),
+            channels,
+        }
+    }
+
+    /// Connects to another broker. Any other node at its address refuses the connection, so that the
+    /// next attempt resolves the address again.
+    pub async fn connect_to_broker(
+        &self,
+        net: &dyn Net,
+        broker: BrokerId,
+        (host, port): (&str, u16),
+        options: &ConnectionOptions,
+    ) -> Result<Connection, client::Error> {
+        Connection::open_expecting(net, host, port, options, &self.expecting(broker)).await
+    }
+
+    /// The first request to a broker of this cluster.
+    pub fn expecting(&self, broker: BrokerId) -> ApiVersionsRequest {
+        expecting(&self.cluster_id, self.generation.quorum.initial_voters(), broker)
+    }
+
+    /// The epoch of the current registration; -1 before the first.
+    pub fn broker_epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(self.broker_epoch.load(Ordering::SeqCst))
+    }
+
+    pub fn set_broker_epoch(&self, epoch: BrokerEpoch) {
+        self.broker_epoch.store(epoch.0, Ordering::SeqCst);
+    }
+}

@@ -1,0 +1,85 @@
+//! A topic's effective configuration on this broker. Topic overrides take precedence over dynamic
+//! broker defaults, and those over the static configuration.
+
+use metadata::{
+    ClusterImage, ConfigResource,
+    config::{Layers, TopicConfig},
+};
+
+use crate::config::BrokerConfig;
+
+/// A warning if this node's static `min.insync.replicas` differs from the cluster's, which applies
+/// on every broker.
+pub fn min_isr_mismatch_warning(config: &BrokerConfig, image: &ClusterImage) -> Option<String> {
+    const KEY: &str = "min.insync.replicas";
+    let own = config.static_overrides.get(KEY)?;
+    let cluster_value = image.configs().of(&ConfigResource::every_broker()).get(KEY)?;
+    (own != cluster_value).then(|| {
+        format!(
+            "{KEY}={own} on this node has no effect, because the cluster's value is {cluster_value}; \
+             change that with `ottla config set cluster {KEY}={own}`"
+        )
+    })
+}
+
+/// The topic's effective configuration. While a disaster recovery is open it deletes nothing,
+/// because the recovered settings may be older than the ones that the records were kept under.
+pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> TopicConfig {
+    let mut resolved = with_layers(config, image, topic, TopicConfig::resolve);
+    let topic_id = image.topics().get(topic).map(|topic| topic.id);
+    resolved.remote_log = topic_id.and_then(|id| image.remote_logs().active(id)).cloned();
+    // The controller refuses the combination, but cannot see this broker's static default.
+    resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
+    resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
+    // A mirror deletes records when its source does.
+    if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
+        (resolved.retention_ms, resolved.retention_bytes) = (None, None);
+    }
+    if image.recovery().is_open {
+        (resolved.remote.local_retention_ms, resolved.remote.local_retention_bytes) = (None, None);
+        (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
+    }
+    resolved
+}
+
+/// Calls `call` with the topic's configuration layers on this broker.
+pub fn with_layers<T>(
+    config: &BrokerConfig,
+    image: &ClusterImage,
+    topic: &str,
+    call: impl FnOnce(&Layers<'_>) -> T,
+) -> T {
+    call(&Layers {
+        topic: image.configs().of(&ConfigResource::topic(topic)),
+        dynamic_broker: image.configs().of(&ConfigResource::broker(config.node_id)),
+        dynamic_cluster: image.configs().of(&ConfigResource::every_broker()),
+        static_broker: &config.static_overrides,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::record::{RecoveryRecord, RemoteLogRecord, TopicRecord};
+    use protocol::Uuid;
+
+    use super::*;
+    use crate::config::Sources;
+
+    #[test]
+    fn tiered_topic_is_never_compacted_and_keeps_its_local_log_during_a_recovery() {
+        let mut config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        config.static_overrides.insert("log.cleanup.policy".into(), "delete,compact".into());
+        let (mut image, topic_id) = (ClusterImage::default(), Uuid([1; 16]));
+        image.replay(&TopicRecord { name: "t".into(), topic_id }.into());
+        let untiered = resolve(&config, &image, "t");
+        assert!(untiered.remote_log.is_none() && untiered.cleanup_policy.compact);
+
+        image.replay(&RemoteLogRecord { topic_id, ..RemoteLogRecord::default() }.into());
+        let tiered = resolve(&config, &image, "t");
+        assert!(tiered.remote_log.is_some() && !tiered.cleanup_policy.compact);
+        assert!(tiered.remote.local_retention_ms.is_some());
+
+        image.replay(&RecoveryRecord { is_open: true, ..RecoveryRecord::default() }.into());
+        assert_eq!(resolve(&config, &image, "t").remote.local_retention_ms, None);
+    }
+}

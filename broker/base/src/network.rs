@@ -1,0 +1,24 @@
+//! Listeners, connections and frames. Requests go to a [`Handler`]; this layer is independent of
+//! the Kafka APIs.
+
+mod address_rates;
+mod attachments;
+mod connection;
+mod connection_quotas;
+mod creation_rate;
+mod file_transfer;
+mod frame_reader;
+mod handler;
+mod listener;
+mod memory_budget;
+mod response;
+mod response_writer;
+mod socket_server;
+
+pub use attachments::{Attachments, Part};
+pub use frame_reader::Frame;
+pub use handler::{ConnectionContext, Handler, Handling, ListenerKind, LoginLimits, Outcome};
+pub use listener::Acceptor;
+pub use memory_budget::{MemoryBudget, MemoryPermit};
+pub use response::{EncodedResponse, ErrorCounts};
+pub use socket_server::SocketServer;

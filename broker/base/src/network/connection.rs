@@ -1,0 +1,385 @@
+//! One client connection: reads a bounded number of requests ahead, and responds in request order.
+//!
+//! Requests *start* one at a time, so pipelined Produce requests are appended in the order of
+//! arrival. A *response* may be deferred (acks=all waits for the ISR) without delaying the start of
+//! the next request, but responses are sent in request order. If a client stops reading responses,
+//! the connection stops reading requests, and eventually times out.
+//!
+//! Until a connection has logged in, it has a deadline, and reads a request only after the previous
+//! response is sent. A frame behind a login therefore gets the limits that the login has earned.
+//!
+//! The connection holds the [`RequestTrace`] of each request, so that a request is also measured if
+//! its client gives up. It reuses the clock reads of its timeouts where it can.
+
+use std::{
+    collections::VecDeque, future::poll_fn, net::SocketAddr, pin::pin, task::Poll, time::Duration,
+};
+
+use client::net::{FileSender, Stream};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use tokio::{
+    io::{ReadHalf, WriteHalf},
+    time::Instant,
+};
+
+use super::{
+    ConnectionContext, EncodedResponse, Handler, Handling, Outcome, SocketServer,
+    frame_reader::{Frame, FrameError, FrameReader},
+    response_writer::ResponseWriter,
+};
+use crate::{
+    metrics::{OpenConnection, RequestTrace, Waits},
+    runtime::{
+        Shutdown, Timer,
+        log::{debug, warn},
+    },
+};
+
+/// The limit on requests that are read but not yet started.
+const REQUESTS_AHEAD_MAX: usize = 8;
+
+/// The limit on started requests with a pending response. An idempotent producer has at most five
+/// in flight; other clients may pipeline more.
+const PENDING_RESPONSES_MAX: usize = 64;
+
+/// While further requests are already readable, responses are held back so that one write sends
+/// several. Coalescing ends after this many request bytes since the last write.
+const COALESCE_BYTES_MAX: usize = 64 << 10;
+
+/// The minimum that a request counts towards [`COALESCE_BYTES_MAX`], since even a tiny request
+/// takes time.
+const COALESCE_BYTES_PER_REQUEST_MIN: usize = 8 << 10;
+
+/// The time allowed to finish pending requests after the client has closed its side.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
+
+pub(super) struct Connection<H> {
+    handler: H,
+    peer: SocketAddr,
+    /// `connections.max.idle.ms`.
+    idle_max: Duration,
+    frames: FrameReader<ReadHalf<Stream>>,
+    writer: ResponseWriter<WriteHalf<Stream>, RequestTrace>,
+    /// Each frame with the time at which its last byte was read.
+    read_ahead: VecDeque<(Frame, Instant)>,
+    starting: Option<(Handling, RequestTrace)>,
+    pending_responses: VecDeque<(BoxFuture<'static, EncodedResponse>, RequestTrace)>,
+    /// Present while a quota keeps requests from starting. The connection is then not idle.
+    mute: Option<BoxFuture<'static, ()>>,
+    /// When the last long poll ended. A request that the client sent behind it is timed from then.
+    long_poll_ended: Option<Instant>,
+    /// The request bytes read since the writer was last empty.
+    coalesced_bytes: usize,
+    /// Whether new requests are read. Requests already read are served either way.
+    is_reading: bool,
+    /// The error that closes the connection, once the earlier requests have their responses.
+    close_reason: Option<CloseReason>,
+    /// When the last request arrived, or the last response was sent.
+    idle_since: Instant,
+    /// The deadline for pending requests, set when the client closes its side.
+    closes_at: Option<Instant>,
+    /// Present until the connection has logged in.
+    login_deadline: Option<Instant>,
+}
+
+impl<H: Handler> Connection<H> {
+    pub(super) fn new(
+        server: &SocketServer,
+        context: ConnectionContext,
+        new_handler: impl FnOnce(ConnectionContext) -> H,
+        stream: Stream,
+        file_sender: Option<Box<dyn FileSender>>,
+    ) -> Self {
+        let (read, write) = tokio::io::split(stream);
+        let ConnectionContext { peer, kind, .. } = context;
+        let idle_max = server.config.connections_max_idle;
+        let request_memory = server.request_memory(kind).clone();
+        let mut frames = FrameReader::new(read, server.request_bytes_max(kind), request_memory);
+        let handler = new_handler(context);
+        let login = handler.login_limits();
+        if let Some(login) = login {
+            frames.begin_login(login.request_bytes_max, server.login_memory(kind).clone());
+        }
+        Self {
+            handler,
+            peer,
+            idle_max,
+            frames,
+            writer: ResponseWriter::new(write, idle_max, server.response_memory.clone())
+                .with_file_sender(file_sender),
+            read_ahead: VecDeque::new(),
+            starting: None,
+            pending_responses: VecDeque::new(),
+            mute: None,
+            long_poll_ended: None,
+            coalesced_bytes: 0,
+            is_reading: true,
+            close_reason: None,
+            idle_since: Instant::now(),
+            closes_at: None,
+            login_deadline: login.map(|login| login.deadline),
+        }
+    }
+
+    /// Serves the connection until it closes. At shutdown, it first responds to all requests
+    /// already read.
+    pub(super) async fn run(mut self, shutdown: Shutdown, open: OpenConnection) {
+        let peer = self.peer;
+        match self.serve(&shutdown).await {
+            Ok(()) => debug!(%peer, "connection closed"),
+            // Clients may disconnect at any time, even in the middle of a request.
+            Err(CloseReason::Frame(error @ (FrameError::Io(_) | FrameError::Truncated))) => {
+                debug!(%peer, %error, "connection lost");
+            }
+            // Anyone can cause these, so they go to the rate-limited audit log.
+            Err(CloseReason::Frame(error)) if self.login_deadline.is_some() => {
+                open.record_failure();
+                self.handler.login_aborted(&error);
+            }
+            Err(CloseReason::Refused(reason)) if self.login_deadline.is_some() => {
+                open.record_failure();
+                self.handler.login_aborted(&reason);
+            }
+            Err(CloseReason::LoginTimeout) => {
+                self.handler.login_aborted(&"no login within ottla.sasl.login.timeout.ms");
+            }
+            Err(CloseReason::Frame(error)) => {
+                open.record_failure();
+                warn!(%peer, %error, "closing connection");
+            }
+            Err(CloseReason::Refused(reason)) => {
+                open.record_failure();
+                warn!(%peer, reason, "closing connection");
+            }
+            Err(CloseReason::Io(error)) => debug!(%peer, %error, "connection lost"),
+        }
+        self.abandon_requests();
+        self.handler.closed();
+    }
+
+    /// Reports the started requests whose response was not sent.
+    fn abandon_requests(&mut self) {
+        let now = Instant::now();
+        let pending = self.pending_responses.drain(..).map(|(_, trace)| trace);
+        let starting = self.starting.take().map(|(_, trace)| trace);
+        let traces = self.writer.take_unsent_tags().chain(pending).chain(starting);
+        for request in traces.filter_map(|trace| trace.abandon(now)) {
+            self.handler.completed(&request);
+        }
+    }
+
+    async fn serve(&mut self, shutdown: &Shutdown) -> Result<(), CloseReason> {
+        // Both outlive the loop's passes, since renewing either takes a lock that all connections share.
+        let (mut shutdown_requested, mut timer) = (pin!(shutdown.requested()), Timer::default());
+        loop {
+            self.start_next();
+            self.frames.pause_large_frames(!self.may_start());
+            if self.should_coalesce()
+                && let Some(frame) = self.frames.next().now_or_never()
+            {
+                self.on_frame(frame)?;
+                continue;
+            }
+            if !self.is_reading && !self.is_busy() {
+                return self.close_reason.take().map_or(Ok(()), Err);
+            }
+            let (ends_at, may_read) = (self.deadline(), self.may_read());
+            let handler = &self.handler;
+            let on_sent = |trace: RequestTrace, now| handler.completed(&trace.complete(now));
+            tokio::select! {
+                biased;
+                () = &mut shutdown_requested, if self.is_reading => self.is_reading = false,
+                (outcome, waits) = poll_in_place(&mut self.starting), if self.starting.is_some() => {
+                    let (_, trace) = self.starting.take().expect("it was just polled");
+                    self.on_started(outcome, waits, trace);
+                }
+                response = await_front(&mut self.pending_responses),
+                    if !self.pending_responses.is_empty() && self.writer.has_capacity() =>
+                {
+                    let (_, trace) = self.pending_responses.pop_front().expect("it was just polled");
+                    self.send(response, trace, Instant::now());
+                }
+                written = self.writer.write(on_sent), if self.writer.is_busy() => self.on_written(written)?,
+                () = await_unmute(&mut self.mute, shutdown), if self.mute.is_some() => self.on_unmuted(),
+                frame = self.frames.next(), if may_read => self.on_frame(frame)?,
+                () = timer.sleep_until(ends_at.unwrap_or(self.idle_since)), if ends_at.is_some() => {
+                    let is_late = ends_at == self.login_deadline;
+                    return if is_late { Err(CloseReason::LoginTimeout) } else { Ok(()) };
+                }
+            }
+        }
+    }
+
+    /// Whether any request that was read lacks its complete response.
+    fn is_busy(&self) -> bool {
+        self.starting.is_some()
+            || !self.read_ahead.is_empty()
+            || !self.pending_responses.is_empty()
+            || self.writer.is_busy()
+    }
+
+    fn may_read(&self) -> bool {
+        self.is_reading
+            && self.read_ahead.len() < REQUESTS_AHEAD_MAX
+            && (self.login_deadline.is_none() || !self.is_busy())
+    }
+
+    /// When the connection is closed: for lack of a login, after the client's close, or as idle.
+    fn deadline(&self) -> Option<Instant> {
+        let is_idle = !self.is_busy() && self.frames.is_between_frames();
+        let closes_at = self.closes_at.or_else(|| is_idle.then(|| self.idle_since + self.idle_max));
+        [closes_at.filter(|_| self.mute.is_none()), self.login_deadline].into_iter().flatten().min()
+    }
+
+    fn on_written(&mut self, written: std::io::Result<()>) -> Result<(), CloseReason> {
+        written.map_err(CloseReason::Io)?;
+        self.coalesced_bytes = 0;
+        // The idle time starts now: the request may have taken longer than the idle timeout.
+        self.idle_since = Instant::now();
+        Ok(())
+    }
+
+    /// Whether to read an already available request before writing the queued responses.
+    fn should_coalesce(&self) -> bool {
+        self.is_reading
+            && self.writer.is_busy()
+            && self.login_deadline.is_none()
+            && self.mute.is_none()
+            && self.starting.is_none()
+            && self.read_ahead.is_empty()
+            && self.coalesced_bytes < COALESCE_BYTES_MAX
+    }
+
+    fn on_frame(&mut self, frame: Result<Option<Frame>, FrameError>) -> Result<(), CloseReason> {
+        self.idle_since = Instant::now();
+        match frame {
+            Err(
+                error @ (FrameError::Oversized { .. }
+                | FrameError::OversizedLogin { .. }
+                | FrameError::Negative(_)
+                | FrameError::OtherProtocol(_)),
+            ) => {
+                self.is_reading = false;
+                self.close_reason = Some(CloseReason::Frame(error));
+            }
+            // The client may be gone, so pending responses are dropped.
+            Err(error) => return Err(CloseReason::Frame(error)),
+            Ok(Some(frame)) => {
+                self.coalesced_bytes += frame.bytes.len().max(COALESCE_BYTES_PER_REQUEST_MIN);
+                self.read_ahead.push_back((frame, self.idle_since));
+            }
+            Ok(None) => {
+                self.is_reading = false;
+                self.closes_at = Some(self.idle_since + DRAIN_TIME_MAX);
+            }
+        }
+        Ok(())
+    }
+
+    fn may_start(&self) -> bool {
+        self.starting.is_none()
+            && self.mute.is_none()
+            && self.pending_responses.len() < PENDING_RESPONSES_MAX
+            && self.writer.has_capacity()
+    }
+
+    fn start_next(&mut self) {
+        if self.may_start()
+            && let Some((frame, received)) = self.read_ahead.pop_front()
+        {
+            let queued = self.long_poll_ended.map_or(received, |ended| ended.max(received));
+            let now = Instant::now();
+            match self.handler.start(frame, received) {
+                Ok((request, handling)) => {
+                    self.starting = Some((handling, RequestTrace::start(request, queued, now)));
+                }
+                Err(reason) => self.refuse(reason),
+            }
+        }
+    }
+
+    fn on_started(&mut self, outcome: Outcome, waits: Waits, mut trace: RequestTrace) {
+        let now = Instant::now();
+        trace.handled(waits, now);
+        self.mute = self.handler.take_mute();
+        if !waits.requested.is_zero() {
+            self.long_poll_ended = Some(now);
+        }
+        if self.login_deadline.is_some() && self.handler.login_limits().is_none() {
+            self.login_deadline = None;
+            self.frames.end_login();
+        }
+        if matches!(outcome, Outcome::Last(_)) {
+            self.is_reading = false;
+            self.read_ahead.clear();
+        }
+        match outcome {
+            Outcome::Response(response) | Outcome::Last(Some(response))
+                if self.pending_responses.is_empty() =>
+            {
+                self.send(response, trace, now);
+            }
+            Outcome::Response(response) | Outcome::Last(Some(response)) => {
+                trace.responded(now);
+                self.pending_responses.push_back((Box::pin(std::future::ready(response)), trace));
+            }
+            Outcome::Later(response) => self.pending_responses.push_back((response, trace)),
+            Outcome::Nothing | Outcome::Last(None) => self.handler.completed(&trace.complete(now)),
+            Outcome::Close(reason) => {
+                self.handler.completed(&trace.complete(now));
+                self.refuse(reason);
+            }
+        }
+    }
+
+    /// The time for which the connection was muted counts towards no timeout and no request.
+    fn on_unmuted(&mut self) {
+        let now = Instant::now();
+        (self.mute, self.idle_since, self.long_poll_ended) = (None, now, Some(now));
+        self.closes_at = self.closes_at.map(|_| now + DRAIN_TIME_MAX);
+    }
+
+    fn send(&mut self, response: EncodedResponse, mut trace: RequestTrace, now: Instant) {
+        trace.responded(now);
+        if !response.errors.is_empty() {
+            self.handler.count_errors(&trace.request, &response.errors);
+        }
+        self.writer.push(response, trace, now);
+    }
+
+    /// Closes the connection once the earlier requests have their responses.
+    fn refuse(&mut self, reason: String) {
+        self.is_reading = false;
+        self.read_ahead.clear();
+        self.close_reason = Some(CloseReason::Refused(reason));
+    }
+}
+
+enum CloseReason {
+    Frame(FrameError),
+    Refused(String),
+    LoginTimeout,
+    Io(std::io::Error),
+}
+
+/// A shutdown ends the mute, so that the requests already read get their responses.
+async fn await_unmute(mute: &mut Option<BoxFuture<'static, ()>>, shutdown: &Shutdown) {
+    tokio::select! {
+        biased;
+        () = shutdown.requested() => {}
+        () = mute.as_mut().expect("the branch is off without a mute") => {}
+    }
+}
+
+async fn await_front<T>(queue: &mut VecDeque<(BoxFuture<'static, T>, RequestTrace)>) -> T {
+    queue.front_mut().expect("the branch is off while the queue is empty").0.as_mut().await
+}
+
+/// Polls the future in `slot`, which stays there if this call is cancelled.
+async fn poll_in_place<T>(slot: &mut Option<(BoxFuture<'static, T>, RequestTrace)>) -> T {
+    poll_fn(|cx| match slot {
+        Some((future, _)) => future.as_mut().poll(cx),
+        None => Poll::Pending,
+    })
+    .await
+}

@@ -1,0 +1,153 @@
+//! An encoded response: the header and body as parts that share the records' memory or file.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use protocol::{Chunks, CorrelationId, ErrorCode, Message, ResponseHeader, Sink};
+
+use super::{Attachments, Part, memory_budget::MemoryPermit};
+
+/// An encoded response, without its length prefix.
+#[derive(Debug)]
+pub struct EncodedResponse {
+    pub(super) parts: Vec<Part>,
+    pub(super) permit: MemoryPermit,
+    pub(super) errors: ErrorCounts,
+}
+
+/// How often each error code occurs in a response, whether for all of it or for one item. A
+/// response without errors allocates nothing.
+pub type ErrorCounts = BTreeMap<ErrorCode, u64>;
+
+/// Counts the error codes, and puts the attached records in place, while a response is encoded.
+#[derive(Default)]
+struct Encoder {
+    parts: Vec<Part>,
+    /// The bytes that follow `parts`.
+    chunks: Chunks,
+    attachments: Attachments,
+    errors: ErrorCounts,
+}
+
+impl Encoder {
+    fn flush_chunks(&mut self) {
+        self.parts.extend(std::mem::take(&mut self.chunks).finish().into_iter().map(Part::Bytes));
+    }
+}
+
+impl Sink for Encoder {
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        self.chunks.put(bytes);
+    }
+
+    fn shared_len(&self, bytes: &Bytes) -> usize {
+        self.attachments.len_of(bytes).unwrap_or(bytes.len())
+    }
+
+    fn put_shared(&mut self, bytes: &Bytes) {
+        let Some(parts) = self.attachments.take(bytes) else {
+            return self.chunks.put_shared(bytes);
+        };
+        for part in parts {
+            match part {
+                Part::Bytes(bytes) => self.chunks.put_shared(&bytes),
+                Part::File(_) => {
+                    self.flush_chunks();
+                    self.parts.push(part);
+                }
+            }
+        }
+    }
+
+    fn put_error_code(&mut self, error: ErrorCode) {
+        if !error.is_none() {
+            *self.errors.entry(error).or_default() += 1;
+        }
+        self.chunks.put_error_code(error);
+    }
+}
+
+impl EncodedResponse {
+    pub fn new<M: Message>(correlation_id: CorrelationId, version: i16, body: &M) -> Self {
+        Self::with_attachments(Attachments::default(), correlation_id, version, body)
+    }
+
+    /// Encodes a large response, which holds its attachments until it is sent.
+    pub fn with_attachments<M: Message>(
+        attachments: Attachments,
+        correlation_id: CorrelationId,
+        version: i16,
+        body: &M,
+    ) -> Self {
+        let mut encoder = Encoder { attachments, ..Encoder::default() };
+        ResponseHeader { correlation_id }.write::<M>(version, &mut encoder);
+        body.write(version, &mut encoder);
+        encoder.flush_chunks();
+        Self { parts: encoder.parts, permit: encoder.attachments.permit, errors: encoder.errors }
+    }
+
+    /// A frame without a response header: a token after a SaslHandshake of version 0.
+    pub fn bare(bytes: Bytes) -> Self {
+        let parts = if bytes.is_empty() { Vec::new() } else { vec![Part::Bytes(bytes)] };
+        Self { parts, permit: MemoryPermit::default(), errors: ErrorCounts::new() }
+    }
+
+    /// The size in bytes.
+    pub fn len(&self) -> usize {
+        self.parts.iter().map(Part::len).sum()
+    }
+
+    /// Keeps a permit of the response budget until the response is sent.
+    pub fn holding(mut self, permit: MemoryPermit) -> Self {
+        self.permit.merge(permit);
+        self
+    }
+
+    /// The response as one buffer, for embedding in an Envelope response.
+    pub fn into_bytes(self) -> Bytes {
+        let chunks = self.parts.into_iter().map(|part| match part {
+            Part::Bytes(bytes) => bytes,
+            Part::File(_) => unreachable!("only Fetch sends from files, and it is not forwarded"),
+        });
+        match <[Bytes; 1]>::try_from(chunks.collect::<Vec<_>>()) {
+            Ok([bytes]) => bytes,
+            Err(chunks) => chunks.concat().into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::api::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+
+    use super::*;
+
+    fn fetch_response(records: [Bytes; 3]) -> FetchResponse {
+        let partition = |records| PartitionData { records: Some(records), ..Default::default() };
+        let partitions = records.map(partition).into();
+        let topic = FetchableTopicResponse { partitions, ..Default::default() };
+        FetchResponse { responses: vec![topic], ..Default::default() }
+    }
+
+    #[test]
+    fn attached_records_encode_like_records_in_the_message() {
+        let (long, short) = (Bytes::from(vec![1; 1000]), Bytes::from(vec![2; 100]));
+        let like_a_placeholder = Bytes::copy_from_slice(&0_usize.to_ne_bytes());
+        let both = Bytes::from([long.clone(), short.clone()].concat());
+        let plain = fetch_response([short.clone(), like_a_placeholder.clone(), both]);
+        for version in [4, 12, 17] {
+            let mut attachments = Attachments::default();
+            let last =
+                attachments.attach(vec![Part::Bytes(long.clone()), Part::Bytes(short.clone())]);
+            let first = attachments.attach(vec![Part::Bytes(short.clone())]);
+            assert_eq!(attachments.added_bytes(), 1200 - first.len() - last.len());
+            let attached = fetch_response([first, like_a_placeholder.clone(), last]);
+            let id = CorrelationId(7);
+            assert_eq!(
+                EncodedResponse::with_attachments(attachments, id, version, &attached).into_bytes(),
+                EncodedResponse::new(id, version, &plain).into_bytes(),
+            );
+        }
+    }
+}

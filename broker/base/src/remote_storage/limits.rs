@@ -1,0 +1,115 @@
+//! The broker-wide limits on requests to the object store. Both take their setting with each call, because it can
+//! change at run time.
+
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::Instant,
+};
+
+/// The most that one transfer delays the next.
+const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3600);
+
+/// How often a waiting transfer checks whether the rate has changed.
+const RATE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A limit on concurrent work, which admits it in order of arrival.
+#[derive(Debug)]
+pub struct Slots {
+    semaphore: Semaphore,
+    count: Mutex<usize>,
+}
+
+impl Default for Slots {
+    fn default() -> Self {
+        Self { semaphore: Semaphore::new(0), count: Mutex::new(0) }
+    }
+}
+
+impl Slots {
+    /// Waits for one of `limit` slots. A lower limit takes effect as slots become free.
+    pub async fn acquire(&self, limit: usize) -> SemaphorePermit<'_> {
+        let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
+        {
+            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            self.semaphore.add_permits(limit.saturating_sub(*count));
+            *count = limit.max(*count);
+        }
+        loop {
+            let permit = self.semaphore.acquire().await.expect("the semaphore is never closed");
+            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            if *count <= limit {
+                return permit;
+            }
+            *count -= 1;
+            permit.forget();
+        }
+    }
+}
+
+/// A limit on bytes per second (KIP-956). Each transfer starts when the earlier ones have been paid for.
+#[derive(Debug, Default)]
+pub struct Pace {
+    /// The turn after the last one that was given out.
+    next: Mutex<Option<Turn>>,
+}
+
+/// The time at which a transfer may start, as long as the rate stays the same.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    rate: Option<u64>,
+    at: Instant,
+}
+
+impl Pace {
+    /// Queues a transfer. A changed rate starts without the debt of the former one.
+    pub fn take_turn(&self, bytes: u64, rate: Option<u64>) -> Turn {
+        let (mut next, now) =
+            (self.next.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let at = next.filter(|next| next.rate == rate).map_or(now, |next| next.at.max(now));
+        let micros = rate.map_or(0, |rate| bytes.saturating_mul(1_000_000) / rate.max(1));
+        *next = Some(Turn { rate, at: at + Duration::from_micros(micros).min(TRANSFER_TIME_MAX) });
+        Turn { rate, at }
+    }
+}
+
+impl Turn {
+    /// The pause before the next call, or `None` if the transfer may start. `rate` is the current setting.
+    pub fn pause(&self, rate: Option<u64>) -> Option<Duration> {
+        let left = self.at.saturating_duration_since(Instant::now());
+        (rate == self.rate && !left.is_zero()).then(|| left.min(RATE_CHECK_INTERVAL))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn slots_follow_a_changed_limit() {
+        let slots = Slots::default();
+        let (first, second) = (slots.acquire(2).await, slots.acquire(2).await);
+        assert!(slots.acquire(2).now_or_never().is_none());
+        drop(first);
+        assert!(slots.acquire(1).now_or_never().is_none(), "the free slot is gone");
+        drop(second);
+        let _held = slots.acquire(1).await;
+        assert!(slots.acquire(2).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transfers_wait_for_the_earlier_ones_until_the_rate_changes() {
+        let (pace, rate) = (Pace::default(), Some(1000));
+        let turns = [100, 200, 100].map(|bytes| pace.take_turn(bytes, rate));
+        let pauses = turns.map(|turn| turn.pause(rate).map(|pause| pause.as_millis()));
+        assert_eq!(pauses, [None, Some(100), Some(300)]);
+        assert_eq!(turns[2].pause(None), None);
+        assert_eq!(pace.take_turn(100, Some(2000)).pause(Some(2000)), None);
+    }
+}

@@ -1,0 +1,413 @@
+//! Applies a metadata delta to the replicas: opens and deletes logs, makes replicas leaders or
+//! followers, and updates their configuration.
+//!
+//! The caller runs one `apply_delta`, retry or `finish_pending_opens` at a time.
+
+use std::{cell::LazyCell, collections::BTreeMap, ops::Bound, sync::Arc};
+
+use base::{
+    config::{BrokerConfig, topic_config},
+    runtime::{blocking, log::info},
+};
+use metadata::{
+    ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
+    ResourceType, config::TopicConfig,
+};
+use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug};
+use replica::{ActiveBrokers, Assignment};
+
+use super::{
+    Key, ReplicaManager, assignment_log,
+    log_dirs::{OpenRequest, Opened, Retry},
+    partition::Partition,
+    replica_fetcher::LeaderAndEpoch,
+};
+
+/// The most logs that one call of `retry_failed_opens` opens.
+const OPEN_RETRIES_PER_CALL_MAX: usize = 8;
+
+impl ReplicaManager {
+    /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
+    pub async fn apply_delta(&self, newer: &Arc<ClusterImage>) -> Delta {
+        if self.cluster.metadata.index() < 0 {
+            self.log_dirs.delete_removed_replicas(newer).await;
+            let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
+            let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
+            strays.await.expect("renaming stray logs does not panic");
+        }
+        let delta = self.cluster.metadata.image().delta(newer);
+        // The map is copied only if it changes.
+        let mut hosted = self.partitions.hosted.load_full();
+        self.remove_partitions(newer, &delta, &mut hosted).await;
+        self.open_partitions(newer, &delta, &mut hosted).await;
+        self.partitions.hosted.store(hosted);
+        blocking::preemption_point().await;
+        self.apply_assignments(newer, &delta);
+        blocking::preemption_point().await;
+        assignment_log::log_changes(self.cluster.node_id, &delta);
+        self.apply_configs(newer, &delta);
+        delta
+    }
+
+    /// Deletes the replicas of deleted topics, and those that a reassignment removed from this broker.
+    async fn remove_partitions(
+        &self,
+        image: &ClusterImage,
+        delta: &Delta,
+        hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
+    ) {
+        let mut keys = self.resign_removed_replicas(image, delta, hosted);
+        for topic in delta.removed_topics.values() {
+            keys.extend(topic.partitions().map(|(index, _)| (topic.id, index)));
+        }
+        let (mut removed, mut unopened) = (Vec::new(), Vec::new());
+        for key in keys {
+            removed.extend(Arc::make_mut(hosted).remove(&key));
+            self.fetchers.remove_partition(key);
+            let missing = self.partitions.missing().remove(&key);
+            unopened.extend(missing.map(|(request, _)| request));
+        }
+        self.log_dirs.delete_unopened(unopened).await;
+        if removed.is_empty() {
+            return;
+        }
+        // Unpublish the partitions first, so that no request finds one that is being deleted.
+        self.partitions.hosted.store(Arc::clone(hosted));
+        self.log_dirs.delete_all(removed).await;
+    }
+
+    /// Finds the replicas that a reassignment removed from this broker, and ends their leaderships.
+    /// Their waiting requests then fail with NOT_LEADER_OR_FOLLOWER, and not as for a deleted topic.
+    fn resign_removed_replicas(
+        &self,
+        image: &ClusterImage,
+        delta: &Delta,
+        hosted: &BTreeMap<Key, Arc<Partition>>,
+    ) -> Vec<Key> {
+        let active = LazyCell::new(|| Arc::new(active_brokers(image)));
+        let mut keys = Vec::new();
+        for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
+            if let Some(partition) = hosted.get(&key) {
+                partition.assign(&assignment(newer), newer, image.compares_logs(), None, &active);
+            }
+            if !bug!(RemovedReplicaKeepsLog) {
+                keys.push(key);
+            }
+        }
+        keys
+    }
+
+    async fn open_partitions(
+        &self,
+        image: &Arc<ClusterImage>,
+        delta: &Delta,
+        hosted: &mut Arc<BTreeMap<Key, Arc<Partition>>>,
+    ) {
+        let (mut requests, is_first) = (Vec::new(), self.cluster.metadata.index() < 0);
+        for (id, topic) in &delta.topics {
+            let name = &topic.topic.name;
+            let missing = topic.partitions.iter().filter(|(index, partition)| {
+                partition.newer.replicas.contains(&self.cluster.node_id)
+                    && !hosted.contains_key(&(*id, **index))
+                    && !self.partitions.is_open_retriable(&(*id, **index))
+            });
+            let mut missing = missing.peekable();
+            if missing.peek().is_none() {
+                continue;
+            }
+            let config = Arc::new(topic_config::resolve(&self.config, image, name.as_str()));
+            for (index, partition) in missing {
+                let name = TopicPartition { topic: name.clone(), partition: *index };
+                let assigned_dir = partition.newer.directory(self.cluster.node_id);
+                let is_lost = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
+                let is_unavailable = is_lost && !self.log_dirs.has_log(&name);
+                let request = OpenRequest {
+                    name,
+                    topic_id: *id,
+                    config: Arc::clone(&config),
+                    is_expected: is_first && partition.newer.elr.contains(&self.cluster.node_id),
+                    has_peers: partition.newer.replicas.len() > 1,
+                };
+                if is_unavailable {
+                    // The log returns with its directory. In another directory it would restart
+                    // empty.
+                    self.partitions.missing().insert((*id, *index), (request, Retry::Never));
+                } else {
+                    requests.push(request);
+                }
+            }
+        }
+        if !requests.is_empty() {
+            self.open_all(requests, Arc::make_mut(hosted)).await;
+        }
+    }
+
+    async fn open_all(
+        &self,
+        requests: Vec<OpenRequest>,
+        hosted: &mut BTreeMap<Key, Arc<Partition>>,
+    ) {
+        let opened = self.log_dirs.open_all(requests).await;
+        self.host(opened, hosted);
+    }
+
+    fn host(&self, opened: Opened, hosted: &mut BTreeMap<Key, Arc<Partition>>) {
+        let count = opened.len();
+        for (request, opened) in opened {
+            let key = (request.topic_id, request.name.partition);
+            match opened {
+                Ok(partition) => {
+                    self.partitions.missing().remove(&key);
+                    hosted.insert(key, partition);
+                }
+                Err(retry) => {
+                    self.partitions.missing().insert(key, (request, retry));
+                }
+            }
+        }
+        info!(count, missing = self.partitions.missing().len(), "partitions opened");
+    }
+
+    /// Reports the replicas that went offline in a healthy log directory, so that the controller
+    /// elects other leaders.
+    pub fn report_failed_replicas(&self) {
+        let image = self.cluster.metadata.image();
+        let changed = self.log_dirs.signals.partitions_to_check();
+        for partition in
+            changed.iter().filter(|it| it.is_offline_in_healthy_dir() && it.is_in_use())
+        {
+            let (id, index) = partition.key();
+            let registration = image.topics().by_id(id).and_then(|topic| topic.partition(index));
+            if let Some(registration) = registration {
+                self.report_directory(
+                    &image,
+                    partition,
+                    registration.directory(self.cluster.node_id),
+                );
+            }
+        }
+    }
+
+    fn report_directory(
+        &self,
+        image: &ClusterImage,
+        partition: &Partition,
+        assigned_dir: Option<DirectoryId>,
+    ) {
+        // Without damage reports, a lost directory is how a replica leaves the ISR and the ELR.
+        if partition.is_offline_in_healthy_dir()
+            || (!image.compares_logs() && partition.has_unreported_loss())
+        {
+            self.directory_assignments.report_lost(partition.key(), assigned_dir);
+        } else {
+            self.directory_assignments.maybe_report(partition, assigned_dir);
+        }
+    }
+
+    /// Retries the deletion of removed replicas, which may have failed on a full disk.
+    pub async fn retry_failed_deletions(&self) {
+        self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
+    }
+
+    /// Retries opening the next few logs after `after` whose failure may be temporary. Returns the
+    /// last one tried. The number is limited because recovery can take long, and metadata updates
+    /// wait for this call.
+    pub async fn retry_failed_opens(&self, after: Option<Key>) -> Option<Key> {
+        let requests: Vec<_> = {
+            let missing = self.partitions.missing();
+            let next =
+                missing.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+            let retriable =
+                next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
+            let image = self.cluster.metadata.image();
+            let config = |request: &OpenRequest| {
+                // The configuration may have changed since the first attempt.
+                let topic = request.name.topic.as_str();
+                Arc::new(topic_config::resolve(&self.config, &image, topic))
+            };
+            retriable
+                .take(OPEN_RETRIES_PER_CALL_MAX)
+                .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
+                .collect()
+        };
+        let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
+        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        self.open_all(requests, &mut hosted).await;
+        self.publish_late(hosted);
+        Some(last)
+    }
+
+    /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the metadata
+    /// has removed since. Returns whether there were any.
+    pub async fn finish_pending_opens(&self) -> bool {
+        let is_awaited = |(request, _): &(OpenRequest, _)| {
+            self.partitions.pending_dir(&(request.topic_id, request.name.partition)).is_some()
+        };
+        let (opened, removed): (Opened, Opened) =
+            self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
+        self.log_dirs
+            .delete_all(removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect())
+            .await;
+        if opened.is_empty() {
+            return false;
+        }
+        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+        let image = self.cluster.metadata.owned_image();
+        for partition in opened.iter().flat_map(|(_, partition)| partition) {
+            // The configuration may have changed since the open began.
+            partition.configure(Arc::new(topic_config::resolve(
+                &self.config,
+                &image,
+                partition.topic().as_str(),
+            )));
+        }
+        self.host(opened, &mut hosted);
+        self.publish_late(hosted);
+        true
+    }
+
+    /// Publishes partitions that were opened after their metadata was applied.
+    fn publish_late(&self, hosted: BTreeMap<Key, Arc<Partition>>) {
+        self.partitions.hosted.store(Arc::new(hosted));
+        let (empty, image) = (ClusterImage::default(), self.cluster.metadata.owned_image());
+        self.apply_assignments(&image, &empty.delta(&image));
+    }
+
+    /// Applies the controller's decisions, in order: the active brokers, each replica's role, and
+    /// the fetcher assignments.
+    fn apply_assignments(&self, image: &ClusterImage, delta: &Delta) {
+        let (node_id, hosted) = (self.cluster.node_id, self.partitions.hosted.load());
+        self.throttles.update(image, delta);
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
+        let active = Arc::new(active_brokers(image));
+        if !delta.brokers.is_empty() {
+            for partition in hosted.values().filter(|hosted| hosted.brokers_changed(&active)) {
+                self.alter_partition.schedule_isr_check(partition);
+            }
+        }
+        let mut following = Vec::new();
+        for (id, topic) in &delta.topics {
+            for (index, change) in &topic.partitions {
+                let Some(partition) = hosted.get(&(*id, *index)) else {
+                    let assigned_dir = change.newer.directory(node_id);
+                    // A failed directory is reported in the broker heartbeat instead.
+                    let has_failed = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
+                    if self.partitions.has_open_failed_permanently(&(*id, *index)) && !has_failed {
+                        self.directory_assignments.report_lost((*id, *index), assigned_dir);
+                    } else if let Some(dir) = self.partitions.pending_dir(&(*id, *index)) {
+                        // The controller has to know that the replica is on the directory that hangs.
+                        self.directory_assignments.report((*id, *index), dir, assigned_dir);
+                    }
+                    continue;
+                };
+                if change.newer.replicas.contains(&node_id) {
+                    let config = configs.get(partition);
+                    let (assignment, compares_logs) =
+                        (assignment(&change.newer), image.compares_logs());
+                    if partition.assign(
+                        &assignment,
+                        &change.newer,
+                        compares_logs,
+                        config.as_deref(),
+                        &active,
+                    ) {
+                        self.alter_partition.schedule_isr_check(partition);
+                    }
+                    self.attach_remote_log(partition);
+                    self.report_directory(image, partition, change.newer.directory(node_id));
+                    // An idle fetcher would not notice when the replica takes its role later.
+                    let leader = change
+                        .newer
+                        .leader
+                        .filter(|leader| *leader != node_id && !partition.has_unreported_loss());
+                    let epoch = change.newer.leader_epoch;
+                    let followed = leader.map(|leader| LeaderAndEpoch { leader, epoch });
+                    following.push((Arc::clone(partition), followed));
+                }
+            }
+        }
+        self.fetchers.update_partitions(following, image, delta);
+    }
+
+    fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
+        if delta.configs.is_empty()
+            && delta.remote_logs.is_empty()
+            && delta.mirror_topics.is_empty()
+        {
+            return;
+        }
+        let mut configs = ChangedConfigs::new(&self.config, image, delta);
+        for partition in self.partitions.hosted.load().values() {
+            if let Some(config) = configs.get(partition) {
+                partition.configure(config);
+                self.attach_remote_log(partition);
+            }
+        }
+    }
+
+    fn attach_remote_log(&self, partition: &Arc<Partition>) {
+        if let Some(remote_logs) = &self.remote_logs {
+            remote_logs.attach(partition);
+        }
+    }
+}
+
+/// Finds the topics whose configuration a delta may have changed.
+struct ChangedConfigs<'a> {
+    config: &'a BrokerConfig,
+    image: &'a ClusterImage,
+    delta: &'a Delta,
+    all_topics: bool,
+    /// The result for the last topic, which its further partitions share.
+    last: Option<(TopicId, Option<Arc<TopicConfig>>)>,
+}
+
+impl<'a> ChangedConfigs<'a> {
+    fn new(config: &'a BrokerConfig, image: &'a ClusterImage, delta: &'a Delta) -> Self {
+        let affects_all = |resource| affects_all_topics(resource, config.node_id);
+        let all_topics = delta.configs.keys().any(affects_all);
+        Self { config, image, delta, all_topics, last: None }
+    }
+
+    /// The configuration of a partition's topic, if it may have changed.
+    fn get(&mut self, partition: &Partition) -> Option<Arc<TopicConfig>> {
+        let id = partition.key().0;
+        if self.last.as_ref().is_none_or(|(last, _)| *last != id) {
+            self.last = Some((id, self.resolve(partition).map(Arc::new)));
+        }
+        self.last.as_ref()?.1.clone()
+    }
+
+    fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
+        let topic = partition.topic().as_str();
+        let has_changed = self.all_topics
+            || self.delta.remote_logs.contains(&partition.key().0)
+            || self.delta.mirror_topics.contains(&partition.key().0)
+            || self.delta.configs.contains_key(&ConfigResource::topic(topic));
+        has_changed.then(|| topic_config::resolve(self.config, self.image, topic))
+    }
+}
+
+fn affects_all_topics(resource: &ConfigResource, node_id: BrokerId) -> bool {
+    resource.kind == ResourceType::Broker
+        && (*resource == ConfigResource::every_broker()
+            || *resource == ConfigResource::broker(node_id))
+}
+
+/// The brokers that are eligible for the ISR, with their broker epochs.
+fn active_brokers(image: &ClusterImage) -> ActiveBrokers {
+    let active = image.brokers().iter().filter(|broker| broker.is_active());
+    active.map(|broker| (broker.id, broker.epoch)).collect()
+}
+
+fn assignment(registration: &PartitionRegistration) -> Assignment {
+    Assignment {
+        partition_epoch: registration.partition_epoch,
+        leader_epoch: registration.leader_epoch,
+        leader: registration.leader.unwrap_or(BrokerId(-1)),
+        replicas: registration.replicas.clone(),
+        adding_replicas: registration.adding_replicas.clone(),
+        isr: registration.isr.clone(),
+        is_recovering: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
+    }
+}

@@ -1,0 +1,494 @@
+//! The log manager: places partitions in this broker's log directories, and opens, moves, deletes
+//! and closes their logs. Kafka's `LogManager`.
+
+mod append_watch;
+mod copy_throttle;
+mod cordons;
+mod current;
+mod delayed_deletes;
+mod disk_space;
+mod handle;
+mod journal;
+mod keeping;
+mod latency;
+mod latency_probe;
+mod locations;
+mod move_requests;
+mod mover;
+mod moves;
+mod opening;
+mod removed_replicas;
+
+use std::{
+    collections::BTreeSet,
+    mem,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
+
+use base::{
+    config::BrokerConfig,
+    metrics::Metrics,
+    runtime::{
+        Env, blocking,
+        log::{error, warn},
+    },
+};
+use futures_util::{StreamExt as _, stream};
+use metadata::{ClusterImage, config::TopicConfig};
+use protocol::{
+    BrokerEpoch, DirectoryId, ProducerStateEntry, TopicId, TopicPartition,
+    records::{BatchHeader, EndTransactionMarker},
+};
+use replica::ProducerStates;
+use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Removal, Replay};
+use tokio::task::JoinHandle;
+
+use super::ReplicaSignals;
+use crate::{
+    Key,
+    partition::{self, Partition},
+};
+
+pub use append_watch::AppendWatch;
+pub(crate) use current::CurrentLogDir;
+pub use disk_space::DiskSpaceState;
+pub use handle::LogDirHandle;
+pub(crate) use keeping::Kept;
+use locations::Locations;
+pub(crate) use mover::LogMover;
+pub(crate) use opening::Opened;
+
+/// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
+/// syncs share that wait.
+const SYNCING_THREADS: usize = 16;
+
+/// A request to open a partition's log, or to create it if it does not exist.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenRequest {
+    pub(crate) name: TopicPartition,
+    pub(crate) topic_id: TopicId,
+    pub(crate) config: Arc<TopicConfig>,
+    /// Whether the controller counts on this replica's records, so that a missing log is a loss.
+    pub(crate) is_expected: bool,
+    /// Whether the partition has other replicas.
+    pub(crate) has_peers: bool,
+}
+
+/// Whether a failed open is retried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Retry {
+    /// The failure may be temporary, such as a full disk.
+    Later,
+    /// Not before a restart: corruption, an offline directory or a panic.
+    Never,
+    /// The open is still running, in this directory, which has stalled.
+    Pending(DirectoryId),
+}
+
+/// The log directories of this broker, and the location of every log in them.
+#[derive(Debug)]
+pub struct LogManager {
+    config: Arc<BrokerConfig>,
+    env: Env,
+    pub(crate) metrics: Arc<Metrics>,
+    pub signals: Arc<ReplicaSignals>,
+    dirs: Vec<Arc<LogDirHandle>>,
+    /// Whether any directory in `log.dirs` could not be opened at startup.
+    has_unopened_dirs: bool,
+    /// The current `num.recovery.threads.per.data.dir`.
+    recovery_threads: AtomicUsize,
+    /// The index in `dirs` of each partition's log, whether found at startup or created since.
+    locations: Mutex<Locations>,
+    /// Second logs of partitions that also have one in another directory. They arise when a
+    /// directory was missing for a while.
+    duplicates: Mutex<Vec<(TopicPartition, usize)>>,
+    /// The names of the logs that are being opened or deleted. On a stalled directory, that outlasts the
+    /// metadata change.
+    busy: Mutex<BTreeSet<TopicPartition>>,
+    pending_opens: Mutex<Vec<JoinHandle<Opened>>>,
+    pub moves: moves::Moves,
+    /// The directories of the moves that the previous process has left unfinished.
+    interrupted: Vec<MoveDir>,
+    /// The replicas whose log may have moved to a directory that could not be opened.
+    in_doubt: BTreeSet<Key>,
+    /// Whether a log is gone that the controller may still expect in the directory that it left.
+    has_lost_moved_log: bool,
+    cordon: Mutex<Option<cordons::AppliedCordon>>,
+    /// The tasks that remove the files of deleted logs. `removal_lock` lets one run at a time.
+    removals: Mutex<Vec<JoinHandle<()>>>,
+    removal_lock: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl LogManager {
+    pub fn set_recovery_threads(&self, per_dir: usize) {
+        self.recovery_threads.store(per_dir, Ordering::Relaxed);
+    }
+
+    /// Takes the opened directories and lists the logs in them. Blocks.
+    pub fn new(
+        dirs: Vec<(Arc<LogDir>, DirectoryId)>,
+        has_unopened_dirs: bool,
+        config: Arc<BrokerConfig>,
+        env: Env,
+        metrics: Arc<Metrics>,
+    ) -> Result<Self, storage::Error> {
+        let (mut locations, mut duplicates) = (Locations::default(), Vec::new());
+        let opened: Vec<_> = dirs.iter().map(|(dir, _)| Arc::clone(dir)).collect();
+        let found = FoundLogs::recover(&opened, !has_unopened_dirs, &|| env.entropy.uuid())?;
+        for (dir_index, partition) in found.logs {
+            match locations.contains_key(&partition) {
+                false => locations.insert(partition, dir_index),
+                true => duplicates.push((partition, dir_index)),
+            }
+        }
+        for path in &found.orphaned {
+            warn!(
+                path = %path.display(),
+                "a moved log is missing from its new directory; kept its former copy as stray"
+            );
+        }
+        let (mut handles, signals) = (Vec::new(), Arc::<ReplicaSignals>::default());
+        for (dir, id) in dirs {
+            for error in dir.checkpoint_errors() {
+                warn!(error = %error, "ignoring an unreadable checkpoint file");
+            }
+            let handle = LogDirHandle::new(dir, id, config.log_dir_reserve(), Arc::clone(&signals));
+            handle.check_disk_space();
+            handles.push(Arc::new(handle));
+        }
+        Ok(Self {
+            recovery_threads: config.recovery_threads_per_data_dir.into(),
+            config,
+            env,
+            metrics,
+            signals,
+            busy: Mutex::default(),
+            pending_opens: Mutex::default(),
+            dirs: handles,
+            has_unopened_dirs,
+            locations: Mutex::new(locations),
+            duplicates: Mutex::new(duplicates),
+            moves: moves::Moves::default(),
+            interrupted: found.move_dirs,
+            in_doubt: found.in_doubt,
+            has_lost_moved_log: !found.orphaned.is_empty(),
+            cordon: Mutex::default(),
+            removals: Mutex::default(),
+            removal_lock: Arc::default(),
+        })
+    }
+
+    pub fn all(&self) -> &[Arc<LogDirHandle>] {
+        &self.dirs
+    }
+
+    pub fn ids(&self) -> Vec<DirectoryId> {
+        let mut ids: Vec<_> = self.dirs.iter().map(|dir| dir.id).collect();
+        ids.sort();
+        ids
+    }
+
+    /// The directories that have failed.
+    pub fn offline(&self) -> Vec<DirectoryId> {
+        self.dirs.iter().filter(|dir| dir.is_offline()).map(|dir| dir.id).collect()
+    }
+
+    /// The directories whose free space is too low for produce requests.
+    pub fn full(&self) -> Vec<DirectoryId> {
+        let full = self.dirs.iter().filter(|dir| dir.disk_space_state() < DiskSpaceState::Normal);
+        full.map(|dir| dir.id).collect()
+    }
+
+    /// Whether a directory has failed, at startup or since. If one could not be opened, any unknown
+    /// id may be that directory's, including LOST.
+    pub(crate) fn is_failed(&self, id: DirectoryId) -> bool {
+        match self.dirs.iter().find(|dir| dir.id == id) {
+            Some(dir) => dir.is_offline(),
+            None => self.has_unopened_dirs && id != DirectoryId::ZERO,
+        }
+    }
+
+    /// Whether any directory has a log for the partition.
+    pub(crate) fn has_log(&self, partition: &TopicPartition) -> bool {
+        self.locations().contains_key(partition)
+    }
+
+    /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
+    pub fn previous_broker_epoch(&self) -> BrokerEpoch {
+        if self.has_lost_moved_log {
+            // The replica restarts empty, and must not stay in the ELR.
+            return BrokerEpoch(-1);
+        }
+        let epochs: Option<Vec<_>> =
+            self.dirs.iter().map(|handle| handle.dir.previous_broker_epoch()).collect();
+        // Markers with different epochs mean that the broker as a whole did not shut down cleanly.
+        match epochs.as_deref() {
+            Some([first, rest @ ..]) if rest.iter().all(|epoch| epoch == first) => *first,
+            _ => BrokerEpoch(-1),
+        }
+    }
+
+    /// Renames as stray the logs that the image does not assign to this broker, because their
+    /// topics were deleted while it was down. Also drops the checkpoint entries of logs that have
+    /// left a directory. Blocks.
+    pub(crate) fn mark_stray_logs(&self, image: &ClusterImage) {
+        self.resolve_duplicate_logs(image);
+        let belongs = |partition: &TopicPartition| {
+            let topic = image.topics().get(partition.topic.as_str());
+            let found = topic.and_then(|topic| topic.partition(partition.partition));
+            found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
+        };
+        for (index, handle) in self.dirs.iter().enumerate() {
+            handle.dir.forget_former_logs(|partition| match self.locations().get(partition) {
+                Some(location) => *location != index,
+                None => !belongs(partition),
+            });
+        }
+        let strays: Vec<_> = self.locations().keys().filter(|it| !belongs(it)).cloned().collect();
+        for partition in strays {
+            let Some(dir_index) = self.locations().remove(&partition) else { continue };
+            let renamed = self.dirs[dir_index].mark_stray(&partition, self.env.entropy.uuid());
+            if let Err(error) = renamed {
+                error!(%partition, error = %error, "failed to rename a stray log");
+            }
+        }
+    }
+
+    /// Keeps one log per partition and renames the other as stray. It prefers the log with the
+    /// current topic id, then the one in the directory that the image names. Blocks.
+    fn resolve_duplicate_logs(&self, image: &ClusterImage) {
+        let duplicates =
+            mem::take(&mut *self.duplicates.lock().unwrap_or_else(PoisonError::into_inner));
+        for (partition, duplicate) in duplicates {
+            let topic = image.topics().get(partition.topic.as_str());
+            let known = topic.and_then(|topic| topic.partition(partition.partition));
+            let rank = |dir_index: usize| {
+                let LogDirHandle { dir, id, .. } = &*self.dirs[dir_index];
+                let own_id = dir.topic_id(&partition).ok().flatten();
+                let has_topic_id = own_id.is_some() && own_id == topic.map(|topic| topic.id);
+                (
+                    has_topic_id,
+                    known.and_then(|known| known.directory(self.config.node_id)) == Some(*id),
+                )
+            };
+            let mut locations = self.locations();
+            let first = *locations.get(&partition).expect("a duplicate log has a first location");
+            let (kept, other) =
+                if rank(duplicate) > rank(first) { (duplicate, first) } else { (first, duplicate) };
+            locations.insert(partition.clone(), kept);
+            drop(locations);
+            if let Err(error) = self.dirs[other].mark_stray(&partition, self.env.entropy.uuid()) {
+                error!(%partition, error = %error, "failed to rename a duplicate log as stray");
+            }
+        }
+    }
+
+    /// Deletes the logs of partitions in parallel. Their files are removed in the background.
+    pub(crate) async fn delete_all(self: &Arc<Self>, partitions: Vec<Arc<Partition>>) {
+        self.busy().extend(partitions.iter().map(|partition| partition.name().clone()));
+        let mut by_dir: Vec<_> = self.dirs.iter().map(|dir| (dir, Vec::new())).collect();
+        for partition in partitions {
+            self.signals.forget(partition.key());
+            let dir = partition.log_dir().id();
+            by_dir
+                .iter_mut()
+                .filter(|(it, _)| it.id() == dir)
+                .for_each(|(_, logs)| logs.push(Arc::clone(&partition)));
+        }
+        let start = |(dir, partitions): (_, Vec<_>)| {
+            let manager = Arc::clone(self);
+            (dir, tokio::spawn(async move { manager.delete_in_dir(partitions).await }))
+        };
+        let tasks: Vec<_> =
+            by_dir.into_iter().filter(|(_, logs)| !logs.is_empty()).map(start).collect();
+        for (dir, task) in tasks {
+            // The deletions on a stalled directory go on by themselves.
+            let _stalled = dir.unless_stalled(task).await;
+        }
+    }
+
+    async fn delete_in_dir(&self, partitions: Vec<Arc<Partition>>) {
+        let deletions = partitions.into_iter().map(|partition| async move {
+            self.moves.redirect(partition.key(), None);
+            partition.log_dir().cancel_sync(partition.name());
+            let removal = partition.delete(self.env.entropy.uuid()).await;
+            (partition, removal)
+        });
+        let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS);
+        while let Some((partition, removal)) = deletions.next().await {
+            // A log that could not be deleted keeps its location, so that the next topic with that
+            // name finds it there, unless the directory is offline.
+            if removal.is_some() || partition.log_dir().is_offline() {
+                self.locations().remove(partition.name());
+            }
+            self.busy().remove(partition.name());
+            if let Some(removal) = removal {
+                self.remove_files(removal);
+            }
+        }
+    }
+
+    /// Deletes the unopened logs of deleted topics. The open may have failed on a full disk, and
+    /// the deletion frees space.
+    pub(crate) async fn delete_unopened(&self, logs: Vec<OpenRequest>) {
+        for OpenRequest { name, topic_id, .. } in logs {
+            let Some(dir_index) = self.locations().get(&name).copied() else { continue };
+            if self.busy().contains(&name) || self.dirs[dir_index].is_stalled() {
+                continue;
+            }
+            let (dir, suffix) = (Arc::clone(&self.dirs[dir_index]), self.env.entropy.uuid());
+            let partition = name.clone();
+            let deleted =
+                blocking::spawn(move || dir.delete_unopened(&partition, topic_id, suffix)).await;
+            match deleted.expect("deleting a log does not panic") {
+                Ok(Some(removal)) => {
+                    self.locations().remove(&name);
+                    self.remove_files(removal);
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    error!(partition = %name, error = %error, "failed to delete the log");
+                    if self.dirs[dir_index].is_offline() {
+                        self.locations().remove(&name);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Removes a deleted log's files in the background, one log at a time.
+    fn remove_files(&self, removal: Removal) {
+        let lock = Arc::clone(&self.removal_lock);
+        let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
+        removals.retain(|removal| !removal.is_finished());
+        removals.push(tokio::spawn(async move {
+            let _guard = lock.lock().await;
+            let removed = blocking::spawn(move || removal.run()).await;
+            if let Err(error) = removed.expect("removing files does not panic") {
+                error!(error = %error, "failed to remove the files of a deleted log");
+            }
+        }));
+    }
+
+    /// Writes the high watermark checkpoints: the current values for `hosted` partitions, and the
+    /// previous values for other logs. Blocks.
+    pub(crate) fn checkpoint_high_watermarks(&self, hosted: &[Arc<Partition>]) {
+        hosted.iter().for_each(|partition| partition.stage_high_watermark());
+        self.dirs.iter().for_each(|dir| dir.checkpoint_high_watermarks());
+    }
+
+    /// Closes all logs in parallel, then writes the clean shutdown marker of each directory that
+    /// needs no recovery: all its logs were opened and closed, or it was not written to since its
+    /// last marker. A negative epoch writes no marker, because this process never registered as a
+    /// broker.
+    pub(crate) async fn close(&self, hosted: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
+        let mut open = self.locations().clone();
+        let closings = hosted.into_iter().map(|partition| async move {
+            let closed = partition.close().await;
+            (partition, closed)
+        });
+        let mut closings = stream::iter(closings).buffer_unordered(SYNCING_THREADS);
+        while let Some((partition, closed)) = closings.next().await {
+            if closed {
+                open.remove(partition.name());
+            }
+        }
+        let handles = self.dirs.clone();
+        let closed = blocking::spawn(move || {
+            for (dir_index, dir) in handles.iter().enumerate() {
+                let all_closed = !open.values().any(|log| *log == dir_index);
+                if epoch < BrokerEpoch(0) || !(all_closed || dir.is_marked_clean()) {
+                    warn!(
+                        path = %dir.path().display(),
+                        "clean shutdown marker not written: a log was not closed, or the broker \
+                         never registered"
+                    );
+                    // The checkpoint still spares the closed logs a recovery.
+                    dir.checkpoint();
+                } else if let Err(error) = dir.close(epoch) {
+                    error!(
+                        path = %dir.path().display(),
+                        error = %error,
+                        "failed to close the log directory"
+                    );
+                }
+            }
+        });
+        closed.await.expect("closing log directories does not panic");
+        // Wait for removals last, as they may outlast the grace period before the process is
+        // killed. The next start removes any remaining files.
+        let removals =
+            mem::take(&mut *self.removals.lock().unwrap_or_else(PoisonError::into_inner));
+        for removal in removals {
+            let _ended = removal.await;
+        }
+    }
+
+    fn busy(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.busy.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn locations(&self) -> MutexGuard<'_, Locations> {
+        self.locations.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Rebuilds the producer state from a log's snapshot and batches.
+pub(crate) struct ProducerStateReplay {
+    pub(crate) states: ProducerStates,
+    first_local_epoch: protocol::LeaderEpoch,
+}
+
+impl ProducerStateReplay {
+    pub(crate) fn new(config: &storage::LogConfig) -> Self {
+        let first_local_epoch = config.first_local_epoch;
+        let mut replay = Self { states: ProducerStates::new(), first_local_epoch };
+        replay.snapshot(Vec::new());
+        replay
+    }
+}
+
+impl Replay for ProducerStateReplay {
+    fn snapshot(&mut self, entries: Vec<ProducerStateEntry>) {
+        self.states = ProducerStates::from_snapshot(entries);
+        self.states.set_first_local_epoch(self.first_local_epoch);
+    }
+
+    fn batch(&mut self, header: &BatchHeader) {
+        self.states.replay(header, None);
+    }
+
+    fn marker(&mut self, header: &BatchHeader, marker: EndTransactionMarker) -> Option<AbortedTxn> {
+        let completed = self.states.replay(header, Some(marker))?;
+        partition::index_entry(&self.states, &completed)
+    }
+
+    fn entries(&self) -> Option<Vec<ProducerStateEntry>> {
+        Some(self.states.entries().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::config::Sources;
+
+    fn log_dirs(has_unopened_dirs: bool) -> LogManager {
+        let config = BrokerConfig::load(&Sources::default()).unwrap().config;
+        let env = Env::production(tokio::runtime::Handle::current());
+        LogManager::new(Vec::new(), has_unopened_dirs, Arc::new(config), env, Arc::default())
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn lost_replica_may_be_in_a_directory_that_failed_to_open() {
+        let all = log_dirs(false);
+        assert!(!all.is_failed(DirectoryId::LOST));
+        let some = log_dirs(true);
+        assert!(some.is_failed(DirectoryId::LOST));
+        assert!(!some.is_failed(DirectoryId::ZERO), "an unassigned replica has no log to lose");
+    }
+}

@@ -1,0 +1,171 @@
+//! Tracks the free space of a log directory, and decides which writes it still allows.
+
+use std::sync::{
+    Mutex, PoisonError,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use base::config::Reserve;
+use storage::disk::Space;
+
+/// The last quarter of `ottla.log.dir.free.bytes.min` is reserved for cluster metadata and
+/// checkpoints, which may share the disk: a node that cannot write them exits. The other three
+/// quarters are for replication, and for compaction, which frees space.
+const LAST_RESERVE_DIVISOR: u64 = 4;
+
+/// Once free space has fallen below a threshold, it must exceed the threshold by this fraction before writes resume.
+/// Otherwise leadership and ISR membership would flap with every segment that is deleted.
+const HYSTERESIS_DIVISOR: u64 = 4;
+
+/// The writes that a log directory's free space allows, from fewest to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DiskSpaceState {
+    /// No appends.
+    Full,
+    /// Replication, compaction and the coordinators' appends, but no produce requests.
+    Low,
+    /// All appends.
+    Normal,
+}
+
+/// An estimate of a log directory's free space.
+#[derive(Debug)]
+pub(super) struct DiskSpace {
+    /// The space that producers may not use: `ottla.log.dir.free.bytes.min`.
+    reserve: Reserve,
+    /// The size of the volume at the last check. A volume can grow while it is mounted.
+    total: AtomicU64,
+    /// The free bytes at the last check, minus the bytes appended since.
+    free: AtomicU64,
+    /// Whether produce requests were refused at the last check.
+    was_low: AtomicBool,
+    /// Whether replication was refused too at the last check.
+    was_full: AtomicBool,
+    /// The state at the last check, to detect a change.
+    last_state: Mutex<DiskSpaceState>,
+}
+
+impl DiskSpace {
+    pub(super) fn new(reserve: Reserve) -> Self {
+        let (free, was_low) = (AtomicU64::new(u64::MAX), AtomicBool::new(false));
+        Self {
+            reserve,
+            total: AtomicU64::new(u64::MAX),
+            free,
+            was_low,
+            was_full: AtomicBool::new(false),
+            last_state: Mutex::new(DiskSpaceState::Normal),
+        }
+    }
+
+    /// The bytes that producers may not use.
+    pub(super) fn reserve(&self) -> u64 {
+        self.reserve.bytes(self.total.load(Ordering::Relaxed))
+    }
+
+    /// The state for the current estimate.
+    pub(super) fn state(&self) -> DiskSpaceState {
+        self.state_for(self.free.load(Ordering::Relaxed))
+    }
+
+    /// The state after `bytes` more are written.
+    pub(super) fn state_after(&self, bytes: u64) -> DiskSpaceState {
+        let free = self.free.load(Ordering::Relaxed).checked_sub(bytes);
+        free.map_or(DiskSpaceState::Full, |free| self.state_for(free))
+    }
+
+    /// The state for `free` bytes of free space.
+    pub(super) fn state_for(&self, free: u64) -> DiskSpaceState {
+        let reaches = |threshold: u64, was_below: &AtomicBool| {
+            let margin =
+                if was_below.load(Ordering::Relaxed) { threshold / HYSTERESIS_DIVISOR } else { 0 };
+            free >= threshold.saturating_add(margin)
+        };
+        let reserve = self.reserve();
+        if reaches(reserve, &self.was_low) {
+            DiskSpaceState::Normal
+        } else if reaches(reserve / LAST_RESERVE_DIVISOR, &self.was_full) {
+            DiskSpaceState::Low
+        } else {
+            DiskSpaceState::Full
+        }
+    }
+
+    /// Records a measurement of the free space. Returns the new state if it changed.
+    pub(super) fn update(&self, space: Space) -> Option<DiskSpaceState> {
+        let (total, free) = (space.total, space.usable());
+        self.total.store(total, Ordering::Relaxed);
+        let state = self.state_for(free);
+        self.free.store(free, Ordering::Relaxed);
+        self.was_low.store(state < DiskSpaceState::Normal, Ordering::Relaxed);
+        self.was_full.store(state == DiskSpaceState::Full, Ordering::Relaxed);
+        let mut last_state = self.last_state.lock().unwrap_or_else(PoisonError::into_inner);
+        (std::mem::replace(&mut *last_state, state) != state).then_some(state)
+    }
+
+    /// Subtracts appended bytes from the estimate.
+    pub(super) fn consume(&self, bytes: usize) {
+        let subtract = |free: u64| Some(free.saturating_sub(bytes as u64));
+        let _before = self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_free(free: u64) -> Space {
+        Space { total: 1000, free }
+    }
+
+    #[test]
+    fn default_reserve_follows_the_size_of_the_volume() {
+        let disk_space = DiskSpace::new(Reserve::UpTo(256 << 20));
+        assert_eq!(disk_space.update(Space { total: 200 << 20, free: 100 << 20 }), None);
+        let grown = Space { total: 4 << 30, free: 100 << 20 };
+        assert_eq!(disk_space.update(grown), Some(DiskSpaceState::Low));
+    }
+
+    #[test]
+    fn volume_without_a_size_is_not_full() {
+        assert_eq!(DiskSpace::new(Reserve::Fixed(100)).update(Space { total: 0, free: 0 }), None);
+    }
+
+    #[test]
+    fn producers_stop_at_the_reserve_and_replication_at_its_last_quarter() {
+        let disk_space = DiskSpace::new(Reserve::Fixed(100));
+        assert_eq!(disk_space.state(), DiskSpaceState::Normal, "before the first check");
+        for (free, state) in [
+            (100, DiskSpaceState::Normal),
+            (99, DiskSpaceState::Low),
+            (25, DiskSpaceState::Low),
+            (24, DiskSpaceState::Full),
+            (30, DiskSpaceState::Full),
+            (31, DiskSpaceState::Low),
+        ] {
+            disk_space.update(with_free(free));
+            assert_eq!(disk_space.state(), state, "{free}");
+        }
+    }
+
+    #[test]
+    fn appends_reduce_the_estimate_between_checks() {
+        let disk_space = DiskSpace::new(Reserve::Fixed(100));
+        assert_eq!(disk_space.update(with_free(120)), None);
+        disk_space.consume(21);
+        assert_eq!(disk_space.state(), DiskSpaceState::Low);
+        disk_space.consume(1000);
+        assert_eq!(disk_space.state(), DiskSpaceState::Full);
+        assert_eq!(disk_space.update(with_free(99)), Some(DiskSpaceState::Low));
+        assert_eq!(disk_space.update(with_free(98)), None, "a change is reported once");
+        assert_eq!(disk_space.update(with_free(124)), None, "within the hysteresis margin");
+        assert_eq!(disk_space.update(with_free(125)), Some(DiskSpaceState::Normal));
+    }
+
+    #[test]
+    fn zero_reserve_allows_all_writes() {
+        let disk_space = DiskSpace::new(Reserve::Fixed(0));
+        disk_space.update(with_free(0));
+        assert_eq!(disk_space.state(), DiskSpaceState::Normal);
+    }
+}

@@ -1,0 +1,450 @@
+//! One log directory: its health, its free space, and the loop that syncs its partitions.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::Path,
+    sync::{
+        Arc, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use base::{
+    config::Reserve,
+    metrics::{Histogram, HistogramSnapshot},
+    network::MemoryBudget,
+    runtime::{
+        Shutdown, blocking,
+        log::{error, info, warn},
+    },
+};
+use protocol::{BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
+use storage::{
+    DeletedFiles, LogDir, Removal,
+    disk::{Space, SyncObserver},
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
+    time::{Instant, sleep_until},
+};
+
+use super::{
+    append_watch::{Append, Appends},
+    delayed_deletes::DelayedDeletes,
+    disk_space::{DiskSpace, DiskSpaceState},
+    journal::JournalTasks,
+    latency::DeviceLatency,
+};
+use crate::{
+    ReplicaSignals,
+    partition::Partition,
+    sync::{Mutex, Notify},
+};
+
+/// The delay from a sync to the checkpoint of its recovery point. If the process is killed, the
+/// next start recovers all records after the checkpointed recovery point.
+const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
+
+/// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
+const TIMESTAMP_LOOKUPS_MAX: usize = 4;
+
+/// The most concurrent reads for consumers on the blocking pool. More would only lengthen the
+/// device's queue for syncs and followers, and take threads from them.
+const CONSUMER_READS_MAX: usize = 8;
+
+/// The most concurrent reads ahead of consumers. Each keeps a core busy, which producers may need.
+const READS_AHEAD_MAX: usize = 1;
+
+/// The memory for the uncommitted batches that this directory's leaders keep for their followers.
+const UNREPLICATED_BYTES_MAX: usize = 64 << 20;
+
+/// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
+const ROLLS_MAX: usize = 32;
+
+/// The most concurrent checks of whole segments, and repairs. Each reads at the device's full speed.
+const CHECKS_MAX: usize = 2;
+const REPAIRS_MAX: usize = 4;
+
+/// One log directory with its queue of partitions to sync.
+#[derive(Debug)]
+pub struct LogDirHandle {
+    pub(super) dir: Arc<LogDir>,
+    pub(super) id: DirectoryId,
+    is_cordoned: AtomicBool,
+    disk_space: DiskSpace,
+    space: Mutex<Option<Space>>,
+    /// The partitions that requested a sync, each at most once.
+    sync_queue: Mutex<BTreeMap<TopicPartition, Arc<Partition>>>,
+    wake: Notify,
+    pub(super) journal: JournalTasks,
+    timestamp_lookups: Semaphore,
+    consumer_reads: Arc<Semaphore>,
+    unreplicated_memory: MemoryBudget,
+    reads_ahead: Semaphore,
+    rolls: Semaphore,
+    checks: Semaphore,
+    scrubs: Semaphore,
+    repairs: Semaphore,
+    pub appends: Appends,
+    signals: Arc<ReplicaSignals>,
+    deletes: DelayedDeletes,
+    sync_times: Arc<Histogram>,
+    pub(super) latency: Mutex<DeviceLatency>,
+}
+
+/// Records the duration of each sync.
+#[derive(Debug)]
+struct SyncTimer(Arc<Histogram>);
+
+impl SyncObserver for SyncTimer {
+    fn observe(&self, sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+        let started = Instant::now();
+        let result = sync();
+        self.0.record(started.elapsed());
+        result
+    }
+}
+
+impl LogDirHandle {
+    pub(super) fn new(
+        dir: Arc<LogDir>,
+        id: DirectoryId,
+        reserve: Reserve,
+        signals: Arc<ReplicaSignals>,
+    ) -> Self {
+        let sync_times = Arc::<Histogram>::default();
+        dir.observe_syncs(Box::new(SyncTimer(Arc::clone(&sync_times))));
+        Self {
+            dir,
+            sync_times,
+            latency: Mutex::default(),
+            id,
+            is_cordoned: AtomicBool::new(false),
+            disk_space: DiskSpace::new(reserve),
+            space: Mutex::default(),
+            sync_queue: Mutex::default(),
+            timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
+            consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
+            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX),
+            reads_ahead: Semaphore::new(READS_AHEAD_MAX),
+            rolls: Semaphore::new(ROLLS_MAX),
+            checks: Semaphore::new(CHECKS_MAX),
+            scrubs: Semaphore::new(CHECKS_MAX),
+            repairs: Semaphore::new(REPAIRS_MAX),
+            appends: Appends::default(),
+            signals,
+            deletes: DelayedDeletes::default(),
+            wake: Notify::default(),
+            journal: JournalTasks::default(),
+        }
+    }
+
+    pub fn id(&self) -> DirectoryId {
+        self.id
+    }
+
+    pub fn path(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// The durations of all syncs of files and directories.
+    pub fn sync_times(&self) -> HistogramSnapshot {
+        self.sync_times.snapshot()
+    }
+
+    pub fn is_offline(&self) -> bool {
+        self.dir.failure().is_some()
+    }
+
+    /// The reason why the directory is offline.
+    pub fn failure(&self) -> Option<&str> {
+        self.dir.failure()
+    }
+
+    /// Whether the directory takes no new replicas (`cordoned.log.dirs`).
+    pub fn is_cordoned(&self) -> bool {
+        self.is_cordoned.load(Ordering::Relaxed)
+    }
+
+    /// Returns the previous value.
+    pub(super) fn set_cordoned(&self, is_cordoned: bool) -> bool {
+        self.is_cordoned.swap(is_cordoned, Ordering::Relaxed)
+    }
+
+    /// Whether the directory would still accept produce requests with `bytes` more in it.
+    pub(super) fn has_space_for(&self, bytes: u64) -> bool {
+        self.disk_space.state_after(bytes) == DiskSpaceState::Normal
+    }
+
+    /// The state of the free space, which determines the writes that are allowed.
+    pub fn disk_space_state(&self) -> DiskSpaceState {
+        self.disk_space.state()
+    }
+
+    /// Subtracts an upcoming append from the free space estimate.
+    pub(crate) fn consume_space(&self, bytes: usize) {
+        self.disk_space.consume(bytes);
+    }
+
+    /// Like [`Self::consume_space`], and counts the append as in progress until the result is dropped.
+    pub(crate) fn begin_append(&self, bytes: usize) -> Append<'_> {
+        self.consume_space(bytes);
+        self.appends.begin()
+    }
+
+    /// The state that the replicas of all directories share.
+    pub fn signals(&self) -> &ReplicaSignals {
+        &self.signals
+    }
+
+    /// Waits for a permit to check a whole segment of this directory.
+    pub(crate) async fn check_permit(&self) -> SemaphorePermit<'_> {
+        self.checks.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to scrub a segment of this directory for a client, at the client's rate.
+    pub async fn scrub_permit(&self) -> SemaphorePermit<'_> {
+        self.scrubs.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to repair a log of this directory.
+    pub(crate) async fn repair_permit(&self) -> SemaphorePermit<'_> {
+        self.repairs.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to look up a timestamp in a log of this directory.
+    pub(crate) async fn timestamp_lookup_permit(&self) -> SemaphorePermit<'_> {
+        self.timestamp_lookups.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to read a log of this directory for a consumer, on the blocking pool.
+    pub(crate) async fn consumer_read_permit(&self) -> OwnedSemaphorePermit {
+        let acquiring = Arc::clone(&self.consumer_reads).acquire_owned();
+        acquiring.await.expect("the semaphore is never closed")
+    }
+
+    /// Waits for a permit to read ahead of a consumer, on the blocking pool.
+    pub(crate) async fn read_ahead_permit(&self) -> SemaphorePermit<'_> {
+        self.reads_ahead.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// The budget for the uncommitted batches that leaders keep in memory.
+    pub(crate) fn unreplicated_memory(&self) -> &MemoryBudget {
+        &self.unreplicated_memory
+    }
+
+    /// Waits for a permit to roll a log of this directory.
+    pub(crate) async fn roll_permit(&self) -> SemaphorePermit<'_> {
+        self.rolls.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Removes the files of deleted segments after a delay.
+    pub(crate) async fn delete_later(&self, files: DeletedFiles, delay: Duration) {
+        self.deletes.add(files, delay).await;
+    }
+
+    /// Removes the files of deleted segments when they are due, and at once while the disk is almost full.
+    pub async fn delete_loop(self: Arc<Self>, shutdown: Shutdown) {
+        self.deletes.run(&shutdown, || self.disk_space_state() < DiskSpaceState::Normal).await;
+    }
+
+    /// The file system's total and free space at the last check.
+    pub fn space(&self) -> Option<Space> {
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The bytes that fit before produce requests are refused, as of the last check.
+    pub fn bytes_until_low(&self) -> Option<u64> {
+        let free = self.space()?.free.saturating_sub(self.disk_space.reserve());
+        Some(if self.disk_space_state() == DiskSpaceState::Normal { free } else { 0 })
+    }
+
+    /// Whether the disk has enough free space for compaction. Blocks.
+    pub(crate) fn has_space_to_compact(&self) -> bool {
+        self.dir
+            .space()
+            .is_ok_and(|space| self.disk_space.state_for(space.usable()) >= DiskSpaceState::Low)
+    }
+
+    /// Measures the free space, and logs a change of its state. Blocks.
+    pub fn check_disk_space(&self) {
+        let Ok(space) = self.dir.space() else { return };
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(space).filter(|it| it.is_known());
+        let free = space.free;
+        let path = self.path().display();
+        match self.disk_space.update(space) {
+            Some(DiskSpaceState::Normal) => {
+                info!(%path, free, "log directory has free space again: accepting produce requests")
+            }
+            Some(DiskSpaceState::Low) => warn!(
+                %path,
+                free,
+                reserve = self.disk_space.reserve(),
+                "log directory almost full: refusing produce requests \
+                 (ottla.log.dir.free.bytes.min)"
+            ),
+            Some(DiskSpaceState::Full) => {
+                warn!(%path, free, "log directory full: refusing all appends, including replication")
+            }
+            None => {}
+        }
+        self.update_journal_limit();
+    }
+
+    /// Queues a partition for the next round of the sync loop.
+    pub fn request_sync(&self, partition: Arc<Partition>) {
+        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        sync_queue.insert(partition.name().clone(), partition);
+        self.wake.notify_one();
+    }
+
+    /// Schedules a checkpoint, after a sync outside of [`LogDirHandle::sync_loop`].
+    pub(crate) fn checkpoint_soon(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Syncs the queued partitions in rounds, each partition once per round, so that many of them
+    /// share the wait for the device.
+    pub async fn sync_loop(self: Arc<Self>, shutdown: Shutdown) {
+        let mut checkpoint_at = None;
+        loop {
+            tokio::select! {
+                biased;
+                () = sleep_until(checkpoint_at.unwrap_or_else(Instant::now)),
+                    if checkpoint_at.is_some() =>
+                {
+                    checkpoint_at = None;
+                    self.checkpoint_on_pool().await;
+                    continue;
+                }
+                () = self.wake.notified() => {}
+                () = shutdown.requested() => return,
+            }
+            let round = {
+                let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+                std::mem::take(&mut *sync_queue)
+            };
+            let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
+            let done = blocking::spawn(move || {
+                syncs
+                    .into_iter()
+                    .map(|sync| {
+                        let done = sync.run();
+                        (sync, done)
+                    })
+                    .collect::<Vec<_>>()
+            });
+            for (sync, done) in done.await.expect("a sync does not panic") {
+                sync.finish(done);
+            }
+            checkpoint_at = checkpoint_at.or_else(|| Some(Instant::now() + CHECKPOINT_DELAY));
+        }
+    }
+
+    /// Checkpoints on the blocking pool.
+    pub(super) async fn checkpoint_on_pool(self: &Arc<Self>) {
+        let dir = Arc::clone(self);
+        let done = blocking::spawn(move || dir.checkpoint()).await;
+        done.expect("a checkpoint does not panic");
+    }
+
+    /// Removes a partition that is about to be deleted from the sync queue.
+    pub(crate) fn cancel_sync(&self, partition: &TopicPartition) {
+        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        sync_queue.remove(partition);
+    }
+
+    /// Makes the directory entries of new logs durable. A failure takes the directory offline.
+    /// Blocks.
+    pub(super) fn sync_entries(&self) {
+        if let Err(error) = self.dir.sync_entries() {
+            error!(error = %error, "failed to sync the log directory after creating logs");
+        }
+    }
+
+    /// Renames a log for deletion. Returns the job that removes its files. Blocks.
+    pub(crate) fn delete(
+        &self,
+        partition: &TopicPartition,
+        suffix: Uuid,
+    ) -> Result<Removal, storage::Error> {
+        self.dir.delete_log(partition, suffix)
+    }
+
+    /// Like [`Self::delete`], for a log that could not be opened. Does nothing if the log belongs
+    /// to another topic. Blocks.
+    pub(super) fn delete_unopened(
+        &self,
+        partition: &TopicPartition,
+        expected_id: TopicId,
+        suffix: Uuid,
+    ) -> Result<Option<Removal>, storage::Error> {
+        let is_same_topic = self.dir.has_log(partition)?
+            && match self.dir.topic_id(partition) {
+                Ok(topic_id) => topic_id.is_none_or(|topic_id| topic_id == expected_id),
+                // A malformed topic id file may be the reason why the open failed.
+                Err(storage::Error::Malformed { .. }) => true,
+                Err(error) => return Err(error),
+            };
+        is_same_topic.then(|| self.dir.delete_log(partition, suffix)).transpose()
+    }
+
+    pub(super) fn mark_stray(
+        &self,
+        partition: &TopicPartition,
+        suffix: Uuid,
+    ) -> Result<(), storage::Error> {
+        let path = self.dir.mark_stray(partition, suffix)?;
+        warn!(
+            %partition,
+            path = %path.display(),
+            "renamed a stray log that matches no replica assigned to this broker"
+        );
+        Ok(())
+    }
+
+    /// Writes recovery points and log start offsets. Blocks.
+    pub fn checkpoint(&self) {
+        if let Err(error) = self.dir.checkpoint() {
+            error!(
+                error = %error,
+                "failed to write the recovery point and log start offset checkpoints"
+            );
+        }
+    }
+
+    /// The checkpointed high watermark, which is the lowest that it can be after a crash. Blocks.
+    pub(crate) fn durable_high_watermark(&self, partition: &TopicPartition) -> Offset {
+        self.dir.durable_high_watermark(partition).unwrap_or_default()
+    }
+
+    /// Sets a partition's high watermark for the next checkpoint.
+    pub(crate) fn set_high_watermark(&self, partition: &TopicPartition, offset: Offset) {
+        self.dir.set_high_watermark(partition, offset);
+    }
+
+    /// Writes the high watermark checkpoint. Blocks.
+    pub fn checkpoint_high_watermarks(&self) {
+        if let Err(error) = self.dir.checkpoint_high_watermarks() {
+            error!(error = %error, "failed to write the high watermark checkpoint");
+        }
+    }
+
+    /// Whether the clean shutdown marker exists, which means that nothing was written since.
+    pub(crate) fn is_marked_clean(&self) -> bool {
+        self.dir.is_marked_clean()
+    }
+
+    /// Removes the clean shutdown marker, before the first write. Blocks.
+    pub(super) fn begin_writing(&self) -> Result<(), storage::Error> {
+        self.dir.begin_writing()
+    }
+
+    /// Writes the clean shutdown marker. All logs must be closed. Blocks.
+    pub(crate) fn close(&self, epoch: BrokerEpoch) -> Result<(), storage::Error> {
+        self.dir.close(epoch)
+    }
+}

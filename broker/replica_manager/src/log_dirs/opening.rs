@@ -1,0 +1,376 @@
+//! Opening and creating logs. Each log directory has its own task, so that a stalled one holds up
+//! neither the others nor the application of metadata.
+
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{Arc, PoisonError, Weak, atomic::Ordering},
+};
+
+use base::runtime::{
+    blocking,
+    log::{error, warn},
+    observer::ReplicaId,
+};
+use futures_util::{StreamExt as _, stream};
+use metadata::config::TopicConfig;
+use protocol::{Offset, TopicId, TopicPartition, bug};
+use replica::{ProducerStates, Replica};
+use storage::Log;
+use tokio::sync::Semaphore;
+
+use super::{
+    CurrentLogDir, DiskSpaceState, LogDirHandle, LogManager, OpenRequest, ProducerStateReplay,
+    Retry, SYNCING_THREADS,
+};
+use crate::partition::{self, Partition, PartitionState, ReplicaObserver};
+
+/// The most logs that one job on the blocking pool opens.
+const LOGS_PER_JOB_MAX: usize = 32;
+
+/// Each thread's share of the existing logs is split into at least this many jobs.
+const JOBS_PER_THREAD_MIN: usize = 8;
+
+/// From this many new logs on, syncing the whole file system is likely to be faster than syncing each.
+const BULK_CREATION_LOGS_MIN: usize = 1000;
+
+/// The result of each request.
+pub(crate) type Opened = Vec<(OpenRequest, Result<Arc<Partition>, Retry>)>;
+
+/// The state of a log's directory before it is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Directory {
+    Existing,
+    Missing,
+    /// It was just created, together with many others.
+    Created,
+}
+
+type Placed = (OpenRequest, Directory);
+
+impl LogManager {
+    /// Opens or creates logs in parallel on the blocking pool. Failures are logged. The logs on a stalled
+    /// directory are [`Retry::Pending`], until [`LogManager::finished_opens`] returns them.
+    pub(crate) async fn open_all(self: &Arc<Self>, requests: Vec<OpenRequest>) -> Opened {
+        let (mut opened, mut by_dir) = (Opened::new(), BTreeMap::<usize, Vec<Placed>>::new());
+        for request in requests {
+            let key = (request.topic_id, request.name.partition);
+            if self.in_doubt.contains(&key) {
+                error!(
+                    partition = %request.name,
+                    "failed to open the log: it was moving between directories, and may be in one that is offline"
+                );
+                opened.push((request, Err(Retry::Never)));
+            } else if self.busy().insert(request.name.clone()) {
+                let (dir_index, exists) =
+                    self.locate_or_assign(&request.name, self.moves.preferred(key));
+                let directory = if exists { Directory::Existing } else { Directory::Missing };
+                by_dir.entry(dir_index).or_default().push((request, directory));
+            } else {
+                opened.push((request, Err(Retry::Later)));
+            }
+        }
+        let start = |(dir_index, placed): (usize, Vec<Placed>)| {
+            (
+                dir_index,
+                placed.clone(),
+                tokio::spawn(Arc::clone(self).open_in_dir(dir_index, placed)),
+            )
+        };
+        for (dir_index, placed, task) in by_dir.into_iter().map(start).collect::<Vec<_>>() {
+            let dir = &self.dirs[dir_index];
+            match dir.unless_stalled(task).await {
+                Ok(results) => opened.extend(self.release(results)),
+                Err(task) => {
+                    warn!(path = %dir.path().display(), count = placed.len(), "log directory stalls; opening its logs in the background");
+                    self.pending_opens.lock().unwrap_or_else(PoisonError::into_inner).push(task);
+                    opened.extend(
+                        placed
+                            .into_iter()
+                            .map(|(request, _)| (request, Err(Retry::Pending(dir.id())))),
+                    );
+                }
+            }
+        }
+        opened
+    }
+
+    /// The results of the pending opens that have finished.
+    pub(crate) async fn finished_opens(&self) -> Opened {
+        let finished: Vec<_> = {
+            let mut pending = self.pending_opens.lock().unwrap_or_else(PoisonError::into_inner);
+            pending.extract_if(.., |task| task.is_finished()).collect()
+        };
+        let mut opened = Opened::new();
+        for task in finished {
+            opened.extend(self.release(task.await.expect("opening logs does not panic")));
+        }
+        opened
+    }
+
+    fn release(&self, opened: Opened) -> Opened {
+        let mut busy = self.busy();
+        for (request, _) in &opened {
+            busy.remove(&request.name);
+        }
+        opened
+    }
+
+    async fn open_in_dir(self: Arc<Self>, dir_index: usize, mut requests: Vec<Placed>) -> Opened {
+        let are_new = requests.iter().all(|(_, directory)| *directory == Directory::Missing);
+        self.create_in_bulk(dir_index, &mut requests).await;
+        // Opening a clean log is faster than dispatching a job, so each job opens several. A log
+        // that needs recovery delays the rest of its job, so each thread's share is split into
+        // several jobs.
+        let (threads, jobs_per_thread) = match are_new {
+            true => (SYNCING_THREADS, 1),
+            false => (self.recovery_threads.load(Ordering::Relaxed), JOBS_PER_THREAD_MIN),
+        };
+        let permits = Arc::new(Semaphore::new(threads));
+        let logs_per_job = (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX);
+        let mut jobs = Vec::new();
+        for requests in requests.chunks(logs_per_job).map(<[Placed]>::to_vec) {
+            let permit =
+                Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+            let log_dirs = Arc::clone(&self);
+            jobs.push(blocking::spawn(move || {
+                let opened = log_dirs.open_sequentially(dir_index, requests);
+                drop(permit);
+                opened
+            }));
+        }
+        let mut opened = Vec::with_capacity(requests.len());
+        for job in jobs {
+            opened.extend(job.await.expect("a panic while opening a log is caught in the job"));
+        }
+        let in_use: Vec<_> =
+            opened.iter().flat_map(|(_, partition)| partition).map(Arc::downgrade).collect();
+        if !in_use.is_empty() {
+            // Checkpoint the recovery points, so that this recovery is not repeated.
+            self.dirs[dir_index].checkpoint_on_pool().await;
+            if !are_new {
+                tokio::spawn(sync_recovered(in_use));
+            }
+        }
+        opened
+    }
+
+    /// Creates the missing directories together, if they are many.
+    async fn create_in_bulk(&self, dir_index: usize, requests: &mut [Placed]) {
+        let missing = requests.iter().filter(|(_, directory)| *directory == Directory::Missing);
+        let logs: Vec<_> = missing.map(|(it, _)| (it.name.clone(), it.topic_id)).collect();
+        if logs.len() < BULK_CREATION_LOGS_MIN {
+            return;
+        }
+        let dir = Arc::clone(&self.dirs[dir_index].dir);
+        match blocking::spawn(move || dir.create_logs(&logs))
+            .await
+            .expect("creating logs does not panic")
+        {
+            Ok(created) => {
+                for (_, directory) in
+                    requests.iter_mut().filter(|(it, _)| created.contains(&it.name))
+                {
+                    *directory = Directory::Created;
+                }
+            }
+            Err(error) => warn!(%error, "failed to create logs together; creating them one by one"),
+        }
+    }
+
+    /// Opens or creates logs sequentially. Blocks.
+    fn open_sequentially(&self, dir_index: usize, requests: Vec<Placed>) -> Opened {
+        let mut has_created = false;
+        let mut opened = Vec::with_capacity(requests.len());
+        for (request, directory) in requests {
+            // A log that is not yet open shares no state, so a panic affects only that log.
+            let open = AssertUnwindSafe(|| {
+                self.open_partition(&request, dir_index, directory, &mut has_created)
+            });
+            let partition = match catch_unwind(open) {
+                Ok(Ok(partition)) => Ok(partition),
+                Ok(Err(error)) => {
+                    error!(partition = %request.name, error = %error, "failed to open the log");
+                    let is_transient = matches!(error, storage::Error::Io { .. });
+                    Err(if is_transient { Retry::Later } else { Retry::Never })
+                }
+                Err(_panic) => {
+                    error!(
+                        partition = %request.name,
+                        "panic while opening the log; the replica is offline until the broker \
+                         restarts"
+                    );
+                    Err(Retry::Never)
+                }
+            };
+            opened.push((request, partition));
+        }
+        // One sync makes the new logs durable, before any of them is written to.
+        if has_created {
+            self.dirs[dir_index].sync_entries();
+        }
+        opened
+    }
+
+    /// Opens a partition's log, or creates it and sets `has_created`, for the caller to sync.
+    fn open_partition(
+        &self,
+        request: &OpenRequest,
+        dir_index: usize,
+        directory: Directory,
+        has_created: &mut bool,
+    ) -> Result<Arc<Partition>, storage::Error> {
+        let (now, mut exists) = (self.env.clock.now(), directory == Directory::Existing);
+        let key = (request.topic_id, request.name.partition);
+        let handle = &self.dirs[dir_index];
+        handle.begin_writing().inspect_err(|_| {
+            // No log was created, so a retry may choose another directory.
+            if directory == Directory::Missing {
+                self.locations().remove(&request.name);
+            }
+        })?;
+        let topic_id = if exists { self.read_topic_id(handle, request)? } else { None };
+        let lost_end = self
+            .dirs
+            .iter()
+            .find_map(|it| it.dir.end_of_missing_log(&request.name))
+            .filter(|_| !exists);
+        let mut committed_end = handle.dir.high_watermark(&request.name).unwrap_or_default();
+        let topic_id =
+            if bug!(LogOpenedByTopicName) { topic_id.map(|_| request.topic_id) } else { topic_id };
+        if topic_id.is_some_and(|id| id != request.topic_id) {
+            // The log belongs to a deleted topic with the same name (KAFKA-14616).
+            handle.mark_stray(&request.name, self.env.entropy.uuid())?;
+            exists = false;
+        }
+        let lost_end = lost_end.or_else(|| (request.is_expected && !exists).then_some(Offset(0)));
+        if !exists && lost_end.is_none() {
+            committed_end = Offset(0);
+        }
+        let seed = self.env.entropy.number();
+        let config = partition::log_config(&request.config, seed);
+        let mut producers = ProducerStateReplay::new(&config);
+        let log = if exists {
+            let (name, replay) = (&request.name, &mut producers);
+            // The flush settings limit the unsynced records, and the age of these is unknown.
+            let TopicConfig { flush_messages, flush_interval, .. } = &*request.config;
+            let mut log = match flush_messages.is_some() || flush_interval.is_some() {
+                true => handle.dir.open_log(name, topic_id, config, now, replay)?,
+                false => handle.dir.open_log_unsynced(name, topic_id, config, now, replay)?,
+            };
+            log.assign_topic_id(request.topic_id)?;
+            log
+        } else if directory == Directory::Created {
+            handle.dir.open_created_log(&request.name, request.topic_id, config, now)
+        } else {
+            let (name, topic_id) = (&request.name, Some(request.topic_id));
+            let log = handle.dir.create_log_unsynced(name, topic_id, config, now);
+            if log.is_ok() || matches!(handle.dir.has_log(&request.name), Ok(true)) {
+                *has_created = true;
+            } else {
+                // No log was created, so a retry may choose another directory.
+                self.locations().remove(&request.name);
+            }
+            log?
+        };
+        let replica = self.open_replica(handle, request, &log, producers.states);
+        let observer = ReplicaObserver::new(
+            Arc::clone(&self.env.witness),
+            ReplicaId {
+                topic: request.topic_id,
+                partition: request.name.partition,
+                broker: self.config.node_id,
+            },
+        );
+        // An empty log counts as new: an earlier process may have created it and stopped before it
+        // reported that to the controller.
+        let is_new = !exists || log.log_end_offset() == Offset(0) || log.lost_tail().is_some();
+        let state = PartitionState::new(replica, log, Arc::clone(&request.config), seed, observer);
+        let metrics = Arc::clone(&self.metrics);
+        let name = request.name.clone();
+        self.moves.forget_preferred(key);
+        let partition =
+            Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new);
+        partition.report_opened(lost_end.map(|end| Offset(0)..end), committed_end);
+        Ok(partition)
+    }
+
+    /// The topic id of an existing log. A damaged `partition.metadata` is restored from the checksums.
+    fn read_topic_id(
+        &self,
+        handle: &LogDirHandle,
+        request: &OpenRequest,
+    ) -> Result<Option<TopicId>, storage::Error> {
+        let found = handle.dir.topic_id(&request.name);
+        let is_in_doubt = match &found {
+            Ok(found) => found.is_some_and(|id| id != request.topic_id),
+            Err(error) => matches!(error, storage::Error::Malformed { .. }),
+        };
+        if !is_in_doubt || !handle.dir.restore_topic_id(&request.name, request.topic_id)? {
+            return match found {
+                // The log cannot be identified. It is kept as stray, and the other replicas replace it.
+                Err(storage::Error::Malformed { .. }) if request.has_peers => {
+                    Ok(Some(TopicId::ZERO))
+                }
+                found => found,
+            };
+        }
+        warn!(partition = %request.name, "restored a damaged partition.metadata");
+        Ok(Some(request.topic_id))
+    }
+
+    fn open_replica(
+        &self,
+        handle: &LogDirHandle,
+        request: &OpenRequest,
+        log: &Log,
+        producers: ProducerStates,
+    ) -> Replica {
+        let offsets = partition::log_offsets(log);
+        let producers =
+            if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
+        let high_watermark = handle.dir.high_watermark(&request.name).unwrap_or(Offset(0));
+        let config = partition::replica_config(&request.config);
+        Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
+    }
+
+    /// The directory index of a partition's log, and whether the log exists. Assigns a directory to
+    /// a new log: the `preferred` one of AlterReplicaLogDirs, or else that with the fewest logs.
+    fn locate_or_assign(
+        &self,
+        partition: &TopicPartition,
+        preferred: Option<usize>,
+    ) -> (usize, bool) {
+        let mut locations = self.locations();
+        if let Some(dir_index) = locations.get(partition) {
+            return (*dir_index, true);
+        }
+        let online = (0..self.dirs.len()).filter(|dir_index| !self.dirs[*dir_index].is_offline());
+        // A directory that stalls or is full is a late choice. A cordoned one is the last: the
+        // controller may have placed the replica before it learned of the cordon.
+        let is_full = |index: usize| self.dirs[index].disk_space_state() < DiskSpaceState::Normal;
+        let dir_index = online.min_by_key(|&index| {
+            (
+                self.dirs[index].is_cordoned(),
+                self.dirs[index].is_stalled(),
+                is_full(index),
+                preferred != Some(index),
+                locations.count_in(index),
+            )
+        });
+        let dir_index = dir_index.unwrap_or(0);
+        locations.insert(partition.clone(), dir_index);
+        (dir_index, false)
+    }
+}
+
+/// Syncs the recovered logs of one directory while the broker serves them, so that few appends have to
+/// wait for that, and the next recovery does not read the same records.
+async fn sync_recovered(partitions: Vec<Weak<Partition>>) {
+    let sync = |partition: Weak<Partition>| async move {
+        if let Some(partition) = partition.upgrade() {
+            partition.sync_if_recovered().await;
+        }
+    };
+    stream::iter(partitions).for_each_concurrent(SYNCING_THREADS, sync).await;
+}

@@ -1,0 +1,47 @@
+//! The contents of a ReportLogs request: the logs that an election or a disaster recovery compares, and
+//! the damaged ones.
+
+use metadata::{ClusterImage, DamagedLog, Partition, generation::ReportedLog};
+
+use super::{KeptLogs, ReplicaManager, kept_logs::position};
+
+impl ReplicaManager {
+    /// The replicas of partitions without a leader, and the kept logs. The replicas must reflect `image`.
+    pub fn log_report(&self, kept: &KeptLogs, image: &ClusterImage) -> Vec<ReportedLog> {
+        let (hosted, mut logs) = (self.partitions.hosted.load(), Vec::new());
+        let is_compared = |it: &Partition| {
+            image.awaits_log_reports(it) || (image.compares_logs() && it.leader.is_none())
+        };
+        for topic in image.topics().iter() {
+            for (index, state) in topic.partitions().filter(|(_, it)| is_compared(it)) {
+                let Some(assigned_dir) = state.directory(self.cluster.node_id) else { continue };
+                let replica = hosted.get(&(topic.id, index));
+                let end = replica.and_then(|replica| replica.log_end());
+                logs.push(ReportedLog {
+                    topic: topic.name.clone(),
+                    topic_id: topic.id,
+                    partition: index,
+                    directory: replica.map_or(assigned_dir, |replica| replica.log_dir().id()),
+                    is_kept: false,
+                    position: end.as_ref().map(|end| position(end.extent)),
+                    leader_epoch: state.leader_epoch,
+                    committed_end: end.as_ref().map(|end| end.committed_end).unwrap_or_default(),
+                    epochs: end.map(|end| end.epochs).unwrap_or_default(),
+                });
+            }
+        }
+        logs.extend(kept.report());
+        logs
+    }
+
+    /// The replicas that know they lack records.
+    pub fn damage_report(&self) -> Vec<DamagedLog> {
+        let hosted = self.partitions.hosted.load();
+        let logs = self.log_dirs.signals.damaged().into_iter().filter_map(
+            |key @ (topic_id, partition)| {
+                Some(DamagedLog { topic_id, partition, ranges: hosted.get(&key)?.damage_report() })
+            },
+        );
+        logs.filter(|log| !log.ranges.is_empty()).collect()
+    }
+}

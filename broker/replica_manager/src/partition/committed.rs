@@ -1,0 +1,147 @@
+//! The coordinators' access to a partition: reads of committed records on any replica, and appends
+//! that are fenced by a leader epoch.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
+use replica::AppendOrigin;
+use storage::FirstBatch;
+
+use super::{Acks, FetchWaiter, Partition, ProducedBatch, produce::append::Append};
+use crate::log_dirs::DiskSpaceState;
+
+/// A snapshot of a replica's offsets and leadership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommitState {
+    pub log_start_offset: Offset,
+    /// The records below it are committed.
+    pub high_watermark: Offset,
+    /// If this broker is the leader: its leader epoch, and the log end offset including queued
+    /// appends.
+    pub leadership: Option<(LeaderEpoch, Offset)>,
+    /// Whether the log still contains the records that the caller has read.
+    pub is_same_log: bool,
+}
+
+impl Partition {
+    /// Takes a snapshot, and registers `waiter` for later changes. `(epoch, end)` is the leader
+    /// epoch of the last batch that the caller has read, and the offset after it.
+    pub fn commit_state(
+        &self,
+        waiter: &Arc<FetchWaiter>,
+        (epoch, end): (LeaderEpoch, Offset),
+    ) -> CommitState {
+        let mut state = self.state();
+        state.consumers.register(waiter);
+        let is_leader = state.replica.leader().is_ok();
+        let log_end = state.log.log_end_offset();
+        // If the log was truncated below `end` and has grown again, the new records have another
+        // epoch.
+        let (found, found_end) = state.epoch_end_offset(epoch);
+        CommitState {
+            log_start_offset: state.log.log_start_offset(),
+            high_watermark: state.replica.high_watermark(),
+            leadership: is_leader
+                .then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
+            is_same_log: end == Offset(0) || (found == epoch && found_end >= end),
+        }
+    }
+
+    /// Whether this broker is the leader, and its followers' fetches prove that it still was within
+    /// the last `at_most`.
+    pub fn was_followed_within(&self, at_most: Duration) -> bool {
+        let mut state = self.state();
+        state.record_idle_fetches();
+        let since = state.age().saturating_sub(at_most);
+        let min_insync_replicas = state.replica.effective_min_insync_replicas();
+        let leader = state.replica.leader();
+        leader.is_ok_and(|leader| leader.is_confirmed_since(since, min_insync_replicas))
+    }
+
+    /// Reads complete batches from `offset`, up to `bytes_max`. Stops at the lower of the given and
+    /// the current high watermark, because the log may have been truncated since the caller's
+    /// snapshot.
+    pub async fn read_committed(
+        self: &Arc<Self>,
+        offset: Offset,
+        high_watermark: Offset,
+        bytes_max: usize,
+        first: FirstBatch,
+    ) -> Result<Bytes, ErrorCode> {
+        loop {
+            let slice = {
+                let mut state = self.state();
+                let end = high_watermark.min(state.replica.high_watermark());
+                let located = state.log.locate(offset, bytes_max, end, first);
+                located.map_err(|error| self.handle_storage_error(&mut state, &error))?
+            };
+            let bytes = self.read_slice(slice.clone(), offset).await?;
+            // A slice of a log that was truncated meanwhile reads as empty.
+            if !slice.is_outdated() {
+                return Ok(bytes);
+            }
+            // Wait until the truncation is finished.
+            drop(self.roll_lock.lock().await);
+            if self.state().is_offline() {
+                return Err(ErrorCode::KafkaStorageError);
+            }
+        }
+    }
+
+    /// The topic's `max.message.bytes`.
+    pub fn batch_bytes_max(&self) -> usize {
+        usize::try_from(self.state().config.max_message_bytes).unwrap_or(usize::MAX)
+    }
+
+    /// Appends a batch, or queues it behind a roll, if this broker is still the leader in
+    /// `leader_epoch`. Returns the batch's end offset: it is committed once the high watermark
+    /// reaches that offset.
+    pub fn append_in_epoch(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        batch: BytesMut,
+        now: Timestamp,
+    ) -> Result<Offset, ErrorCode> {
+        let batch = self.coordinator_batch(batch, now)?;
+        let protocol = TransactionProtocol::default();
+        let origin = AppendOrigin::Coordinator { protocol, verification: None };
+        self.append_or_queue(leader_epoch, batch, origin, now)
+    }
+
+    /// Validates a coordinator's batch, if the disk has space for it.
+    pub(super) fn coordinator_batch(
+        &self,
+        batch: BytesMut,
+        now: Timestamp,
+    ) -> Result<ProducedBatch, ErrorCode> {
+        if self.log_dir.disk_space_state() == DiskSpaceState::Full {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let config = Arc::clone(&self.state().config);
+        ProducedBatch::check(batch, &config, true, now).map_err(|refused| refused.error)
+    }
+
+    /// [`Partition::append_in_epoch`] for a validated batch.
+    pub(super) fn append_or_queue(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        mut batch: ProducedBatch,
+        origin: AppendOrigin,
+        now: Timestamp,
+    ) -> Result<Offset, ErrorCode> {
+        let count = batch.header.record_count;
+        let mut state = self.state();
+        if state.replica.leader_epoch() != leader_epoch {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if state.queued.is_empty() {
+            let append =
+                self.try_append(&mut state, &mut batch, Append::internal(Acks::All, origin, now));
+            if let Some(append) = append.map_err(|refused| refused.error)? {
+                return Ok(append.appended.base_offset.plus(count.into()));
+            }
+        }
+        self.queue_append(&mut state, batch, origin, now)
+    }
+}

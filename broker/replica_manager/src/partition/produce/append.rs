@@ -1,0 +1,189 @@
+//! The leader's append of one batch: it assigns the offsets, writes the batch, and starts the wait for
+//! its acknowledgement.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use protocol::{
+    ErrorCode, Offset, Timestamp, TransactionProtocol, bug,
+    records::{set_base_offset, set_partition_leader_epoch},
+};
+use replica::{Acks, Append as AppendDecision, AppendOrigin, VerificationGuard};
+
+use crate::log_dirs::DiskSpaceState;
+use crate::partition::{
+    BatchValidator, Partition, PartitionState, PendingAck, ProducedBatch, RefusedBatch,
+};
+
+/// The fields of a produce response for an appended batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AppendInfo {
+    pub base_offset: Offset,
+    pub log_append_time: Option<Timestamp>,
+    pub log_start_offset: Offset,
+}
+
+/// Facts about a produced batch that come from its request and connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProduceContext {
+    /// Whether the request's version allows zstd.
+    pub zstd_allowed: bool,
+    /// Whether an earlier batch of the same producer was refused and has not been retried yet.
+    pub follows_refused: bool,
+    /// The transaction protocol of the request's version.
+    pub protocol: TransactionProtocol,
+    /// The guard from [`Partition::start_verification`], once the coordinator has confirmed it.
+    pub verification: Option<VerificationGuard>,
+    /// The size of the request, whose buffer holds the batch.
+    pub request_bytes: usize,
+}
+
+/// The result of an append, with a receiver if the acknowledgement is still pending.
+#[derive(Debug)]
+pub struct AppendResult {
+    pub appended: AppendInfo,
+    pub wait: Option<PendingAck>,
+}
+
+/// The terms on which a validated batch is appended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Append {
+    acks: Acks,
+    origin: AppendOrigin,
+    follows_refused: bool,
+    now: Timestamp,
+}
+
+impl Append {
+    /// The terms of a batch that the broker writes itself.
+    pub(crate) fn internal(acks: Acks, origin: AppendOrigin, now: Timestamp) -> Self {
+        Self { acks, origin, follows_refused: false, now }
+    }
+}
+
+impl Partition {
+    /// Appends a producer's batch. If the log has to roll first, it waits without holding the lock.
+    pub async fn append(
+        self: &Arc<Self>,
+        validator: &BatchValidator,
+        batch: BytesMut,
+        acks: Acks,
+        context: ProduceContext,
+        now: Timestamp,
+    ) -> Result<AppendResult, RefusedBatch> {
+        // Check leadership first: whatever else fails here, the real leader may accept the batch.
+        let config = {
+            let state = self.state();
+            state.check_accepts_producers()?;
+            Arc::clone(&state.config)
+        };
+        if self.log_dir.disk_space_state() < DiskSpaceState::Normal {
+            // Reads, replication and deletion continue, so that space can be freed.
+            let message = "The broker's disk is almost full: produce requests are refused until space is \
+                 freed.";
+            return Err(RefusedBatch::new(ErrorCode::KafkaStorageError, message));
+        }
+        let ProduceContext { zstd_allowed, follows_refused, protocol, verification, request_bytes } =
+            context;
+        let batch = validator.check(batch, config, zstd_allowed, now).await?;
+        let origin = AppendOrigin::Client { protocol, verification };
+        self.append_or_roll(
+            batch,
+            Append { acks, origin, follows_refused, now },
+            Some(request_bytes),
+        )
+        .await
+    }
+
+    /// Appends a validated batch, after a roll if the log needs one. A producer's batch comes with
+    /// the size of its request, and is kept for the followers.
+    pub(crate) async fn append_or_roll(
+        self: &Arc<Self>,
+        mut batch: ProducedBatch,
+        append: Append,
+        request_bytes: Option<usize>,
+    ) -> Result<AppendResult, RefusedBatch> {
+        loop {
+            {
+                let mut state = self.state();
+                if !state.queued.is_empty() {
+                    // The coordinator's queued batches have the next offsets.
+                    return Err(ErrorCode::RequestTimedOut.into());
+                }
+                let base_offset = state.log.log_end_offset();
+                if let Some(result) = self.try_append(&mut state, &mut batch, append)? {
+                    // The range is empty for a duplicate.
+                    let offsets = base_offset..state.log.log_end_offset();
+                    if let Some(request_bytes) = request_bytes
+                        && !offsets.is_empty()
+                        && state.replica.high_watermark() < offsets.end
+                    {
+                        let budget = self.log_dir.unreplicated_memory();
+                        state.unreplicated.keep(offsets, batch.bytes, request_bytes, budget);
+                    }
+                    return Ok(result);
+                }
+            }
+            // Boxed, to keep the future of a produce request small.
+            Box::pin(self.roll_for_leader(batch.header, append.now)).await?;
+        }
+    }
+
+    /// Assigns offsets to a batch and writes it. `None` if the log has to roll first.
+    pub(crate) fn try_append(
+        self: &Arc<Self>,
+        state: &mut PartitionState,
+        batch: &mut ProducedBatch,
+        Append { acks, origin, follows_refused, now }: Append,
+    ) -> Result<Option<AppendResult>, RefusedBatch> {
+        let (bytes, mut header) = (&mut batch.bytes, batch.header);
+        let log_append_time = batch.log_append_time;
+        let is_checked = match origin {
+            AppendOrigin::Admitted => false,
+            AppendOrigin::Marker(_) => !bug!(MirrorAcceptsLocalMarkers),
+            AppendOrigin::Client { .. } | AppendOrigin::Coordinator { .. } => true,
+        };
+        if is_checked {
+            state.check_accepts_local_batches()?;
+        }
+        let decision = state.replica.append(&header, acks, origin)?;
+        if follows_refused && !state.replica.producers().contains(header.producer_id) {
+            return Err(ErrorCode::OutOfOrderSequenceNumber.into());
+        }
+        let wait = decision.wait(&header, acks);
+        let mut appended = AppendInfo {
+            base_offset: decision.base_offset(),
+            log_append_time,
+            log_start_offset: state.log_start_offset(),
+        };
+        match decision {
+            AppendDecision::New { base_offset, leader_epoch } => {
+                (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
+                if !state.log.can_append(std::slice::from_ref(&header), now) {
+                    return Ok(None);
+                }
+                set_base_offset(bytes, base_offset);
+                set_partition_leader_epoch(bytes, leader_epoch);
+                let _watched = self.log_dir.begin_append(bytes.len());
+                state
+                    .append_as_leader(bytes, &header, batch.marker, now)
+                    .map_err(|error| self.handle_storage_error(state, &error))?;
+                self.count_produced(bytes.len(), header.record_count);
+                self.request_syncs_after_append(state);
+            }
+            AppendDecision::Duplicate { batch, .. } => {
+                appended.log_append_time = log_append_time.map(|_| batch.timestamp);
+            }
+        }
+        let wait = match (acks, state.replica.completion(&wait)) {
+            (Acks::None, _) => None,
+            (_, Some(Ok(()))) => {
+                state.observer.emit_acknowledged(&state.replica, &wait);
+                None
+            }
+            (_, Some(Err(error))) => return Err(error.into()),
+            (_, None) => Some(state.acks.push(wait)),
+        };
+        Ok(Some(AppendResult { appended, wait }))
+    }
+}

@@ -1,0 +1,76 @@
+//! Decides where a produced batch is validated, and limits the memory of concurrent validations.
+//!
+//! Uncompressed and small compressed batches are validated on their connection's task. The rest,
+//! and all recompression, run on the blocking pool, so that they delay only their own connection.
+
+use std::sync::Arc;
+
+use base::runtime::blocking;
+use bytes::BytesMut;
+use metadata::config::TopicConfig;
+use protocol::{ErrorCode, Timestamp, records::Compression};
+use tokio::sync::Semaphore;
+
+use super::{ProducedBatch, ReceivedBatch, RefusedBatch};
+
+/// The largest compressed batch that is tried on an async worker.
+const INLINE_COMPRESSED_BYTES_MAX: usize = 64 << 10;
+
+/// How much is decompressed on an async worker before the batch moves to the blocking pool.
+const INLINE_DECOMPRESSED_BYTES_MAX: usize = 256 << 10;
+
+/// The memory of all validations on the blocking pool, in MiB. Each reserves the worst case of its
+/// codecs; one that needs more than this runs alone.
+const VALIDATION_MEMORY_MIB: u32 = 1024;
+
+/// The most validations that run on the blocking pool at a time, however little memory they need.
+const VALIDATIONS_MAX: u32 = 16;
+
+/// Validates the produced batches of one broker.
+#[derive(Debug)]
+pub struct BatchValidator {
+    /// `ottla.compressed.batch.validation.enable`.
+    validates_compressed: bool,
+    memory_mib: Arc<Semaphore>,
+}
+
+impl BatchValidator {
+    pub(crate) fn new(validates_compressed: bool) -> Self {
+        let memory_mib = Arc::new(Semaphore::new(VALIDATION_MEMORY_MIB as usize));
+        Self { validates_compressed, memory_mib }
+    }
+
+    /// [`ProducedBatch::check`], without long work on the caller's thread.
+    pub(crate) async fn check(
+        &self,
+        bytes: BytesMut,
+        config: Arc<TopicConfig>,
+        zstd_allowed: bool,
+        now: Timestamp,
+    ) -> Result<ProducedBatch, RefusedBatch> {
+        let batch = ReceivedBatch::new(bytes, &config, zstd_allowed)?;
+        if !self.validates_compressed && batch.may_skip_records(&config, now) {
+            let max_timestamp = batch.header.max_timestamp;
+            return batch.finish(max_timestamp, &config, now);
+        }
+        let is_cheap = batch.compression == Compression::None
+            || batch.bytes.len() <= INLINE_COMPRESSED_BYTES_MAX;
+        if is_cheap && batch.target.is_none() {
+            match batch.check_records(&config, now, INLINE_DECOMPRESSED_BYTES_MAX) {
+                Err(refused) if refused.error == ErrorCode::MessageTooLarge => {}
+                checked => return batch.finish(checked?, &config, now),
+            }
+        }
+        let mib = u32::try_from(batch.memory_bytes_max(&config).div_ceil(1 << 20));
+        let mib = mib.unwrap_or(u32::MAX);
+        let mib = mib.clamp(VALIDATION_MEMORY_MIB / VALIDATIONS_MAX, VALIDATION_MEMORY_MIB);
+        let permit = Arc::clone(&self.memory_mib).acquire_many_owned(mib).await;
+        let permit = permit.expect("the semaphore is never closed");
+        let checking = blocking::spawn(move || {
+            // The work outlives a connection that closes, and so must its permit.
+            let _permit = permit;
+            batch.check(&config, now)
+        });
+        checking.await.expect("validation does not panic")
+    }
+}

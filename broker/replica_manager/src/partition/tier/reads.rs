@@ -1,0 +1,314 @@
+//! The requests that reach below a tiered partition's local log: Fetch, ListOffsets, OffsetForLeaderEpoch, and the
+//! repair of a local segment.
+
+use std::{ops::Range, sync::Arc, time::Duration};
+
+use base::{
+    remote_storage::{LoadedChunk, RemoteLogReader},
+    runtime::log::{debug, error},
+};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    api::read_replica::{BYTES_MAX, ReadReplicaResponse},
+    records::Batches,
+    sometimes,
+};
+use storage::{FirstBatch, TimestampOffset};
+use tiering::{BatchLimits, Directory, StoreError};
+use tokio::time::{Instant, timeout};
+
+use crate::partition::{
+    FetchIsolation, OffsetSpec, Partition, PartitionState, ReadSpec, Records, StoredBatches,
+    TimestampAndOffset,
+};
+
+/// A read of the remote log that is located but not done yet.
+#[derive(Debug)]
+pub struct RemoteRead {
+    reader: RemoteLogReader,
+    limits: BatchLimits,
+    local_start: Offset,
+    is_filtered: bool,
+}
+
+/// The downloads that a read waits for. They go on if this is dropped.
+pub struct PendingRead {
+    /// Completes when the same read is worth another try.
+    pub loaded: BoxFuture<'static, ()>,
+    /// `remote.fetch.max.wait.ms`.
+    pub wait_max: Duration,
+}
+
+impl RemoteRead {
+    fn load(&self) -> BoxFuture<'static, Result<Option<LoadedChunk>, StoreError>> {
+        let (reader, offsets) = (self.reader.clone(), self.limits.offsets.start..self.local_start);
+        Box::pin(async move { reader.chunk_from(offsets).await })
+    }
+
+    fn wait_max(&self) -> Duration {
+        self.reader.storage.settings().fetch_wait_max
+    }
+}
+
+/// The remote part of a search by timestamp.
+#[derive(Debug)]
+pub(crate) struct RemoteSearch {
+    reader: RemoteLogReader,
+    local_start: Offset,
+}
+
+impl PartitionState {
+    /// The remote log, if the partition has records below its local log.
+    ///
+    /// Errors: NOT_LEADER_OR_FOLLOWER on a follower; `unloaded` until the leader has loaded the manifest.
+    fn remote_part(&self, unloaded: ErrorCode) -> Result<Option<RemoteLogReader>, ErrorCode> {
+        let local_start = self.log.log_start_offset();
+        let Some(tier) = self.tier.as_ref().filter(|tier| tier.log_start_offset < local_start)
+        else {
+            return Ok(None);
+        };
+        self.replica.leader()?;
+        tier.reader().map(Some).ok_or(unloaded)
+    }
+
+    /// Locates a consumer's read in the remote log. If it belongs to the local log, returns `None`, and moves the
+    /// start of `offsets` past a gap between the tiers.
+    pub(crate) fn locate_remote(
+        &self,
+        spec: &ReadSpec,
+        offsets: &mut Range<Offset>,
+        first_batch: FirstBatch,
+    ) -> Result<Option<Box<RemoteRead>>, ErrorCode> {
+        let local_start = self.log.log_start_offset();
+        if offsets.start >= local_start {
+            return Ok(None);
+        }
+        let Some(reader) = self.remote_part(ErrorCode::ReplicaNotAvailable)? else {
+            return Ok(None);
+        };
+        if offsets.start >= reader.manifest.batches_end {
+            offsets.start = local_start;
+            return Ok(None);
+        }
+        Ok(Some(Box::new(RemoteRead {
+            reader,
+            limits: BatchLimits {
+                offsets: offsets.clone(),
+                bytes_max: spec.bytes_max,
+                first_batch,
+            },
+            local_start,
+            is_filtered: spec.isolation == FetchIsolation::ReadCommitted,
+        })))
+    }
+
+    /// Like [`PartitionState::epoch_end_offset`], with the epochs of the remote log.
+    ///
+    /// Errors: REPLICA_NOT_AVAILABLE while the manifest is being loaded.
+    pub(crate) fn epoch_end_offset_for_client(
+        &self,
+        epoch: LeaderEpoch,
+    ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
+        let (local, local_start) = (self.epoch_end_offset(epoch), self.log.log_start_offset());
+        let is_older =
+            epoch >= LeaderEpoch(0) && self.log.epoch_for_offset(local_start) > Some(epoch);
+        let Some(tier) = self.tier.as_ref().filter(|_| is_older) else { return Ok(local) };
+        match self.remote_part(ErrorCode::ReplicaNotAvailable) {
+            Ok(Some(remote)) => Ok(remote.manifest.epoch_end_offset(epoch, local_start)),
+            // A consumer at the tail must get on while the store is down. The local start is an upper bound.
+            Err(_) if tier.leadership.problem.is_some() || tier.storage.is_none() => Ok(local),
+            other => other.map(|_| local),
+        }
+    }
+
+    /// The lookups of ListOffsets that depend on the boundary between the tiers (KIP-405, KIP-1005, KIP-1023).
+    ///
+    /// Errors: OFFSET_NOT_AVAILABLE while the manifest is being loaded.
+    pub(crate) fn tier_boundary(
+        &self,
+        spec: OffsetSpec,
+    ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+        let tier = self.tier.as_ref().filter(|_| self.replica.leader().is_ok());
+        let manifest = tier.and_then(|tier| tier.leadership.manifest.as_deref());
+        let local_start = self.log.log_start_offset().max(self.log_start_offset());
+        let offset = match (spec, manifest) {
+            (OffsetSpec::Earliest, _) if tier.is_some() => {
+                self.remote_part(ErrorCode::OffsetNotAvailable)?;
+                self.log_start_offset()
+            }
+            (OffsetSpec::Earliest | OffsetSpec::EarliestLocal, _) => local_start,
+            (_, None) if tier.is_some() => return Err(ErrorCode::OffsetNotAvailable),
+            (_, None) => return Ok(None),
+            (_, Some(manifest)) if manifest.segments.is_empty() => return Ok(None),
+            (OffsetSpec::LatestTiered, Some(manifest)) => manifest.end_offset.plus(-1),
+            (_, Some(manifest)) => manifest.end_offset,
+        };
+        let epoch = match offset < local_start {
+            true => manifest.and_then(|manifest| manifest.epoch_for_offset(offset)),
+            false => self.log.epoch_for_offset(offset),
+        };
+        let leader_epoch = epoch.unwrap_or_else(|| self.replica.leader_epoch());
+        Ok(Some(TimestampAndOffset { timestamp: Timestamp(-1), offset, leader_epoch }))
+    }
+
+    /// Prepares the search of the records below the local log. The debugging replica searches a follower's
+    /// local log only.
+    pub(crate) fn remote_search(&self) -> Result<Option<RemoteSearch>, ErrorCode> {
+        if self.replica.leader().is_err() {
+            return Ok(None);
+        }
+        let local_start = self.log.log_start_offset();
+        if local_start < self.log_start_offset() {
+            // The local log still has deleted records, which its search would find.
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
+        Ok(self
+            .remote_part(ErrorCode::OffsetNotAvailable)?
+            .map(|reader| RemoteSearch { reader, local_start }))
+    }
+}
+
+impl Partition {
+    /// Reads from the cache. Otherwise it starts the downloads, so that the other partitions of a fetch need not
+    /// wait for the store.
+    pub fn try_read_remote(
+        &self,
+        read: &RemoteRead,
+    ) -> Result<Result<Records, PendingRead>, ErrorCode> {
+        let mut load = read.load();
+        match (&mut load).now_or_never() {
+            Some(loaded) => self.finish_remote_read(read, loaded).map(Ok),
+            None => {
+                Ok(Err(PendingRead { loaded: Box::pin(load.map(drop)), wait_max: read.wait_max() }))
+            }
+        }
+    }
+
+    /// Reads, or returns no records after `remote.fetch.max.wait.ms`.
+    pub(crate) async fn read_remote(&self, read: &RemoteRead) -> Result<Records, ErrorCode> {
+        match timeout(read.wait_max(), read.load()).await {
+            Ok(loaded) => self.finish_remote_read(read, loaded),
+            Err(_elapsed) => Ok(Records::default()),
+        }
+    }
+
+    fn finish_remote_read(
+        &self,
+        read: &RemoteRead,
+        loaded: Result<Option<LoadedChunk>, StoreError>,
+    ) -> Result<Records, ErrorCode> {
+        let chunk = loaded.map_err(|error| self.handle_remote_error(&read.reader, &error))?;
+        let (batches, mut aborted) =
+            chunk.map(|chunk| chunk.select(&read.limits)).unwrap_or_default();
+        sometimes!("a consumer reads from the bucket", !batches.is_empty());
+        if !read.is_filtered {
+            aborted.clear();
+        }
+        Ok(Records { batches: StoredBatches::Buffer(batches), aborted })
+    }
+
+    /// Combines the result of a local search by timestamp with the remote records, which precede it.
+    ///
+    /// Errors: KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT.
+    pub(crate) async fn search_remote(
+        &self,
+        RemoteSearch { reader, local_start }: &RemoteSearch,
+        spec: OffsetSpec,
+        local: Option<TimestampOffset>,
+        received_at: Instant,
+        requested_timeout: Option<Duration>,
+    ) -> Result<Option<TimestampOffset>, ErrorCode> {
+        let search = async {
+            let timestamp = match spec {
+                OffsetSpec::Time(timestamp) => timestamp,
+                _ => {
+                    // Among equal timestamps the first record wins.
+                    let floor = Timestamp(local.map_or(-1, |found| found.timestamp.0 - 1));
+                    match reader.max_timestamp(floor, *local_start).await? {
+                        max if max > floor => max,
+                        _ => return Ok(None),
+                    }
+                }
+            };
+            reader.first_at_or_after(timestamp, *local_start).await
+        };
+        let limit =
+            requested_timeout.unwrap_or_else(|| reader.storage.settings().list_offsets_timeout);
+        let left = limit.saturating_sub(received_at.elapsed());
+        let found = timeout(left, search).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        Ok(found.map_err(|error| self.handle_remote_error(reader, &error))?.or(local))
+    }
+
+    /// Reports a failed read. Its error code is retriable, and never OFFSET_OUT_OF_RANGE, after which a consumer
+    /// would skip the records.
+    fn handle_remote_error(&self, reader: &RemoteLogReader, failure: &StoreError) -> ErrorCode {
+        let mut state = self.state();
+        // With a newer manifest, the object may have expired meanwhile.
+        let is_current = |tier: &&mut Box<super::Tier>| {
+            tier.leadership.manifest.is_some()
+                && tier.log_start_offset == reader.manifest.start_offset
+        };
+        match state.tier.as_mut().filter(is_current).filter(|_| failure.is_about_object()) {
+            Some(tier) => {
+                self.metrics.remote.unreadable_objects.increment();
+                let known =
+                    tier.leadership.read_failure.replace((Instant::now(), failure.to_string()));
+                if known.is_none_or(|(_, known)| known != failure.message) {
+                    error!(partition = %self.name, error = %failure, "an object of the remote log is unreadable");
+                }
+            }
+            None => debug!(partition = %self.name, error = %failure, "remote read failed"),
+        }
+        ErrorCode::KafkaStorageError
+    }
+
+    /// Whether the topic is tiered.
+    pub fn is_tiered(&self) -> bool {
+        self.state().tier.is_some()
+    }
+
+    /// Reads the first batches of a range for this replica's repair, as another replica would. `None` if the
+    /// store may respond later.
+    pub(crate) async fn read_bucket_for_repair(
+        &self,
+        cluster_id: &str,
+        offsets: Range<Offset>,
+    ) -> Option<ReadReplicaResponse> {
+        let (storage, prefix, loaded) = {
+            let state = self.state();
+            let tier = state.tier.as_ref()?;
+            let prefix = tier.log.prefix(cluster_id);
+            (tier.storage.clone()?, prefix, tier.leadership.manifest.clone())
+        };
+        let directory = Directory { prefix: &prefix, partition: self.name.partition };
+        let manifest = match loaded {
+            Some(manifest) => manifest,
+            None => storage
+                .bucket
+                .latest_manifest(directory)
+                .await
+                .ok()?
+                .map(Arc::new)
+                .unwrap_or_default(),
+        };
+        let (start, end) = (offsets.start.max(manifest.start_offset), manifest.end_offset);
+        let next_epoch = manifest.epoch_for_offset(offsets.end).filter(|_| offsets.end < end);
+        let mut response = ReadReplicaResponse {
+            next_offset: offsets.start,
+            readable_from: if start < end { start } else { Offset(-1) },
+            next_epoch: next_epoch.unwrap_or_default(),
+            ..ReadReplicaResponse::default()
+        };
+        if response.readable_from != offsets.start || offsets.is_empty() {
+            return Some(response);
+        }
+        let offsets = offsets.start..offsets.end.min(end);
+        let chunk = RemoteLogReader { storage, manifest }.chunk_from(offsets.clone()).await.ok()?;
+        let limits = BatchLimits { offsets, bytes_max: BYTES_MAX, first_batch: FirstBatch::Whole };
+        response.records = chunk.map(|chunk| chunk.select(&limits).0).unwrap_or_default();
+        let last = Batches::new(&response.records).map_while(Result::ok).last();
+        response.next_offset = last.map_or(limits.offsets.end, |(header, _)| header.next_offset());
+        Some(response)
+    }
+}

@@ -1,0 +1,196 @@
+//! The leaders' work on their remote logs. Kafka's `RemoteLogManager`.
+//!
+//! Each tiered replica has a task, which is idle unless the replica leads. It is aborted when the leader epoch
+//! ends. That is safe at any point: an unfinished write is like one that lands late.
+
+mod description;
+mod leader;
+mod loading;
+mod sweeper;
+mod upload;
+
+use std::{
+    ops::ControlFlow,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use base::{
+    cluster::{ClusterView, ReadBarrier},
+    config::BrokerConfig,
+    remote_storage::{Pace, RemoteStorage, Slots},
+    runtime::{Supervisor, log::error},
+};
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch};
+use tiering::{ObjectId, StoreError};
+use tokio::time::{Instant, sleep};
+
+use super::partition::{Partition, Term, TierSignals};
+
+/// How many partitions load or write a manifest at once. After a broker's failure thousands need to.
+const MANIFEST_REQUESTS_MAX: usize = 64;
+
+/// The reason why a step of a leader's task has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Failure {
+    /// The step has to wait, for a quota or until the leadership is settled. It is not reported.
+    Wait(Duration),
+    /// The text for the operator.
+    Problem(String),
+}
+
+impl Failure {
+    const TRANSIENT: Self = Self::Wait(Duration::from_millis(50));
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        Self::Problem(error.message)
+    }
+}
+
+impl From<ErrorCode> for Failure {
+    fn from(code: ErrorCode) -> Self {
+        match code {
+            ErrorCode::NotLeaderOrFollower | ErrorCode::ReplicaNotAvailable => Self::TRANSIENT,
+            code => Self::Problem(format!(
+                "the local log is not usable until it is checked or repaired: {code}"
+            )),
+        }
+    }
+}
+
+/// The components and limits that the tasks share.
+#[derive(Debug)]
+pub(crate) struct RemoteLogManager {
+    config: Arc<BrokerConfig>,
+    storage: Arc<RemoteStorage>,
+    cluster: Arc<ClusterView>,
+    supervisor: Supervisor,
+    manifest_requests: Slots,
+    copiers: Slots,
+    sweepers: Slots,
+    copy_pace: Pace,
+}
+
+impl RemoteLogManager {
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        storage: Arc<RemoteStorage>,
+        cluster: Arc<ClusterView>,
+        supervisor: Supervisor,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            config,
+            storage,
+            cluster,
+            supervisor,
+            manifest_requests: Slots::default(),
+            copiers: Slots::default(),
+            sweepers: Slots::default(),
+            copy_pace: Pace::default(),
+        })
+    }
+
+    /// Starts the task of a partition that has become tiered.
+    pub(crate) fn attach(self: &Arc<Self>, partition: &Arc<Partition>) {
+        if let Some(signals) = partition.attach_storage(&self.storage) {
+            tokio::spawn(Arc::clone(self).follow_role(Arc::clone(partition), signals));
+        }
+    }
+
+    /// Runs a leader's task in each leader epoch, until the remote log or the replica ends.
+    async fn follow_role(self: Arc<Self>, partition: Arc<Partition>, signals: Arc<TierSignals>) {
+        loop {
+            let _already_seen = signals.term_changed.notified().now_or_never();
+            let ControlFlow::Continue(term) = partition.tier_term(&signals) else { return };
+            let mut task = term.map(|term| {
+                let (manager, partition) = (Arc::clone(&self), Arc::clone(&partition));
+                let context = Context {
+                    manager,
+                    partition,
+                    term,
+                    signals: Arc::clone(&signals),
+                    has_failed_write: AtomicBool::new(false),
+                };
+                tokio::spawn(leader::run(context))
+            });
+            let panicked = async {
+                let Some(task) = &mut task else { return std::future::pending().await };
+                let _panic = task.await;
+                error!(partition = %partition.name(), "remote log task panicked; restarting it");
+                sleep(self.supervisor.restart_backoff).await;
+            };
+            let has_ended = tokio::select! {
+                biased;
+                () = self.supervisor.until.requested() => true,
+                () = signals.term_changed.notified() => false,
+                () = panicked => false,
+            };
+            task.iter().for_each(tokio::task::JoinHandle::abort);
+            if has_ended {
+                return;
+            }
+        }
+    }
+}
+
+/// The partition and the term that a leader's task works for.
+#[derive(Debug)]
+struct Context {
+    manager: Arc<RemoteLogManager>,
+    partition: Arc<Partition>,
+    term: Term,
+    signals: Arc<TierSignals>,
+    /// Whether an attempt to write has failed. It may still land, even after its retry and its deletion.
+    has_failed_write: AtomicBool,
+}
+
+impl Context {
+    fn storage(&self) -> &Arc<RemoteStorage> {
+        &self.manager.storage
+    }
+
+    /// The leader epoch and the broker epoch to write under, if the metadata shows that this process leads. After
+    /// a restart it may at first show the previous process as the leader.
+    fn writer(&self) -> Result<(LeaderEpoch, BrokerEpoch), Failure> {
+        let cluster = &self.manager.cluster;
+        let (image, (topic_id, index)) = (cluster.metadata.image(), self.partition.key());
+        let (leader_epoch, broker_epoch) = (self.term.leader_epoch, cluster.broker_epoch());
+        let leads =
+            image.topics().partition(topic_id, index).is_some_and(|it| {
+                it.leader == Some(cluster.node_id) && it.leader_epoch == leader_epoch
+            }) && image.brokers().get(cluster.node_id).is_some_and(|it| it.epoch == broker_epoch)
+                && image
+                    .remote_logs()
+                    .active(topic_id)
+                    .is_some_and(|it| it.generation == self.term.log.generation);
+        leads.then_some((leader_epoch, broker_epoch)).ok_or(Failure::TRANSIENT)
+    }
+
+    fn next_id(&self) -> Result<ObjectId, Failure> {
+        let (leader_epoch, broker_epoch) = self.writer()?;
+        Ok(self.storage().bucket.next_id(leader_epoch, broker_epoch))
+    }
+
+    async fn put(&self, key: &str, pieces: Vec<Bytes>) -> Result<(), StoreError> {
+        let on_failure = || self.has_failed_write.store(true, Ordering::Relaxed);
+        self.storage().bucket.put_observed(key, pieces, on_failure).await
+    }
+
+    /// Confirms a stored manifest: no later leader was elected before the write, so each will find it.
+    async fn confirm(&self, manifest: ObjectId) -> Result<(), Failure> {
+        let barrier = ReadBarrier::new(Arc::clone(&self.manager.cluster));
+        barrier.wait(Instant::now()).await.map_err(|_| {
+            Failure::Problem(
+                "failed to confirm the manifest: no active controller responds".to_owned(),
+            )
+        })?;
+        (self.writer()? == manifest.writer()).then_some(()).ok_or(Failure::TRANSIENT)
+    }
+}

@@ -1,0 +1,358 @@
+//! A leader's task: it copies segments, applies retention to both tiers, and writes the manifests that make
+//! either count.
+//!
+//! The work runs in rounds of short steps, so that DeleteRecords does not wait for the copy of a large segment. Each
+//! kind of step backs off by itself: a missing permission to delete, or a damaged local segment, stops no other.
+
+use std::{sync::Arc, time::Duration};
+
+use base::{
+    remote_storage::RemoteLogReader,
+    runtime::log::{debug, info, warn},
+};
+use protocol::{Offset, ProducerStateEntry, bug, sometimes};
+use tiering::{
+    Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
+    seal,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    Context, Failure, MANIFEST_REQUESTS_MAX, description::describe, loading::Loaded,
+    sweeper::Sweeper, upload::Upload,
+};
+use crate::partition::{LocalState, copy_lag};
+
+/// How long copied segments wait for further ones, so that a backlog of small segments shares manifests.
+const COMMIT_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// The steps of a round, which index their backoffs.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Commit,
+    AppendMarkers,
+    Retain,
+    LoadPage,
+    Copy,
+    Sweep,
+}
+
+const STEP_COUNT: usize = Step::Sweep as usize + 1;
+
+/// The state of a step that has failed.
+#[derive(Clone, Debug)]
+struct Backoff {
+    until: Instant,
+    pause: Duration,
+    problem: Option<String>,
+}
+
+impl Backoff {
+    /// The backoff after a failure, which is logged as a warning if it is the first.
+    fn after(previous: Option<Self>, failure: Failure, context: &Context) -> Self {
+        let config = &context.storage().config;
+        let (pause, known) = previous.map_or((Duration::ZERO, None), |it| (it.pause, it.problem));
+        let problem = match failure {
+            Failure::Problem(problem) => problem,
+            Failure::Wait(wait) => {
+                return Self { until: Instant::now() + wait, pause, problem: known };
+            }
+        };
+        if known.is_none() {
+            warn!(partition = %context.partition.name(), error = problem, "remote log task failed; retrying");
+        } else {
+            debug!(partition = %context.partition.name(), error = problem, "remote log task failed; retrying");
+        }
+        let pause = pause.saturating_mul(2).max(config.retry_backoff).min(config.retry_backoff_max);
+        Self { until: Instant::now() + pause, pause, problem: Some(problem) }
+    }
+
+    fn remaining(&self) -> Duration {
+        self.until.saturating_duration_since(Instant::now())
+    }
+}
+
+/// Runs until it is aborted.
+pub(super) async fn run(context: Context) {
+    let mut backoff = None;
+    let Loaded { manifest, lost_markers } = loop {
+        match Box::pin(context.load()).await {
+            Ok(loaded) => break loaded,
+            Err(failure) => {
+                let next = Backoff::after(backoff.take(), failure, &context);
+                context.partition.report_tier_problem(&context.term, next.problem.clone());
+                sleep(next.remaining()).await;
+                backoff = Some(next);
+            }
+        }
+    };
+    context.partition.refuse_producers(&context.term, !lost_markers.is_empty());
+    context.partition.publish_manifest(&context.term, Arc::clone(&manifest), false);
+    let mut leader = Leader {
+        manifest: Manifest::clone(&manifest),
+        commit_at: Some(Instant::now()),
+        described_at: None,
+        confirmed: None,
+        first_page: None,
+        lost_markers,
+        upload: None,
+        sweeper: Sweeper::new(&context.storage().config),
+        backoffs: Default::default(),
+        context,
+    };
+    loop {
+        if Box::pin(leader.round()).await {
+            tokio::task::yield_now().await;
+        } else {
+            let _woken = timeout(leader.pause(), leader.context.signals.wake.notified()).await;
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Leader {
+    context: Context,
+    /// The next manifest.
+    manifest: Manifest,
+    /// Set while `manifest` has changes that are not confirmed: the latest time to write it.
+    commit_at: Option<Instant>,
+    /// The index of the metadata that `manifest` describes the topic by.
+    described_at: Option<i64>,
+    /// The last confirmed manifest of this leader epoch.
+    confirmed: Option<Arc<Manifest>>,
+    /// The page in which retention is at work. Holding it keeps an idle partition free of requests.
+    first_page: Option<Arc<Page>>,
+    lost_markers: Vec<(ProducerStateEntry, bool)>,
+    upload: Option<Upload>,
+    sweeper: Sweeper,
+    backoffs: [Option<Backoff>; STEP_COUNT],
+}
+
+impl Leader {
+    /// Returns whether it has made progress, so that another round should follow at once.
+    async fn round(&mut self) -> bool {
+        if self.describe_topic() {
+            self.commit_at = Some(Instant::now());
+        }
+        let mut has_copied = false;
+        if self.confirmed.is_some() {
+            self.attempt(Step::LoadPage, Self::load_first_page).await;
+            self.attempt(Step::Retain, Self::retain).await;
+            let is_commit_due = self.commit_at.is_some_and(|at| at <= Instant::now());
+            has_copied = !is_commit_due && self.attempt(Step::Copy, Self::copy).await;
+        }
+        let must_commit = self.commit_at.is_some_and(|at| !has_copied || at <= Instant::now());
+        let has_committed = must_commit && self.attempt(Step::Commit, Self::commit).await;
+        if self.confirmed.is_some() && !self.lost_markers.is_empty() {
+            self.attempt(Step::AppendMarkers, Self::append_lost_markers).await;
+        }
+        if std::mem::take(self.context.has_failed_write.get_mut()) {
+            self.sweeper.expect_orphans();
+        }
+        let has_swept = self.commit_at.is_none() && self.attempt(Step::Sweep, Self::sweep).await;
+        self.report();
+        has_copied || has_committed || has_swept
+    }
+
+    /// Runs a step unless it is backing off. Returns whether it has made progress.
+    async fn attempt(
+        &mut self,
+        step: Step,
+        run: impl AsyncFnOnce(&mut Self) -> Result<bool, Failure>,
+    ) -> bool {
+        if self.backoffs[step as usize].as_ref().is_some_and(|it| !it.remaining().is_zero()) {
+            return false;
+        }
+        let result = run(self).await;
+        let previous = self.backoffs[step as usize].take();
+        match result {
+            Ok(has_progressed) => {
+                if previous.is_some_and(|it| it.problem.is_some()) {
+                    info!(partition = %self.context.partition.name(), ?step, "remote log task has resumed");
+                }
+                has_progressed
+            }
+            Err(failure) => {
+                self.backoffs[step as usize] =
+                    Some(Backoff::after(previous, failure, &self.context));
+                false
+            }
+        }
+    }
+
+    /// The time until the next round. A step whose backoff has ended may be waiting for another's.
+    fn pause(&self) -> Duration {
+        let retries =
+            self.backoffs.iter().flatten().map(Backoff::remaining).filter(|it| !it.is_zero());
+        retries.fold(self.context.storage().config.task_interval, Duration::min)
+    }
+
+    fn report(&self) {
+        let Context { partition, term, .. } = &self.context;
+        partition.report_tier_problem(
+            term,
+            self.backoffs.iter().flatten().find_map(|it| it.problem.clone()),
+        );
+        let entries =
+            self.confirmed.iter().flat_map(|it| it.live_entries(self.first_page.as_deref()));
+        let (bytes, segments) = entries.fold((0, 0), |(bytes, segments), entry| {
+            (entry.size.saturating_add(bytes), entry.segment_count.saturating_add(segments))
+        });
+        partition.report_remote_size(term, bytes, segments);
+    }
+
+    /// Updates the manifest's description of the topic. Returns whether it has changed.
+    fn describe_topic(&mut self) -> bool {
+        let Context { manager, partition, .. } = &self.context;
+        let index = manager.cluster.metadata.index();
+        if self.described_at.replace(index) == Some(index) {
+            return false;
+        }
+        describe(&manager.config, &manager.cluster.metadata.image(), partition.key()).is_some_and(
+            |topic| std::mem::replace(&mut self.manifest.topic, topic) != self.manifest.topic,
+        )
+    }
+
+    fn reader(&self) -> Option<RemoteLogReader> {
+        Some(RemoteLogReader {
+            storage: Arc::clone(self.context.storage()),
+            manifest: self.confirmed.clone()?,
+        })
+    }
+
+    async fn load_first_page(&mut self) -> Result<bool, Failure> {
+        let Some(reader) = self.reader() else { return Ok(false) };
+        match reader.manifest.pages.first() {
+            Some(first) if self.first_page.as_ref().is_some_and(|page| page.id == first.id) => {}
+            Some(first) => self.first_page = Some(reader.page(first).await?),
+            None => self.first_page = None,
+        }
+        Ok(false)
+    }
+
+    async fn append_lost_markers(&mut self) -> Result<bool, Failure> {
+        let Context { partition, term, .. } = &self.context;
+        let now = self.context.storage().clock.now();
+        while let Some(&(producer, committed)) = self.lost_markers.last() {
+            sometimes!("a leader appends the marker of a tiered transaction");
+            partition.append_lost_marker(term, producer, committed, now).await?;
+            self.lost_markers.pop();
+        }
+        partition.refuse_producers(term, false);
+        Ok(false)
+    }
+
+    /// Moves the local start offset by the confirmed manifest, and the log start offset in the next one.
+    async fn retain(&mut self) -> Result<bool, Failure> {
+        let Context { partition, term, .. } = &self.context;
+        let now = self.context.storage().clock.now();
+        let LocalState { segments, last_stable_offset, requested_start, config } =
+            partition.local_state(term).await?;
+        let retention = match config.cleanup_policy.delete {
+            true => Retention { ms: config.retention_ms, bytes: config.retention_bytes },
+            false => Retention::default(),
+        };
+        let first_page = self.first_page.as_deref();
+        let start = retention
+            .log_start(&self.manifest, first_page, &segments, last_stable_offset, now)
+            .max(requested_start);
+        if start > self.manifest.start_offset {
+            self.manifest.advance_start(start, partition.epoch_before(start));
+            self.commit_at = Some(Instant::now());
+        }
+        let local = Retention {
+            ms: config.remote.local_retention_ms,
+            bytes: config.remote.local_retention_bytes,
+        };
+        if let Some(confirmed) = &self.confirmed {
+            partition.advance_local_start(term, local_start(confirmed, &segments, local, now))?;
+        }
+        let active =
+            segments.last().filter(|it| it.offsets.end > start && !config.remote.is_copy_disabled);
+        if let Some(active) =
+            active.filter(|_| is_roll_due(&segments, local, config.segment_ms, now))
+        {
+            partition.roll_for_copy(active.offsets.start, now).await?;
+        }
+        Ok(false)
+    }
+
+    /// Stores one part of the next segment.
+    async fn copy(&mut self) -> Result<bool, Failure> {
+        let (context, tiered_offset) = (&self.context, self.manifest.end_offset);
+        let LocalState { segments, last_stable_offset, config, .. } =
+            context.partition.local_state(&context.term).await?;
+        let is_abandoned =
+            |it: &mut Upload| it.start_offset() != tiered_offset || config.remote.is_copy_disabled;
+        if self.upload.take_if(is_abandoned).is_some() {
+            self.sweeper.expect_orphans();
+        }
+        let upload = match &mut self.upload {
+            Some(upload) => upload,
+            idle @ None => {
+                let now = context.storage().clock.now();
+                let backlog = copy_backlog(
+                    tiered_offset,
+                    &segments,
+                    last_stable_offset,
+                    copy_lag(&config),
+                    now,
+                );
+                let Some(segment) = next_to_copy(backlog) else { return Ok(false) };
+                idle.insert(Upload::begin(context, segment, tiered_offset).await?)
+            }
+        };
+        let stepped = upload.step(context, self.manifest.directory()).await?;
+        if let Some((entry, upload)) = stepped.and_then(|entry| Some((entry, self.upload.take()?)))
+        {
+            debug!(partition = %context.partition.name(), from = %entry.start_offset, to = %entry.end_offset, "copied a segment");
+            upload.finish(entry, &mut self.manifest);
+            self.commit_at.get_or_insert_with(|| Instant::now() + COMMIT_DELAY_MAX);
+        }
+        Ok(true)
+    }
+
+    /// Writes the manifest, and confirms it.
+    async fn commit(&mut self) -> Result<bool, Failure> {
+        let written = self.write_manifest().await;
+        if !bug!(FailedManifestWriteIsConfirmed) {
+            written?;
+        }
+        if !bug!(ManifestSkipsReadBarrier) {
+            self.context.confirm(self.manifest.id).await?;
+        }
+        let confirmed = Arc::new(self.manifest.clone());
+        let start =
+            self.confirmed.replace(Arc::clone(&confirmed)).map_or(Offset(0), |it| it.start_offset);
+        let has_expired = confirmed.start_offset > start;
+        self.sweeper.schedule(if has_expired {
+            SweepScope::Expired
+        } else {
+            SweepScope::Manifests
+        });
+        self.commit_at = None;
+        let Context { partition, term, .. } = &self.context;
+        partition.publish_manifest(term, confirmed, true);
+        partition.take_held_role(term);
+        Ok(true)
+    }
+
+    async fn write_manifest(&mut self) -> Result<(), Failure> {
+        let (context, manifest) = (&self.context, &mut self.manifest);
+        let storage = context.storage();
+        let _slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX).await;
+        while let Some(page) = manifest.next_page(storage.config.page_segments, context.next_id()?)
+        {
+            let key = manifest.directory().page(page.segments[0].start_offset, page.id);
+            context.put(&key, vec![seal(&page)]).await?;
+            manifest.add_page(&page);
+        }
+        (manifest.id, manifest.written_at) = (context.next_id()?, storage.clock.now());
+        Ok(context.put(&manifest.directory().manifest(manifest.id), vec![seal(manifest)]).await?)
+    }
+
+    async fn sweep(&mut self) -> Result<bool, Failure> {
+        let Some(confirmed) = self.reader() else { return Ok(false) };
+        self.sweeper.step(&self.context, &confirmed, self.upload.as_ref().map(Upload::id)).await
+    }
+}

@@ -1,0 +1,462 @@
+//! A replica fetcher: fetches the partitions of one [`Lane`] from one leader, in one fetch
+//! session with one request in flight (KIP-227). Kafka's `ReplicaFetcherThread`.
+//!
+//! A fetch offset is an acknowledgement, so a fetch is sent only after the previous response was
+//! appended, and synced if the topic requires it. The leader holds a fetch until it has records or
+//! a higher high watermark. When a partition is added meanwhile, the fetcher cancels the fetch and
+//! closes its connection. It never cancels two in a row, or the existing partitions would starve
+//! while many topics are created. The fetch after a cancelled one therefore does not wait.
+//!
+//! Before each request, the fetcher checks only the partitions that were in the last response, that
+//! have reported a change, or that wait for a retry.
+//!
+//! A partition that cannot append or sync its fetched records is reported as stalled in the next
+//! request, and again after each retry. A leader that does not know the field falls back on
+//! `replica.lag.time.max.ms`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use base::runtime::{
+    YieldBudget,
+    log::{debug, trace, warn},
+};
+use client::{Connection, ConnectionOptions, warnings::Warnings};
+use protocol::{
+    BrokerId, ErrorCode, LeaderEpoch, Message as _, Offset, Timestamp,
+    api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    FetcherContext, Key,
+    fetcher_partitions::{FetcherPartitions, ResponseSummary},
+    lane::Lane,
+    pending_writes::PendingWrites,
+    session::FetchSessionHandler,
+};
+use crate::{
+    partition::{FetchBlocked, FetchOutcome, FollowerFetch, Partition, Stall},
+    throttle::{Side, ThrottleKind},
+};
+
+/// The backoff after a first failure. It is short because a leader often learns of its election
+/// just after its followers. It doubles up to `replica.fetch.backoff.ms`.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+
+/// The first Fetch version that has both topic ids and the follower's broker epoch (KIP-903). At an
+/// older version, the leader would treat the request as a consumer's.
+const FETCH_VERSION_MIN: i16 = 15;
+
+/// The interval of the fetches without records that a waiting reassignment throttle sends. Their
+/// responses report the bytes produced meanwhile, which the throttle allows on top of its rate.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Fetches from one leader.
+pub(super) struct ReplicaFetcher {
+    context: FetcherContext,
+    leader: BrokerId,
+    partitions: Arc<FetcherPartitions>,
+    connection: Option<Connection>,
+    session: FetchSessionHandler,
+    /// The partitions in the session.
+    fetchable: BTreeMap<Key, Arc<Partition>>,
+    /// The partitions to check before the next request, besides those that report a change.
+    to_check: BTreeSet<Key>,
+    /// Whether the last fetch was cancelled because a partition was added.
+    was_cancelled: bool,
+    /// When the last throttled fetch ended.
+    throttled_fetch_at: Option<Instant>,
+    /// The number of consecutive connection or request failures.
+    failures: u32,
+    warnings: Warnings,
+    /// The partitions that are backing off after an error.
+    delayed: BTreeMap<Key, PartitionBackoff>,
+    /// The stalls to report in the next request.
+    stalls: BTreeMap<Key, Stall>,
+    /// The responses that are still being written. Their partitions are left out of fetches.
+    pending: PendingWrites<PendingFetch>,
+}
+
+/// The fetch that a partition's response belongs to.
+struct PendingFetch {
+    partition: Arc<Partition>,
+    leader_epoch: LeaderEpoch,
+    offset: Offset,
+    /// `None` if the leader responded with an error.
+    response: Option<ResponseSummary>,
+}
+
+/// The backoff of a partition whose last fetch failed.
+#[derive(Clone, Copy, Debug)]
+struct PartitionBackoff {
+    until: Instant,
+    /// Counted at one fetch offset. A replica that has restarted at the tiered offset must fetch from
+    /// there before the leader's local retention passes it.
+    failures: u32,
+    offset: Offset,
+    /// The backoff applies only within this leader epoch.
+    leader_epoch: LeaderEpoch,
+}
+
+impl PartitionBackoff {
+    fn is_active(&self, leader_epoch: LeaderEpoch, now: Instant) -> bool {
+        self.leader_epoch == leader_epoch && self.until > now
+    }
+}
+
+/// The result of checking a partition before a request.
+enum Readiness {
+    Fetchable(FollowerFetch),
+    RetryAt(Instant),
+    /// The partition reports it if that changes.
+    NotFollowing,
+}
+
+impl ReplicaFetcher {
+    pub(super) fn new(
+        context: FetcherContext,
+        leader: BrokerId,
+        partitions: Arc<FetcherPartitions>,
+    ) -> Self {
+        let (connection, session) = (None, FetchSessionHandler::default());
+        Self {
+            context,
+            leader,
+            fetchable: BTreeMap::new(),
+            // After a panic, this fetcher replaces one that has taken the changes.
+            to_check: partitions.keys(),
+            partitions,
+            connection,
+            session,
+            was_cancelled: false,
+            throttled_fetch_at: None,
+            failures: 0,
+            warnings: Warnings::default(),
+            delayed: BTreeMap::new(),
+            stalls: BTreeMap::new(),
+            pending: PendingWrites::new(),
+        }
+    }
+
+    /// The fetch loop. Never returns.
+    pub(super) async fn run(mut self) {
+        loop {
+            for (key, fetched, outcome) in self.pending.finished().await {
+                self.handle_outcome(key, fetched, outcome);
+            }
+            let next_retry = self.update_session();
+            let is_idle = self.fetchable.is_empty() && self.stalls.is_empty();
+            if is_idle && next_retry.is_none() {
+                // The session's id is kept, so that the next fetch frees its slot on the leader.
+                self.disconnect();
+                self.warnings.end();
+                self.partitions.wait_for_added().await;
+            } else if is_idle {
+                let pause = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
+                let _added =
+                    timeout(pause.unwrap_or_default(), self.partitions.wait_for_added()).await;
+            } else if let Lane::Throttled(kind) = self.partitions.lane() {
+                self.fetch_throttled(kind, next_retry).await;
+            } else {
+                self.fetch(next_retry, usize::MAX).await;
+            }
+        }
+    }
+
+    /// Sends a fetch if the throttle admits one, and otherwise pauses. The leader's session rotates
+    /// the partitions, so that they share the small responses.
+    async fn fetch_throttled(&mut self, kind: ThrottleKind, next_retry: Option<Instant>) {
+        let throttles = Arc::clone(&self.context.throttles);
+        let is_probe_due = kind == ThrottleKind::Reassignment
+            && self.throttled_fetch_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL);
+        let admitted = throttles.get(Side::Follower, kind).admit(self.leader);
+        let bytes_max = match &admitted {
+            Ok(permit) => permit.bytes_max(),
+            Err(_) if is_probe_due => 0,
+            Err(pause) => return sleep(*pause).await,
+        };
+        self.fetch(next_retry, bytes_max).await;
+        self.throttled_fetch_at = Some(Instant::now());
+    }
+
+    /// Checks the partitions that may have changed. Returns the earliest time at which a delayed one is
+    /// retried.
+    fn update_session(&mut self) -> Option<Instant> {
+        let (now, mut next_retry) = (Instant::now(), None::<Instant>);
+        let changed = self.partitions.take_changed(std::mem::take(&mut self.to_check));
+        trace!(leader = %self.leader, count = changed.len(), "checking partitions before a fetch");
+        for (key, partition) in changed {
+            match partition.map(|partition| (self.check(key, &partition, now), partition)) {
+                Some((Readiness::Fetchable(fetch), partition)) => {
+                    self.session.set(key, fetch);
+                    self.fetchable.insert(key, partition);
+                    continue;
+                }
+                Some((Readiness::RetryAt(at), _)) => {
+                    self.to_check.insert(key);
+                    next_retry = Some(next_retry.map_or(at, |other| other.min(at)));
+                }
+                Some((Readiness::NotFollowing, _)) | None => drop(self.delayed.remove(&key)),
+            }
+            self.session.remove(key);
+            self.fetchable.remove(&key);
+        }
+        next_retry
+    }
+
+    fn check(&mut self, key: Key, partition: &Arc<Partition>, now: Instant) -> Readiness {
+        if self.pending.contains(&key) {
+            return Readiness::RetryAt(now + BACKOFF_MIN);
+        }
+        match partition.follower_fetch(self.leader, self.partitions.changed()) {
+            Ok(fetch) => match self.delayed.get(&key) {
+                Some(backoff) if backoff.is_active(fetch.position.leader_epoch, now) => {
+                    Readiness::RetryAt(backoff.until)
+                }
+                _ => Readiness::Fetchable(fetch),
+            },
+            Err(FetchBlocked::WaitingForDisk) => {
+                partition.maybe_request_sync();
+                if let Some(stall) = partition.sync_stall() {
+                    self.report_sync_stall(key, stall, now);
+                }
+                Readiness::RetryAt(now + BACKOFF_MIN)
+            }
+            Err(FetchBlocked::NotFollowing) => Readiness::NotFollowing,
+        }
+    }
+
+    /// Reports a sync that found the disk full, at the pace of the partition's backoff.
+    fn report_sync_stall(&mut self, key: Key, stall: Stall, now: Instant) {
+        if !self.delayed.get(&key).is_some_and(|backoff| backoff.is_active(stall.leader_epoch, now))
+        {
+            self.delay_partition(key, stall.leader_epoch, stall.offset);
+            self.stalls.insert(key, stall);
+        }
+    }
+
+    /// Sends one fetch for at most `bytes_max`, and processes its response.
+    async fn fetch(&mut self, next_retry: Option<Instant>, bytes_max: usize) {
+        let request = self.build_request(next_retry, bytes_max);
+        let partitions = Arc::clone(&self.partitions);
+        let may_cancel = !std::mem::take(&mut self.was_cancelled);
+        let result = tokio::select! {
+            biased;
+            result = self.call(&request) => result,
+            () = partitions.wait_for_added(), if may_cancel => {
+                // Cancel the fetch, so that the added partition need not wait for its response.
+                self.disconnect();
+                self.was_cancelled = true;
+                return;
+            }
+        };
+        let responses = match result {
+            Ok(response) => {
+                self.session.handle_response(response).map_err(|error| error.to_string())
+            }
+            Err(error) => {
+                self.disconnect();
+                Err(error)
+            }
+        };
+        match responses {
+            Ok(responses) => {
+                self.failures = 0;
+                self.warnings.end();
+                self.process_response(responses).await;
+            }
+            Err(reason) => {
+                if self.warnings.are_due() {
+                    warn!(leader = %self.leader, reason, "replica fetch failed; retrying");
+                } else {
+                    debug!(leader = %self.leader, reason, "replica fetch failed; retrying");
+                }
+                let pause = self.backoff(self.failures);
+                self.failures = self.failures.saturating_add(1);
+                let _added = timeout(pause, self.partitions.wait_for_added()).await;
+            }
+        }
+    }
+
+    fn build_request(&mut self, next_retry: Option<Instant>, bytes_max: usize) -> FetchRequest {
+        let config = &self.context.config;
+        let bytes = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
+        // Shorten the long poll, so that idle partitions do not postpone the retry of a delayed
+        // one.
+        let until_next_retry = next_retry.map(|at| at.saturating_duration_since(Instant::now()));
+        let max_wait = config.replica_fetch_wait_max.min(until_next_retry.unwrap_or(Duration::MAX));
+        let max_wait = if self.was_cancelled { Duration::ZERO } else { max_wait };
+        let stalled = |((topic_id, partition), Stall { leader_epoch, offset })| StalledPartition {
+            topic_id,
+            partition,
+            leader_epoch,
+            offset,
+        };
+        let mut request = FetchRequest {
+            cluster_id: Some(self.context.cluster.cluster_id.clone()),
+            replica_state: ReplicaState {
+                replica_id: self.context.cluster.node_id,
+                replica_epoch: self.context.cluster.broker_epoch(),
+            },
+            max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
+            min_bytes: bytes(config.replica_fetch_bytes_min),
+            // Only a probe may ask for 0 bytes, which returns not even one batch.
+            max_bytes: bytes(config.replica_fetch_response_bytes_max.max(1).min(bytes_max)),
+            stalled_partitions: std::mem::take(&mut self.stalls).into_iter().map(stalled).collect(),
+            ..FetchRequest::default()
+        };
+        self.session.build_request(bytes(config.replica_fetch_bytes_max), &mut request);
+        request
+    }
+
+    async fn call(&mut self, request: &FetchRequest) -> Result<FetchResponse, String> {
+        let connection = match self.connection.clone().filter(|open| open.ended().is_none()) {
+            Some(connection) => connection,
+            None => {
+                let connection = self.connect().await?;
+                self.connection = Some(connection.clone());
+                connection
+            }
+        };
+        let versions = FETCH_VERSION_MIN..=*FetchRequest::VERSIONS.end();
+        let response = async {
+            let version = connection.version_within::<FetchRequest>(versions)?;
+            connection.call_at(request, version).await
+        };
+        response.await.map_err(|error: client::Error| error.to_string())
+    }
+
+    async fn connect(&self) -> Result<Connection, String> {
+        let (image, config) = (self.context.cluster.metadata.owned_image(), &self.context.config);
+        let options = ConnectionOptions {
+            client_id: Some(format!("broker-{}-fetcher", self.context.cluster.node_id)),
+            connect_timeout: config.connection_setup_timeout,
+            request_timeout: config.replica_socket_timeout,
+            in_flight_max: 1,
+            ..ConnectionOptions::default()
+        };
+        let registration = image.brokers().get(self.leader);
+        let endpoint =
+            registration.and_then(|leader| leader.endpoint(&config.inter_broker_listener_name));
+        let endpoint = endpoint.ok_or(
+            "the leader is not registered, or has no inter-broker listener, in this broker's \
+             metadata",
+        )?;
+        let (net, at) = (&*self.context.net, (endpoint.host.as_str(), endpoint.port));
+        let opened = self.context.cluster.connect_to_broker(net, self.leader, at, &options).await;
+        opened.map_err(|error| error.to_string())
+    }
+
+    /// Closes the connection and resets the session, after a failed or cancelled fetch.
+    fn disconnect(&mut self) {
+        self.connection = None;
+        self.session.reset();
+    }
+
+    /// Appends or truncates for each partition in a response, then waits for the syncs that the
+    /// next fetch depends on.
+    async fn process_response(&mut self, responses: Vec<(Key, FollowerFetch, PartitionData)>) {
+        let mut unsynced = Vec::new();
+        let mut budget = YieldBudget::start();
+        for (key, requested, data) in responses {
+            let Some(partition) = self.fetchable.get(&key).cloned() else { continue };
+            if !self.to_check.insert(key) {
+                continue; // Ignore a partition that the response repeats.
+            }
+            budget.maybe_yield().await;
+            let fetched = PendingFetch {
+                partition: Arc::clone(&partition),
+                leader_epoch: requested.position.leader_epoch,
+                offset: requested.position.offset,
+                response: ResponseSummary::of(&data),
+            };
+            let now = self.context.clock.now();
+            let write = Self::process_partition(partition, requested, data, now);
+            if let Some((fetched, outcome)) = self.pending.run(key, fetched, Box::pin(write)).await
+            {
+                unsynced.extend(self.handle_outcome(key, fetched, outcome));
+            }
+        }
+        for (key, fetched, outcome) in self.pending.finished().await {
+            unsynced.extend(self.handle_outcome(key, fetched, outcome));
+        }
+        for partition in unsynced {
+            partition.wait_for_sync().await;
+        }
+    }
+
+    /// Handles the result of a partition's response. Returns the partition if its next fetch waits for a sync.
+    fn handle_outcome(
+        &mut self,
+        key: Key,
+        fetched: PendingFetch,
+        outcome: FetchOutcome,
+    ) -> Option<Arc<Partition>> {
+        let PendingFetch { partition, leader_epoch, offset, response } = fetched;
+        self.to_check.insert(key);
+        if let Some(response) = response {
+            self.partitions.record_response(key, leader_epoch, response, &self.context.throttles);
+        }
+        match outcome {
+            FetchOutcome::Processed => drop(self.delayed.remove(&key)),
+            FetchOutcome::Failed => {
+                self.delay_partition(key, leader_epoch, offset);
+                // An error from the leader is not a stall of this replica.
+                if response.is_some() {
+                    self.stalls.insert(key, partition.append_stall(leader_epoch));
+                }
+            }
+        }
+        let waits = partition.maybe_request_sync() && self.partitions.may_wait_for_sync(key);
+        waits.then_some(partition)
+    }
+
+    async fn process_partition(
+        partition: Arc<Partition>,
+        requested: FollowerFetch,
+        data: PartitionData,
+        now: Timestamp,
+    ) -> FetchOutcome {
+        match data.error_code {
+            ErrorCode::None => {
+                partition.process_partition_data(&requested.position, data, now).await
+            }
+            ErrorCode::OffsetOutOfRange => {
+                partition.handle_out_of_range(requested.position, data.log_start_offset, now).await
+            }
+            ErrorCode::OffsetMovedToTieredStorage => {
+                partition.restart_as_follower(requested.position, data.tiered_start);
+                FetchOutcome::Failed
+            }
+            // One of the two brokers has stale metadata, or the leader has a failure.
+            error => {
+                debug!(
+                    partition = %partition.name(),
+                    leader = %requested.position.leader,
+                    %error,
+                    "leader returned an error for the partition; backing off"
+                );
+                FetchOutcome::Failed
+            }
+        }
+    }
+
+    fn delay_partition(&mut self, key: Key, leader_epoch: LeaderEpoch, offset: Offset) {
+        let before = self
+            .delayed
+            .get(&key)
+            .filter(|it| it.leader_epoch == leader_epoch && it.offset == offset);
+        let failures = before.map_or(0, |backoff| backoff.failures.saturating_add(1));
+        let until = Instant::now() + self.backoff(failures);
+        self.delayed.insert(key, PartitionBackoff { until, failures, offset, leader_epoch });
+    }
+
+    fn backoff(&self, failures: u32) -> Duration {
+        let grown = BACKOFF_MIN.saturating_mul(1 << failures.min(16));
+        grown.min(self.context.config.replica_fetch_backoff)
+    }
+}
