@@ -157,107 +157,116 @@ impl Node {
         }
     }
 
-    async fn start_once(
+    fn start_once<'a>(
         config: BrokerConfig,
         env: Env,
         object_store: Option<Arc<dyn ObjectStore>>,
-        tls: &Arc<NodeTls>,
-        audit: &Arc<Audit>,
-        phase: &NodePhase,
-        admin: Option<&AdminPort>,
-    ) -> Result<Self, Error> {
-        let authenticator = Authenticator::load(&config).await?;
-        let peers = PeerNets::load(&config, &env.for_client(), tls).await?;
-        #[cfg(feature = "cli")]
-        let schema_registry = {
-            let console = config.console.clone();
-            let opened = blocking::spawn(move || console.open_registry());
-            opened.await.expect("reading stores doesn't panic")?
-        };
-        phase.set(Phase::Starting("opening its directories"));
-        let identity = {
-            let (config, env) = (config.clone(), env.clone());
-            let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
-            established.await.expect("opening directories doesn't panic")?
-        };
-        let bound = Listeners::bind(&config, &env, tls).await?;
-        let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
-        let log_dirs = {
-            let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
-            let (config, env, metrics) = (Arc::clone(&config), env.clone(), Arc::clone(&metrics));
-            blocking::spawn(move || LogManager::new(found, has_missing_dirs, config, env, metrics))
-                .await
-        };
-        let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
-        let controller = match config.roles.controller {
-            true => {
-                phase.set(Phase::Starting("opening or repairing the controller's store"));
-                Some(start_controller(&config, &env, &peers, &identity.cluster_id).await?)
-            }
-            false => None,
-        };
-        let broker = assemble(
-            config,
-            env,
-            metrics,
-            identity.cluster_id,
-            log_dirs,
-            controller.clone(),
-            authenticator,
-            Arc::clone(tls),
-            Arc::clone(audit),
-            peers,
-            object_store,
+        tls: &'a Arc<NodeTls>,
+        audit: &'a Arc<Audit>,
+        phase: &'a NodePhase,
+        admin: Option<&'a AdminPort>,
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let authenticator = Authenticator::load(&config).await?;
+            let peers = PeerNets::load(&config, &env.for_client(), tls).await?;
             #[cfg(feature = "cli")]
-            schema_registry,
-        );
-        let broker = Arc::new(broker);
+            let schema_registry = {
+                let console = config.console.clone();
+                let opened = blocking::spawn(move || console.open_registry());
+                opened.await.expect("reading stores doesn't panic")?
+            };
+            phase.set(Phase::Starting("opening its directories"));
+            let identity = {
+                let (config, env) = (config.clone(), env.clone());
+                let established = blocking::spawn(move || Identity::load_or_format(&config, &env));
+                established.await.expect("opening directories doesn't panic")?
+            };
+            let bound = Listeners::bind(&config, &env, tls).await?;
+            let (config, metrics) = (Arc::new(config), Arc::<Metrics>::default());
+            let log_dirs = {
+                let (found, has_missing_dirs) = (identity.log_dirs, identity.has_failed_log_dirs);
+                let (config, env, metrics) =
+                    (Arc::clone(&config), env.clone(), Arc::clone(&metrics));
+                blocking::spawn(move || {
+                    LogManager::new(found, has_missing_dirs, config, env, metrics)
+                })
+                .await
+            };
+            let log_dirs = log_dirs.expect("listing directories doesn't panic")?;
+            let controller = match config.roles.controller {
+                true => {
+                    phase.set(Phase::Starting("opening or repairing the controller's store"));
+                    Some(start_controller(&config, &env, &peers, &identity.cluster_id).await?)
+                }
+                false => None,
+            };
+            let broker = assemble(
+                config,
+                env,
+                metrics,
+                identity.cluster_id,
+                log_dirs,
+                controller.clone(),
+                authenticator,
+                Arc::clone(tls),
+                Arc::clone(audit),
+                peers,
+                object_store,
+                #[cfg(feature = "cli")]
+                schema_registry,
+            );
+            let broker = Arc::new(broker);
 
-        let mut node = Self {
-            addresses: bound.addresses(),
-            acceptors: Acceptors::default(),
-            background_tasks: Vec::new(),
-            lifecycle: None,
-            critical_tasks: CriticalTasks::default(),
-            replaced: Shutdown::default(),
-            phase: phase.clone(),
-            admin: None,
-            broker,
-            controller,
-        };
-        node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
-        node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
-        let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
-        node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
-        node.background_tasks.extend(tls.start(&supervisor));
-        for acceptor in bound.controllers {
-            let running = serve(acceptor, &node.broker);
-            node.acceptors.controller_listeners.push(node.broker.env.quorum_runtime.spawn(running));
-        }
-        let (controller, critical_tasks) = (node.controller.clone(), node.critical_tasks.clone());
-        let starting = async {
-            if node.broker.config.roles.broker {
-                return Box::pin(node.start_broker(bound.brokers)).await;
+            let mut node = Self {
+                addresses: bound.addresses(),
+                acceptors: Acceptors::default(),
+                background_tasks: Vec::new(),
+                lifecycle: None,
+                critical_tasks: CriticalTasks::default(),
+                replaced: Shutdown::default(),
+                phase: phase.clone(),
+                admin: None,
+                broker,
+                controller,
+            };
+            node.background_tasks.extend(admin.map(|admin| admin.attach(Arc::clone(&node.broker))));
+            node.background_tasks.extend(authorizers::load_controller_acls(&node.broker));
+            let supervisor = supervisor(&node.broker.config, &node.broker.shutdown);
+            node.background_tasks.extend(node.broker.authenticator.start(&supervisor));
+            node.background_tasks.extend(tls.start(&supervisor));
+            for acceptor in bound.controllers {
+                let running = serve(acceptor, &node.broker);
+                node.acceptors
+                    .controller_listeners
+                    .push(node.broker.env.quorum_runtime.spawn(running));
             }
-            if let Some(controller) = node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
-            {
-                phase.set(WAITING_FOR_VOTERS);
-                controller.wait_for_bootstrap().await;
+            let (controller, critical_tasks) =
+                (node.controller.clone(), node.critical_tasks.clone());
+            let starting = async {
+                if node.broker.config.roles.broker {
+                    return Box::pin(node.start_broker(bound.brokers)).await;
+                }
+                if let Some(controller) =
+                    node.controller.as_ref().filter(|it| it.may_have_to_rejoin())
+                {
+                    phase.set(WAITING_FOR_VOTERS);
+                    controller.wait_for_bootstrap().await;
+                }
+                Ok(())
+            };
+            let started = tokio::select! {
+                biased;
+                // The local controller may fail while startup waits for it.
+                error = controller_failure(controller) => Err(error),
+                error = critical_tasks.failed() => Err(error),
+                started = starting => started,
+            };
+            if let Err(error) = started {
+                node.shutdown().await;
+                return Err(error);
             }
-            Ok(())
-        };
-        let started = tokio::select! {
-            biased;
-            // The local controller may fail while startup waits for it.
-            error = controller_failure(controller) => Err(error),
-            error = critical_tasks.failed() => Err(error),
-            started = starting => started,
-        };
-        if let Err(error) = started {
-            node.shutdown().await;
-            return Err(error);
-        }
-        Ok(node)
+            Ok(node)
+        })
     }
 
     async fn start_broker(&mut self, acceptors: Vec<Acceptor>) -> Result<(), Error> {

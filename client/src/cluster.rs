@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicName, TopicPartition,
     api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
@@ -488,17 +489,19 @@ impl Cluster {
         self.shared.switch_throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn fetch_metadata(
-        &self,
-        metadata_connection: &mut MetadataConnection,
-        topics: Option<&[&TopicName]>,
+    fn fetch_metadata<'a>(
+        &'a self,
+        metadata_connection: &'a mut MetadataConnection,
+        topics: Option<&'a [&'a TopicName]>,
         may_create: bool,
-    ) -> Result<MetadataResponse, Error> {
-        let started_at = Instant::now();
-        let result = self
-            .send_metadata_request(&mut metadata_connection.connection, topics, may_create)
-            .await;
-        self.record_timeout(metadata_connection, started_at, result)
+    ) -> BoxFuture<'a, Result<MetadataResponse, Error>> {
+        Box::pin(async move {
+            let started_at = Instant::now();
+            let result = self
+                .send_metadata_request(&mut metadata_connection.connection, topics, may_create)
+                .await;
+            self.record_timeout(metadata_connection, started_at, result)
+        })
     }
 
     /// Records a failure that took at least `connect_timeout`. A fast failure is not recorded,
@@ -563,22 +566,29 @@ impl Cluster {
         .await
     }
 
-    async fn reuse_or_connect(&self, open: &mut Option<Connection>) -> Result<Connection, Error> {
-        if let Some(connection) = open.as_ref().filter(|connection| connection.ended().is_none()) {
-            return Ok(connection.clone());
-        }
-        let mut failure = None;
-        for endpoint in self.candidates() {
-            match self.open(&endpoint).await {
-                Ok(connection) => return Ok(open.insert(connection).clone()),
-                Err(error) => {
-                    tracing::debug!(%endpoint, %error, "connection attempt failed");
-                    // A broker that is down must not make a wrong password look retriable.
-                    failure = failure.filter(Error::is_security_failure).or(Some(error));
+    fn reuse_or_connect<'a>(
+        &'a self,
+        open: &'a mut Option<Connection>,
+    ) -> BoxFuture<'a, Result<Connection, Error>> {
+        Box::pin(async move {
+            if let Some(connection) =
+                open.as_ref().filter(|connection| connection.ended().is_none())
+            {
+                return Ok(connection.clone());
+            }
+            let mut failure = None;
+            for endpoint in self.candidates() {
+                match self.open(&endpoint).await {
+                    Ok(connection) => return Ok(open.insert(connection).clone()),
+                    Err(error) => {
+                        tracing::debug!(%endpoint, %error, "connection attempt failed");
+                        // A broker that is down must not make a wrong password look retriable.
+                        failure = failure.filter(Error::is_security_failure).or(Some(error));
+                    }
                 }
             }
-        }
-        Err(failure.expect("there is at least one bootstrap endpoint"))
+            Err(failure.expect("there is at least one bootstrap endpoint"))
+        })
     }
 
     /// The endpoints to try, in order: the known brokers, from a random one to spread clients out,

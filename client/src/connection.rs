@@ -22,6 +22,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use protocol::{
     ApiKey, Chunks, Context, CorrelationId, ErrorCode, Message, Reader, Request, RequestHeader,
     ResponseHeader, Wire,
@@ -199,31 +200,35 @@ impl Connection {
         Self::open_with(net, host, port, options, first, false).await
     }
 
-    async fn open_with(
-        net: &dyn Net,
-        host: &str,
+    fn open_with<'a>(
+        net: &'a dyn Net,
+        host: &'a str,
         port: u16,
-        options: &ConnectionOptions,
-        first: &ApiVersionsRequest,
+        options: &'a ConnectionOptions,
+        first: &'a ApiVersionsRequest,
         logs_in: bool,
-    ) -> Result<Self, Error> {
-        let address: Arc<str> = format!("{host}:{port}").into();
-        let failed = |error| Error::Connect { address: address.clone(), source: Arc::new(error) };
-        let opening = async {
-            let stream = net.connect(host, port).await.map_err(failed)?;
-            let connection = Self::start(stream, address.clone(), options).negotiate(first).await?;
-            if logs_in && let Some(login) = net.login(host, port) {
-                Box::pin(connection.log_in(login)).await?;
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let address: Arc<str> = format!("{host}:{port}").into();
+            let failed =
+                |error| Error::Connect { address: address.clone(), source: Arc::new(error) };
+            let opening = async {
+                let stream = net.connect(host, port).await.map_err(failed)?;
+                let connection =
+                    Self::start(stream, address.clone(), options).negotiate(first).await?;
+                if logs_in && let Some(login) = net.login(host, port) {
+                    Box::pin(connection.log_in(login)).await?;
+                }
+                Ok(connection)
+            };
+            match timeout(options.connect_timeout, opening).await {
+                Ok(result) => result.map_err(mismatch::explain),
+                Err(_) => {
+                    let cause = format!("no response within {:?}", options.connect_timeout);
+                    Err(failed(std::io::Error::new(std::io::ErrorKind::TimedOut, cause)))
+                }
             }
-            Ok(connection)
-        };
-        match timeout(options.connect_timeout, opening).await {
-            Ok(result) => result.map_err(mismatch::explain),
-            Err(_) => {
-                let cause = format!("no response within {:?}", options.connect_timeout);
-                Err(failed(std::io::Error::new(std::io::ErrorKind::TimedOut, cause)))
-            }
-        }
+        })
     }
 
     /// Negotiates API versions over an open stream, without a login. `address` is only used in
@@ -298,7 +303,7 @@ impl Connection {
         version: i16,
     ) -> Result<ApiVersionsResponse, Error> {
         let sent = self.send_at(request, version, self.shared.options.request_timeout).await?;
-        let bytes = sent.bytes().await?;
+        let bytes = sent.frame.bytes().await?;
         let mut from = Reader::new(bytes);
         let decoded =
             ResponseHeader::read::<ApiVersionsResponse>(&mut from, version).and_then(|_| {
@@ -372,7 +377,7 @@ impl Connection {
     /// If the connection closes, there is no common version, or the response is malformed. Error
     /// codes inside the response are left to the caller.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
-        self.send(request).await?.response().await
+        self.call_at(request, self.version_of::<R>()?).await
     }
 
     /// [`Connection::call`] at a given version.
@@ -385,7 +390,8 @@ impl Connection {
         version: i16,
     ) -> Result<R::Response, Error> {
         let timeout = self.shared.options.request_timeout;
-        self.send_at(request, version, timeout).await?.response().await
+        let frame = self.reserve(timeout).await?.queue(request, version)?.bytes().await?;
+        self.shared.state.decode(frame, version)
     }
 
     /// Queues a request and returns a handle to its response. Requests reach the broker in the
@@ -424,7 +430,8 @@ impl Connection {
         version: i16,
         timeout: Duration,
     ) -> Result<ResponseFuture<R>, Error> {
-        self.queue(request, version, timeout, true).await
+        let frame = self.reserve(timeout).await?.queue(request, version)?;
+        Ok(ResponseFuture { frame, version, request: PhantomData })
     }
 
     /// Sends a request that has no response, such as Produce with acks=0. Returns once it is
@@ -434,34 +441,56 @@ impl Connection {
     /// If the connection closes first. Success does not mean that the broker received the request.
     pub async fn send_oneway<R: Request>(&self, request: &R, version: i16) -> Result<(), Error> {
         let timeout = self.shared.options.request_timeout;
-        self.queue(request, version, timeout, false).await?.bytes().await.map(drop)
+        let slot = Slot { expects_response: false, ..self.reserve(timeout).await? };
+        slot.queue(request, version)?.bytes().await.map(drop)
     }
 
-    async fn queue<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-        timeout: Duration,
-        expects_response: bool,
-    ) -> Result<ResponseFuture<R>, Error> {
-        let Shared { options, state, .. } = &*self.shared;
-        let Ok(permit) = state.permits.clone().acquire_owned().await else {
-            return Err(state.error());
+    /// Waits until another request may be in flight.
+    async fn reserve(&self, timeout: Duration) -> Result<Slot<'_>, Error> {
+        let shared = &self.shared;
+        let Ok(permit) = shared.state.permits.clone().acquire_owned().await else {
+            return Err(shared.state.error());
         };
+        Ok(Slot { shared, permit, timeout, expects_response: true })
+    }
+}
+
+/// The right to queue one request. Only the encoding is compiled for each type of request.
+struct Slot<'a> {
+    shared: &'a Arc<Shared>,
+    permit: OwnedSemaphorePermit,
+    timeout: Duration,
+    expects_response: bool,
+}
+
+impl Slot<'_> {
+    fn queue<R: Request>(self, request: &R, version: i16) -> Result<ResponseFrame, Error> {
+        self.queue_with(R::KEY, version, &|header, out| {
+            header.write::<R>(out);
+            request.write(version, out);
+        })
+    }
+
+    fn queue_with(
+        self,
+        api: ApiKey,
+        version: i16,
+        encode: &dyn Fn(&RequestHeader, &mut Chunks),
+    ) -> Result<ResponseFrame, Error> {
+        let Self { shared, permit, timeout, expects_response } = self;
         // Correlation ids only have to be unique among the requests in flight, not ordered.
-        let id = self.shared.correlation_id.fetch_add(1, Ordering::Relaxed);
+        let id = shared.correlation_id.fetch_add(1, Ordering::Relaxed);
         let header = RequestHeader {
-            api_key: R::KEY as i16,
+            api_key: api as i16,
             api_version: version,
             correlation_id: CorrelationId(id),
-            client_id: options.client_id.clone(),
+            client_id: shared.options.client_id.clone(),
         };
         let mut out = Chunks::default();
-        header.write::<R>(&mut out);
-        request.write(version, &mut out);
+        encode(&header, &mut out);
         let (response_sender, receiver) = oneshot::channel();
         let pending = PendingRequest {
-            api: R::KEY,
+            api,
             correlation_id: header.correlation_id,
             deadline: after(Instant::now(), timeout),
             timeout,
@@ -470,8 +499,8 @@ impl Connection {
             _permit: Some(permit),
         };
         let outgoing = Outgoing { chunks: out.finish(), pending };
-        self.shared.queue.send(outgoing).map_err(|_| state.error())?;
-        Ok(ResponseFuture { receiver, version, shared: self.shared.clone(), request: PhantomData })
+        shared.queue.send(outgoing).map_err(|_| shared.state.error())?;
+        Ok(ResponseFrame { receiver, shared: Arc::clone(shared) })
     }
 }
 
@@ -504,6 +533,16 @@ impl ConnectionState {
         Error::Disconnected { address: self.address.clone(), reason }
     }
 
+    /// Decodes a response, and starts its throttle time.
+    fn decode<M: Message>(&self, frame: Bytes, version: i16) -> Result<M, Error> {
+        let mut from = Reader::new(frame);
+        let mut response = ResponseHeader::read::<M>(&mut from, version)
+            .and_then(|_| M::read(&mut from, version))
+            .map_err(|source| self.malformed::<M>(version, source))?;
+        self.throttle.observe(response.throttle_time_ms_mut().map_or(0, |millis| *millis));
+        Ok(response)
+    }
+
     fn malformed<M: Message>(&self, version: i16, source: protocol::DecodeError) -> Error {
         Error::Malformed { address: self.address.clone(), message: M::NAME, version, source }
     }
@@ -515,9 +554,8 @@ const CLASSIC: Context = Context { version: 0, flexible: false };
 /// A pending response. Dropping it discards the response but does not cancel the request.
 #[must_use = "the request may have failed; read its response"]
 pub struct ResponseFuture<R> {
-    receiver: oneshot::Receiver<Result<Bytes, Error>>,
+    frame: ResponseFrame,
     version: i16,
-    shared: Arc<Shared>,
     request: PhantomData<fn() -> R>,
 }
 
@@ -533,15 +571,18 @@ impl<R: Request> ResponseFuture<R> {
     /// # Errors
     /// If the connection closes first or the response is malformed.
     pub async fn response(self) -> Result<R::Response, Error> {
-        let (version, shared) = (self.version, self.shared.clone());
-        let mut from = Reader::new(self.bytes().await?);
-        ResponseHeader::read::<R::Response>(&mut from, version)
-            .and_then(|_| R::Response::read(&mut from, version))
-            .map(|response| shared.state.throttle.observe(response))
-            .map_err(|source| shared.state.malformed::<R::Response>(version, source))
+        let state = Arc::clone(&self.frame.shared.state);
+        state.decode(self.frame.bytes().await?, self.version)
     }
+}
 
-    /// Waits for the response's frame.
+/// The pending frame of a response. It keeps the connection open.
+struct ResponseFrame {
+    receiver: oneshot::Receiver<Result<Bytes, Error>>,
+    shared: Arc<Shared>,
+}
+
+impl ResponseFrame {
     async fn bytes(self) -> Result<Bytes, Error> {
         match self.receiver.await {
             Ok(result) => result,

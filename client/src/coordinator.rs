@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use protocol::{
     BrokerId, ErrorCode, GroupId, Request, TransactionalId,
     api::find_coordinator::{
@@ -148,22 +149,24 @@ impl Coordinator {
         }
     }
 
-    async fn find(&self) -> Result<BrokerId, Error> {
-        if let Some(cached_id) = *self.cached_id() {
-            return Ok(cached_id);
-        }
-        let found = self.find_coordinator().await;
-        self.log_lookup_result(found.as_ref().err());
-        let (id, endpoint) = found?;
-        // The broker may have restarted with another address.
-        let is_cached = |broker: &Broker| {
-            broker.id == id && endpoint.as_ref().is_none_or(|at| *at == broker.endpoint)
-        };
-        if !self.cluster.brokers().iter().any(is_cached) {
-            self.cluster.refresh(&[]).await?;
-        }
-        *self.cached_id() = Some(id);
-        Ok(id)
+    fn find(&self) -> BoxFuture<'_, Result<BrokerId, Error>> {
+        Box::pin(async move {
+            if let Some(cached_id) = *self.cached_id() {
+                return Ok(cached_id);
+            }
+            let found = self.find_coordinator().await;
+            self.log_lookup_result(found.as_ref().err());
+            let (id, endpoint) = found?;
+            // The broker may have restarted with another address.
+            let is_cached = |broker: &Broker| {
+                broker.id == id && endpoint.as_ref().is_none_or(|at| *at == broker.endpoint)
+            };
+            if !self.cluster.brokers().iter().any(is_cached) {
+                self.cluster.refresh(&[]).await?;
+            }
+            *self.cached_id() = Some(id);
+            Ok(id)
+        })
     }
 
     /// Logs a rate-limited warning, because the lookup may be retried indefinitely.

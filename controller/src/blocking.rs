@@ -3,10 +3,17 @@
 //! In production this is tokio's pool. A simulation has no threads, so it installs a
 //! [`DeviceModel`] that assigns each job a simulated duration; other tasks run meanwhile.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{
+    any::Any,
+    cell::RefCell,
+    marker::PhantomData,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
 
 use futures_util::future::BoxFuture;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 /// A model of how long blocking jobs take on the current task's node.
 pub trait DeviceModel: Send + Sync {
@@ -40,13 +47,32 @@ pub async fn preemption_point() {
 }
 
 /// Starts a job that blocks its thread. It runs to its end even if the handle is dropped.
-pub fn spawn<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    // One instance of the runtime's task code for each result type, not for each closure.
-    spawn_boxed(Box::new(job))
+pub fn spawn<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'static) -> Job<T> {
+    Job { task: spawn_boxed(Box::new(|| Box::new(job()))), result: PhantomData }
+}
+
+/// With the result's type erased, all jobs share one instance of the runtime's task code.
+type AnyResult = Box<dyn Any + Send>;
+
+/// The handle of a job. It completes with the job's result.
+#[derive(Debug)]
+pub struct Job<T> {
+    task: JoinHandle<AnyResult>,
+    result: PhantomData<fn() -> T>,
+}
+
+impl<T: 'static> Future for Job<T> {
+    type Output = Result<T, JoinError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let result = ready!(Pin::new(&mut self.task).poll(cx))?;
+        let Ok(result) = result.downcast() else { unreachable!("`spawn` boxes a T") };
+        Poll::Ready(Ok(*result))
+    }
 }
 
 #[allow(deprecated, reason = "the simulator deprecates spawn_blocking, and installs a model")]
-fn spawn_boxed<T: Send + 'static>(job: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
+fn spawn_boxed(job: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
     let Some(model) = MODEL.with_borrow(Clone::clone) else {
         return tokio::task::spawn_blocking(job);
     };

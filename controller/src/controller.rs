@@ -29,6 +29,7 @@ use client::{
     net::Net,
     warnings::Warnings,
 };
+use futures_util::future::BoxFuture;
 use metadata::{ClusterImage, DecideContext, Decision, Settings, generation::LogReports};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode,
@@ -207,31 +208,35 @@ pub struct Controller {
 impl Controller {
     /// Passes the quorum's leadership to another voter, if this node has it, and never leads again. Call
     /// it before a clean stop, while the controller listener is still open.
-    pub async fn hand_over(&self) {
-        self.quorum.hand_over().await;
+    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.quorum.hand_over().await;
+        })
     }
 
     /// Stops all tasks and closes the store. Pending requests fail with NOT_CONTROLLER.
-    pub async fn shut_down(&self) {
-        self.quorum.shut_down().await;
-        let tasks = std::mem::take(&mut *locked(&self.tasks));
-        for task in tasks {
-            task.abort();
-            // The error is either the cancellation or a panic that was already reported.
-            let _ = task.await;
-        }
-        let store = locked(&self.store).take();
-        if let Some(store) = store
-            && timeout(RELEASE_TIMEOUT, wait_for_release(&store)).await.is_err()
-        {
-            tracing::warn!("controller store is still in use after shutdown");
-        }
+    pub fn shut_down(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.quorum.shut_down().await;
+            let tasks = std::mem::take(&mut *locked(&self.tasks));
+            for task in tasks {
+                task.abort();
+                // The error is either the cancellation or a panic that was already reported.
+                let _ = task.await;
+            }
+            let store = locked(&self.store).take();
+            if let Some(store) = store
+                && timeout(RELEASE_TIMEOUT, wait_for_release(&store)).await.is_err()
+            {
+                tracing::warn!("controller store is still in use after shutdown");
+            }
+        })
     }
 
     /// Waits until the quorum stops on a fatal error, such as a storage failure or a panic. The
     /// process should then exit with that error.
-    pub async fn stopped(&self) -> Error {
-        self.quorum.stopped().await
+    pub fn stopped(&self) -> BoxFuture<'_, Error> {
+        Box::pin(async move { self.quorum.stopped().await })
     }
 
     /// The metadata image at this node's last applied entry.
@@ -480,27 +485,36 @@ impl Controller {
     }
 
     /// Handles RaftAppend, Raft's AppendEntries.
-    pub async fn raft_append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
-        match self.check_generation(&request.cluster_id, request.generation) {
-            Ok(()) => self.quorum.append(request).await,
-            Err(error_code) => RaftAppendResponse { error_code, ..Default::default() },
-        }
+    pub fn raft_append(&self, request: RaftAppendRequest) -> BoxFuture<'_, RaftAppendResponse> {
+        Box::pin(async move {
+            match self.check_generation(&request.cluster_id, request.generation) {
+                Ok(()) => self.quorum.append(request).await,
+                Err(error_code) => RaftAppendResponse { error_code, ..Default::default() },
+            }
+        })
     }
 
     /// Handles RaftVote, a request for a vote or a pre-vote.
-    pub async fn raft_vote(&self, request: RaftVoteRequest) -> RaftVoteResponse {
-        match self.check_generation(&request.cluster_id, request.generation) {
-            Ok(()) => self.quorum.vote(request).await,
-            Err(error_code) => RaftVoteResponse { error_code, ..Default::default() },
-        }
+    pub fn raft_vote(&self, request: RaftVoteRequest) -> BoxFuture<'_, RaftVoteResponse> {
+        Box::pin(async move {
+            match self.check_generation(&request.cluster_id, request.generation) {
+                Ok(()) => self.quorum.vote(request).await,
+                Err(error_code) => RaftVoteResponse { error_code, ..Default::default() },
+            }
+        })
     }
 
     /// Handles RaftSnapshot, one chunk of Raft's InstallSnapshot.
-    pub async fn raft_snapshot(&self, request: RaftSnapshotRequest) -> RaftSnapshotResponse {
-        match self.check_generation(&request.cluster_id, request.generation) {
-            Ok(()) => self.quorum.snapshot(request).await,
-            Err(error_code) => RaftSnapshotResponse { error_code, ..Default::default() },
-        }
+    pub fn raft_snapshot(
+        &self,
+        request: RaftSnapshotRequest,
+    ) -> BoxFuture<'_, RaftSnapshotResponse> {
+        Box::pin(async move {
+            match self.check_generation(&request.cluster_id, request.generation) {
+                Ok(()) => self.quorum.snapshot(request).await,
+                Err(error_code) => RaftSnapshotResponse { error_code, ..Default::default() },
+            }
+        })
     }
 }
 

@@ -14,6 +14,7 @@ pub mod events;
 pub mod failure_detection;
 pub mod format;
 pub mod histogram;
+pub mod join;
 mod keys;
 pub mod metadata_poll;
 mod observer;

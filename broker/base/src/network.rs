@@ -20,5 +20,5 @@ pub use frame_reader::Frame;
 pub use handler::{ConnectionContext, Handler, Handling, ListenerKind, LoginLimits, Outcome};
 pub use listener::Acceptor;
 pub use memory_budget::{MemoryBudget, MemoryPermit};
-pub use response::{EncodedResponse, ErrorCounts};
+pub use response::{AnyResponse, EncodedResponse, ErrorCounts};
 pub use socket_server::SocketServer;

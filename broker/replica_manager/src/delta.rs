@@ -9,6 +9,7 @@ use base::{
     config::{BrokerConfig, topic_config},
     runtime::{blocking, log::info},
 };
+use futures_util::future::BoxFuture;
 use metadata::{
     ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
     ResourceType, config::TopicConfig,
@@ -28,25 +29,27 @@ const OPEN_RETRIES_PER_CALL_MAX: usize = 8;
 
 impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
-    pub async fn apply_delta(&self, newer: &Arc<ClusterImage>) -> Delta {
-        if self.cluster.metadata.index() < 0 {
-            self.log_dirs.delete_removed_replicas(newer).await;
-            let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
-            let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
-            strays.await.expect("renaming stray logs does not panic");
-        }
-        let delta = self.cluster.metadata.image().delta(newer);
-        // The map is copied only if it changes.
-        let mut hosted = self.partitions.hosted.load_full();
-        self.remove_partitions(newer, &delta, &mut hosted).await;
-        self.open_partitions(newer, &delta, &mut hosted).await;
-        self.partitions.hosted.store(hosted);
-        blocking::preemption_point().await;
-        self.apply_assignments(newer, &delta);
-        blocking::preemption_point().await;
-        assignment_log::log_changes(self.cluster.node_id, &delta);
-        self.apply_configs(newer, &delta);
-        delta
+    pub fn apply_delta<'a>(&'a self, newer: &'a Arc<ClusterImage>) -> BoxFuture<'a, Delta> {
+        Box::pin(async move {
+            if self.cluster.metadata.index() < 0 {
+                self.log_dirs.delete_removed_replicas(newer).await;
+                let (log_dirs, image) = (Arc::clone(&self.log_dirs), Arc::clone(newer));
+                let strays = blocking::spawn(move || log_dirs.mark_stray_logs(&image));
+                strays.await.expect("renaming stray logs does not panic");
+            }
+            let delta = self.cluster.metadata.image().delta(newer);
+            // The map is copied only if it changes.
+            let mut hosted = self.partitions.hosted.load_full();
+            self.remove_partitions(newer, &delta, &mut hosted).await;
+            self.open_partitions(newer, &delta, &mut hosted).await;
+            self.partitions.hosted.store(hosted);
+            blocking::preemption_point().await;
+            self.apply_assignments(newer, &delta);
+            blocking::preemption_point().await;
+            assignment_log::log_changes(self.cluster.node_id, &delta);
+            self.apply_configs(newer, &delta);
+            delta
+        })
     }
 
     /// Deletes the replicas of deleted topics, and those that a reassignment removed from this broker.
@@ -205,65 +208,71 @@ impl ReplicaManager {
     }
 
     /// Retries the deletion of removed replicas, which may have failed on a full disk.
-    pub async fn retry_failed_deletions(&self) {
-        self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
+    pub fn retry_failed_deletions(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.log_dirs.delete_removed_replicas(&self.cluster.metadata.owned_image()).await;
+        })
     }
 
     /// Retries opening the next few logs after `after` whose failure may be temporary. Returns the
     /// last one tried. The number is limited because recovery can take long, and metadata updates
     /// wait for this call.
-    pub async fn retry_failed_opens(&self, after: Option<Key>) -> Option<Key> {
-        let requests: Vec<_> = {
-            let missing = self.partitions.missing();
-            let next =
-                missing.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-            let retriable =
-                next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
-            let image = self.cluster.metadata.image();
-            let config = |request: &OpenRequest| {
-                // The configuration may have changed since the first attempt.
-                let topic = request.name.topic.as_str();
-                Arc::new(topic_config::resolve(&self.config, &image, topic))
+    pub fn retry_failed_opens(&self, after: Option<Key>) -> BoxFuture<'_, Option<Key>> {
+        Box::pin(async move {
+            let requests: Vec<_> = {
+                let missing = self.partitions.missing();
+                let next = missing
+                    .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+                let retriable =
+                    next.map(|(_, missing)| missing).filter(|(_, retry)| *retry == Retry::Later);
+                let image = self.cluster.metadata.image();
+                let config = |request: &OpenRequest| {
+                    // The configuration may have changed since the first attempt.
+                    let topic = request.name.topic.as_str();
+                    Arc::new(topic_config::resolve(&self.config, &image, topic))
+                };
+                retriable
+                    .take(OPEN_RETRIES_PER_CALL_MAX)
+                    .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
+                    .collect()
             };
-            retriable
-                .take(OPEN_RETRIES_PER_CALL_MAX)
-                .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
-                .collect()
-        };
-        let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
-        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
-        self.open_all(requests, &mut hosted).await;
-        self.publish_late(hosted);
-        Some(last)
+            let last = requests.last().map(|request| (request.topic_id, request.name.partition))?;
+            let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+            self.open_all(requests, &mut hosted).await;
+            self.publish_late(hosted);
+            Some(last)
+        })
     }
 
     /// Hosts the logs that a stalled directory has opened meanwhile, and deletes those that the metadata
     /// has removed since. Returns whether there were any.
-    pub async fn finish_pending_opens(&self) -> bool {
-        let is_awaited = |(request, _): &(OpenRequest, _)| {
-            self.partitions.pending_dir(&(request.topic_id, request.name.partition)).is_some()
-        };
-        let (opened, removed): (Opened, Opened) =
-            self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
-        self.log_dirs
-            .delete_all(removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect())
-            .await;
-        if opened.is_empty() {
-            return false;
-        }
-        let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
-        let image = self.cluster.metadata.owned_image();
-        for partition in opened.iter().flat_map(|(_, partition)| partition) {
-            // The configuration may have changed since the open began.
-            partition.configure(Arc::new(topic_config::resolve(
-                &self.config,
-                &image,
-                partition.topic().as_str(),
-            )));
-        }
-        self.host(opened, &mut hosted);
-        self.publish_late(hosted);
-        true
+    pub fn finish_pending_opens(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let is_awaited = |(request, _): &(OpenRequest, _)| {
+                self.partitions.pending_dir(&(request.topic_id, request.name.partition)).is_some()
+            };
+            let (opened, removed): (Opened, Opened) =
+                self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
+            self.log_dirs
+                .delete_all(removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect())
+                .await;
+            if opened.is_empty() {
+                return false;
+            }
+            let mut hosted = BTreeMap::clone(&self.partitions.hosted.load());
+            let image = self.cluster.metadata.owned_image();
+            for partition in opened.iter().flat_map(|(_, partition)| partition) {
+                // The configuration may have changed since the open began.
+                partition.configure(Arc::new(topic_config::resolve(
+                    &self.config,
+                    &image,
+                    partition.topic().as_str(),
+                )));
+            }
+            self.host(opened, &mut hosted);
+            self.publish_late(hosted);
+            true
+        })
     }
 
     /// Publishes partitions that were opened after their metadata was applied.

@@ -36,6 +36,7 @@ use base::{
     remote_storage::RemoteStorage,
     runtime::{Env, Shutdown, Supervisor},
 };
+use futures_util::future::BoxFuture;
 use protocol::{PartitionIndex, TopicId};
 use tokio::task::JoinHandle;
 
@@ -172,8 +173,10 @@ impl ReplicaManager {
     }
 
     /// Syncs and closes all logs, and writes the clean shutdown markers.
-    pub async fn close(&self) {
-        self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
-        self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()).await;
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.log_dirs.checkpoint_high_watermarks(&self.partitions.all());
+            self.log_dirs.close(self.partitions.all(), self.cluster.broker_epoch()).await;
+        })
     }
 }

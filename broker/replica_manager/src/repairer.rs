@@ -13,7 +13,8 @@ use base::{
     runtime::log::{debug, info, warn},
 };
 use client::env::Clock;
-use futures_util::{FutureExt as _, StreamExt as _, future::join_all, stream::FuturesUnordered};
+use controller::join::join_all;
+use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use protocol::{
     BrokerId, ErrorCode, Offset,
     api::read_replica::{ReadReplicaRequest, ReadReplicaResponse},

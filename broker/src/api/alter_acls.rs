@@ -95,7 +95,7 @@ fn check(broker: &Broker, context: &RequestContext) -> Result<(), ErrorCode> {
 
 /// Decides or forwards a request with `count` items. A change is in force on the forwarding broker
 /// before it responds, unless the controller becomes unreachable just then.
-async fn alter<R: Request>(
+async fn alter<R: Request + Sync>(
     broker: &Broker,
     context: &RequestContext,
     count: usize,

@@ -10,7 +10,7 @@
 use std::{
     fmt::Display,
     future::{poll_fn, ready},
-    pin::{Pin, pin},
+    pin::Pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -18,13 +18,13 @@ use std::{
 use base::{
     metrics::{CompletedRequest, RequestKind, RequestSummary, Waits},
     network::{
-        Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler, Handling,
-        LoginLimits, MemoryPermit, Outcome,
+        AnyResponse, Attachments, ConnectionContext, EncodedResponse, ErrorCounts, Frame, Handler,
+        Handling, LoginLimits, MemoryPermit, Outcome,
     },
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{ApiKey, DecodeError, Message, Reader, Request, RequestHeader};
+use protocol::{ApiKey, DecodeError, Reader, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::{
@@ -54,27 +54,72 @@ pub(super) enum Reply<Response> {
     Last(Option<Response>),
 }
 
+/// A reply whose response may be of any API.
+pub(super) type AnyReply = Reply<Box<dyn AnyResponse>>;
+
 /// The return type of a handler for `Response`: that response, a [`Reply`], or a reply with the
 /// waits that the handler has measured.
 pub(super) trait IntoReply<Response> {
-    fn into_reply(self) -> (Reply<Response>, Option<Waits>);
+    fn into_reply(self) -> (AnyReply, Option<Waits>);
 }
 
-impl<Response> IntoReply<Response> for Response {
-    fn into_reply(self) -> (Reply<Response>, Option<Waits>) {
-        (Reply::Now(self), None)
+impl<Response: AnyResponse + 'static> IntoReply<Response> for Response {
+    fn into_reply(self) -> (AnyReply, Option<Waits>) {
+        (Reply::Now(Box::new(self)), None)
     }
 }
 
-impl<Response> IntoReply<Response> for Reply<Response> {
-    fn into_reply(self) -> (Self, Option<Waits>) {
-        (self, None)
+impl<Response: AnyResponse + 'static> IntoReply<Response> for Reply<Response> {
+    fn into_reply(self) -> (AnyReply, Option<Waits>) {
+        let erase = |response: Response| -> Box<dyn AnyResponse> { Box::new(response) };
+        let reply = match self {
+            Self::Now(response) => Reply::Now(erase(response)),
+            Self::WithAttachments(response, attached) => {
+                Reply::WithAttachments(erase(response), attached)
+            }
+            Self::Later(response) => Reply::Later(Box::pin(response.map(erase))),
+            Self::None => Reply::None,
+            Self::Close(reason) => Reply::Close(reason),
+            Self::Last(response) => Reply::Last(response.map(erase)),
+        };
+        (reply, None)
     }
 }
 
-impl<Response> IntoReply<Response> for (Reply<Response>, Waits) {
-    fn into_reply(self) -> (Reply<Response>, Option<Waits>) {
-        (self.0, Some(self.1))
+impl<Response: AnyResponse + 'static> IntoReply<Response> for (Reply<Response>, Waits) {
+    fn into_reply(self) -> (AnyReply, Option<Waits>) {
+        (IntoReply::<Response>::into_reply(self.0).0, Some(self.1))
+    }
+}
+
+/// A running handler, or the reason to close the connection.
+pub(super) type Started = Result<BoxFuture<'static, (AnyReply, Option<Waits>)>, String>;
+
+/// A handler's arguments, with the request still encoded.
+pub(super) struct Arguments {
+    broker: Arc<Broker>,
+    context: RequestContext,
+    version: i16,
+    body: Reader,
+    /// The whole frame, so that Produce can reuse its memory.
+    frame: Bytes,
+}
+
+impl Arguments {
+    /// Decodes the request, and starts its handler. Only this step is compiled for each API.
+    pub(super) fn pass_to<R: Request + 'static, Replying>(
+        self,
+        handler: impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
+    ) -> Started
+    where
+        Replying: Future<Output: IntoReply<R::Response>> + Send + 'static,
+    {
+        let Self { broker, context, version, mut body, frame } = self;
+        let request =
+            R::read(&mut body, version).map_err(|error| malformed_body(R::NAME, error))?;
+        // Produce can reuse the frame only if no reader shares it.
+        drop(body);
+        Ok(Box::pin(handler(broker, context, request, frame).map(IntoReply::into_reply)))
     }
 }
 
@@ -201,12 +246,12 @@ impl Call {
         if is_supported && api.is_listing {
             let serving = async move {
                 let memory = &self.broker.socket_server.response_memory;
-                listing::within_budget(memory, || (api.serve)(self.copy(), api)).await
+                listing::within_budget(memory, || Box::pin(self.copy().serve(api))).await
             };
             return Ok((summary, Box::pin(serving)));
         }
         if is_supported {
-            return Ok((summary, (api.serve)(self, api)));
+            return Ok((summary, Box::pin(self.serve(api))));
         }
         // In version 0, so that any client can read it and retry (KIP-511).
         let response =
@@ -225,16 +270,7 @@ impl Call {
         }
     }
 
-    /// The handler also receives the frame, so that Produce can reuse its memory.
-    pub(super) async fn serve<R, Replying>(
-        self,
-        api: &Api,
-        handler: impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
-    ) -> (Outcome, Waits)
-    where
-        R: Request<Response: Send + 'static>,
-        Replying: Future<Output: IntoReply<R::Response>>,
-    {
+    async fn serve(self, api: &Api) -> (Outcome, Waits) {
         let Self { broker, context, header, frame: Frame { bytes, permit }, body } = self;
         let RequestHeader { api_version: version, correlation_id, .. } = header;
         let meter = match context.is_part_of_login(api.key) {
@@ -242,25 +278,26 @@ impl Call {
             false => Meter::start(&broker, &context, bytes.len()),
         };
         // Kafka has no response for a malformed body: it closes the connection.
-        let request = match decode::<R>(body, version) {
-            Ok(request) => request,
-            Err(reason) => return (Outcome::Close(reason), Waits::default()),
-        };
+        let mut replying =
+            match (api.start)(Arguments { broker, context, version, body, frame: bytes }) {
+                Ok(replying) => replying,
+                Err(reason) => return (Outcome::Close(reason), Waits::default()),
+            };
         let _request_memory = (!api.releases_memory).then_some(permit);
-        let encode =
-            move |response: R::Response| EncodedResponse::new(correlation_id, version, &response);
+        let encode = move |response: Box<dyn AnyResponse>| {
+            EncodedResponse::new(correlation_id, version, &*response)
+        };
         let mut suspended = Duration::ZERO;
-        let replying = pin!(handler(broker, context, request, bytes));
-        let (reply, waits) = time_suspensions(replying, &mut suspended).await.into_reply();
+        let (reply, waits) = time_suspensions(Pin::new(&mut replying), &mut suspended).await;
         let waits = waits.unwrap_or_else(|| api.waiting.waits(suspended));
         let reply = match meter {
-            Some(meter) => meter.finish(reply, waits),
+            Some(meter) => meter.finish(api.key, reply, waits),
             None => reply,
         };
         let outcome = match reply {
             Reply::Now(response) => Outcome::Response(encode(response)),
             Reply::WithAttachments(response, attachments) => Outcome::Response(
-                EncodedResponse::with_attachments(attachments, correlation_id, version, &response),
+                EncodedResponse::with_attachments(attachments, correlation_id, version, &*response),
             ),
             Reply::Later(response) => Outcome::Later(Box::pin(response.map(encode))),
             Reply::None => Outcome::Nothing,
@@ -288,15 +325,14 @@ pub(super) fn time_suspensions<F: Future>(
     })
 }
 
-fn decode<M: Message>(mut body: Reader, version: i16) -> Result<M, String> {
-    M::read(&mut body, version).map_err(|error| match error {
+fn malformed_body(name: &str, error: DecodeError) -> String {
+    match error {
         DecodeError::TooManyElements(length) => format!(
-            "an array of {length} elements takes the {} past the limit of \
-             {REQUEST_ELEMENTS_MAX} elements per request",
-            M::NAME
+            "an array of {length} elements takes the {name} past the limit of \
+             {REQUEST_ELEMENTS_MAX} elements per request"
         ),
-        error => format!("malformed {}: {error}", M::NAME),
-    })
+        error => format!("malformed {name}: {error}"),
+    }
 }
 
 fn malformed_header(error: DecodeError) -> String {

@@ -3,14 +3,14 @@
 
 use std::{ops::RangeInclusive, sync::Arc};
 
-use base::{
-    metrics::Waiting,
-    network::{Handling, ListenerKind},
-};
+use base::{metrics::Waiting, network::ListenerKind};
 use bytes::Bytes;
 use protocol::{ApiKey, Request};
 
-use super::{dispatch::Call, *};
+use super::{
+    dispatch::{Arguments, Started},
+    *,
+};
 
 /// A served API.
 #[derive(Debug)]
@@ -29,10 +29,10 @@ pub(super) struct Api {
     pub(super) is_listing: bool,
     /// How the time counts for which the handler is suspended, unless it reports its own waits.
     pub(super) waiting: Waiting,
-    pub(super) serve: Serve,
+    pub(super) start: Start,
 }
 
-type Serve = fn(Call, &'static Api) -> Handling;
+type Start = fn(Arguments) -> Started;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listeners {
@@ -53,7 +53,7 @@ macro_rules! api {
         )
     };
     (with_frame $handler:expr, $listeners:ident) => {
-        Api::new(&$handler, Listeners::$listeners, |call, api| Box::pin(call.serve(api, $handler)))
+        Api::new(&$handler, Listeners::$listeners, |arguments| arguments.pass_to($handler))
     };
 }
 
@@ -177,7 +177,7 @@ impl Api {
     const fn new<R: Request, Replying>(
         _handler: &impl FnOnce(Arc<Broker>, RequestContext, R, Bytes) -> Replying,
         listeners: Listeners,
-        serve: Serve,
+        start: Start,
     ) -> Self {
         Self {
             key: R::KEY,
@@ -188,7 +188,7 @@ impl Api {
             releases_memory: false,
             is_listing: false,
             waiting: Waiting::Remote,
-            serve,
+            start,
         }
     }
 

@@ -69,7 +69,7 @@ fn authorize(broker: &Broker, context: &RequestContext) -> Result<(), ErrorCode>
 }
 
 /// A change may wait for seconds, so a broker forwards it on a connection of its own.
-async fn change<R: Request>(
+async fn change<R: Request + Sync>(
     broker: &Broker,
     context: &RequestContext,
     request: R,

@@ -29,7 +29,7 @@ use base::{
     runtime::blocking,
 };
 use clap::{Args, ValueEnum};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use tokio::time::timeout;
 
 use self::{

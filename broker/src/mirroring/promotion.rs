@@ -10,7 +10,8 @@ use std::{
 };
 
 use client::Endpoint;
-use futures_util::future::{join_all, try_join_all};
+use controller::join::join_all;
+use futures_util::future::try_join_all;
 use metadata::{ClusterImage, Topic, config::NamePattern};
 use protocol::{
     LeaderEpoch, Offset, TopicPartition,

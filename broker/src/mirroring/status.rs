@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::{ClusterImage, record::MirrorRecord};
 use protocol::api::describe_mirrors::{
     DescribeMirrorsRequest, DescribedMirror, MirrorPartition, MirrorTopic,

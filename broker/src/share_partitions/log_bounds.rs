@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{join, join_all};
+use controller::join::join_all;
+use futures_util::future::join;
 use metadata::ClusterImage;
 use protocol::{
     BrokerId, Offset, Timestamp, TopicId,

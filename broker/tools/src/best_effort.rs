@@ -8,7 +8,7 @@ use std::{
 };
 
 use client::{Cluster, Connection, cluster::Pool, metadata_cache::Topic};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{
     BrokerId,
     ErrorCode::{NotLeaderOrFollower, UnknownTopicOrPartition},

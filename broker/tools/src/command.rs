@@ -3,6 +3,7 @@
 use std::{future, mem};
 
 use clap::Subcommand;
+use futures_util::future::LocalBoxFuture;
 
 use crate::{
     Context, Error, acl, cluster, config, consume, group, mirror, perf, probe, produce, profile,
@@ -52,8 +53,8 @@ impl Command {
     ///
     /// # Errors
     /// The reason why the command failed.
-    pub async fn run(self, context: Context) -> Result<(), Error> {
-        self.dispatch(context).await.map_err(crate::access::explain)
+    pub fn run(self, context: Context) -> LocalBoxFuture<'static, Result<(), Error>> {
+        Box::pin(async move { self.dispatch(context).await.map_err(crate::access::explain) })
     }
 
     async fn dispatch(self, context: Context) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use client::{Cluster, ClusterOptions, Connection, ConnectionOptions, Endpoint, Env};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{ApiKey, TopicName};
 use tokio::time::sleep;
 

@@ -7,10 +7,8 @@ use std::{net::ToSocketAddrs as _, time::Duration};
 
 use client::{Admin, Cluster, ClusterOptions, Endpoint, Env};
 use controller::blocking;
-use futures_util::{
-    FutureExt as _,
-    future::{join, join_all},
-};
+use controller::join::join_all;
+use futures_util::{FutureExt as _, future::join};
 use protocol::ErrorCode;
 use tokio::time::{Instant, timeout};
 

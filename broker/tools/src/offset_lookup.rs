@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use client::{Admin, Isolation, OffsetSpec};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{Offset, Timestamp, TopicPartition};
 use tokio::time::timeout;
 

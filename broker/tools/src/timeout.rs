@@ -4,6 +4,7 @@ use std::{future::ready, time::Duration};
 
 use clap::Args;
 use client::{Cluster, Endpoint, Env};
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -63,8 +64,17 @@ impl Timeout {
         bootstrap: &[Endpoint],
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            error = self.expiry(env, bootstrap) => Err(error),
+            done = Box::pin(work) => done,
+        }
+    }
+
+    /// Completes at the limit, with a diagnosis.
+    fn expiry<'a>(self, env: &'a Env, bootstrap: &'a [Endpoint]) -> BoxFuture<'a, Error> {
         let start = Instant::now();
-        let expiry = async {
+        Box::pin(async move {
             let mut limit = self.limit();
             let mut diagnosis = diagnose_before(env, bootstrap, start, limit).await;
             if !diagnosis.is_outage && self.explicit().is_none() {
@@ -76,12 +86,7 @@ impl Timeout {
             Error::Cluster(message).with_tip(
                 "--timeout SECONDS waits longer; a change that was already sent may still take effect",
             )
-        };
-        tokio::select! {
-            biased;
-            error = Box::pin(expiry) => Err(error),
-            done = Box::pin(work) => done,
-        }
+        })
     }
 
     /// Runs `work` for as long as it takes. With an explicit limit, fails once no broker has responded for that long.

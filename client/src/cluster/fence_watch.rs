@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use protocol::{BrokerId, api::metadata::MetadataRequest};
 use tokio::time::{Instant, sleep, timeout};
@@ -54,30 +55,37 @@ impl Cluster {
         }
     }
 
-    async fn is_fenced(&self, id: BrokerId, address: Option<Endpoint>, age_max: Duration) -> bool {
-        let mut watch = self.shared.fence_watch.lock().await;
-        if watch.last_check.as_ref().is_none_or(|(at, _)| at.elapsed() >= age_max) {
-            let connection = watch.connection.take().filter(|open| {
-                open.ended().is_none() && !address.as_ref().is_some_and(|at| leads_to(open, at))
-            });
-            let listed = timeout(CHECK_TIMEOUT, self.list_brokers(connection, id)).await;
-            let (connection, brokers) = listed.ok().flatten().unzip();
-            watch.connection = connection;
-            watch.last_check = Some((Instant::now(), brokers.unwrap_or_default()));
-        }
-        let is_omitted =
-            |(_, brokers): &(_, BTreeSet<_>)| !brokers.is_empty() && !brokers.contains(&id);
-        if !watch.last_check.as_ref().is_some_and(is_omitted) {
-            return false;
-        }
-        // The next lookup of a leader must go to a broker that knows of the fencing. The next check
-        // picks another broker, in case this one has stale metadata.
-        if let Some(connection) = watch.connection.take()
-            && let Ok(mut metadata) = self.shared.metadata_connection.try_lock()
-        {
-            metadata.connection = Some(connection);
-        }
-        true
+    fn is_fenced(
+        &self,
+        id: BrokerId,
+        address: Option<Endpoint>,
+        age_max: Duration,
+    ) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let mut watch = self.shared.fence_watch.lock().await;
+            if watch.last_check.as_ref().is_none_or(|(at, _)| at.elapsed() >= age_max) {
+                let connection = watch.connection.take().filter(|open| {
+                    open.ended().is_none() && !address.as_ref().is_some_and(|at| leads_to(open, at))
+                });
+                let listed = timeout(CHECK_TIMEOUT, self.list_brokers(connection, id)).await;
+                let (connection, brokers) = listed.ok().flatten().unzip();
+                watch.connection = connection;
+                watch.last_check = Some((Instant::now(), brokers.unwrap_or_default()));
+            }
+            let is_omitted =
+                |(_, brokers): &(_, BTreeSet<_>)| !brokers.is_empty() && !brokers.contains(&id);
+            if !watch.last_check.as_ref().is_some_and(is_omitted) {
+                return false;
+            }
+            // The next lookup of a leader must go to a broker that knows of the fencing. The next check
+            // picks another broker, in case this one has stale metadata.
+            if let Some(connection) = watch.connection.take()
+                && let Ok(mut metadata) = self.shared.metadata_connection.try_lock()
+            {
+                metadata.connection = Some(connection);
+            }
+            true
+        })
     }
 
     /// Fetches the unfenced brokers from one other than `suspect`. Returns its connection too.

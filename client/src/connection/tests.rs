@@ -386,15 +386,11 @@ impl Net for UnresponsiveNet {
         &self,
         _: &str,
         _: u16,
-    ) -> futures_util::future::BoxFuture<'static, io::Result<Box<dyn crate::net::Listener>>> {
+    ) -> BoxFuture<'static, io::Result<Box<dyn crate::net::Listener>>> {
         unreachable!("the test never listens")
     }
 
-    fn connect(
-        &self,
-        _: &str,
-        _: u16,
-    ) -> futures_util::future::BoxFuture<'static, io::Result<Stream>> {
+    fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
         Box::pin(std::future::pending())
     }
 }

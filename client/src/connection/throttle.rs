@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use protocol::Message;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Connection;
@@ -26,16 +25,14 @@ pub(super) struct Throttle {
 }
 
 impl Throttle {
-    /// Starts the throttle time of a response, and passes the response on.
-    pub(super) fn observe<M: Message>(&self, mut response: M) -> M {
-        let millis = response.throttle_time_ms_mut().map_or(0, |millis| *millis);
+    /// Starts the throttle time of a response.
+    pub(super) fn observe(&self, millis: i32) {
         if let Ok(millis @ 1..) = u64::try_from(millis) {
             let new_end = Instant::now() + Duration::from_millis(millis).min(THROTTLE_TIME_MAX);
             let end = self.end.get_or_init(|| Mutex::new(new_end));
             let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
             *end = new_end.max(*end);
         }
-        response
     }
 
     fn end(&self) -> Option<Instant> {

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use futures_util::future::BoxFuture;
 use metadata::Decision;
 use store::Store;
 use tokio::sync::mpsc;
@@ -37,91 +38,97 @@ impl Controller {
     /// # Errors
     /// The store cannot be opened, is not formatted, belongs to another node or has data that this
     /// build cannot read; or the settings are inconsistent.
-    pub async fn start(config: ControllerConfig, env: ControllerEnv) -> Result<Self, Error> {
-        let (store, Formatted { format, bootstrap }) =
-            store_repair::open_store(&config, &env).await?;
-        if let Some(by) = guard::superseded_by(&*store)? {
-            return Err(Error::Superseded { by });
-        }
-        let is_automatic = crate::format::is_automatic(&*store)?;
-        let (published, events) = (Arc::<Published>::default(), Arc::<EventLog>::default());
-        let parts = QuorumParts {
-            store: store.clone(),
-            net: env.net.clone(),
-            published: published.clone(),
-            events: events.clone(),
-            observer: env.observer.clone(),
-        };
-        let quorum = Arc::new(Quorum::start(quorum_config(&config, &format), parts).await?);
-        // A quorum that was formatted without voters discovers them. A newcomer skips this, because
-        // its quorum already exists.
-        let discovers_voters = format.voters.is_empty()
-            && !config.listed_voters.is_empty()
-            && !quorum.is_catching_up();
-        let (cluster_id, key): (Arc<str>, _) = (format.cluster_id.into(), format.key);
-        let (proposer, requests) = queue();
-        let (disconnects, disconnected) = mpsc::channel(connection_probe::DISCONNECTS_QUEUED_MAX);
-        let controller = Self {
-            polls: MetadataPolls::new(published.clone(), env.clock.clone()),
-            voter_changes: Arc::new(VoterChanges {
-                quorum: quorum.clone(),
-                published: published.clone(),
+    pub fn start(
+        config: ControllerConfig,
+        env: ControllerEnv,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(async move {
+            let (store, Formatted { format, bootstrap }) =
+                store_repair::open_store(&config, &env).await?;
+            if let Some(by) = guard::superseded_by(&*store)? {
+                return Err(Error::Superseded { by });
+            }
+            let is_automatic = crate::format::is_automatic(&*store)?;
+            let (published, events) = (Arc::<Published>::default(), Arc::<EventLog>::default());
+            let parts = QuorumParts {
+                store: store.clone(),
                 net: env.net.clone(),
-                cluster_id: cluster_id.clone(),
+                published: published.clone(),
+                events: events.clone(),
+                observer: env.observer.clone(),
+            };
+            let quorum = Arc::new(Quorum::start(quorum_config(&config, &format), parts).await?);
+            // A quorum that was formatted without voters discovers them. A newcomer skips this, because
+            // its quorum already exists.
+            let discovers_voters = format.voters.is_empty()
+                && !config.listed_voters.is_empty()
+                && !quorum.is_catching_up();
+            let (cluster_id, key): (Arc<str>, _) = (format.cluster_id.into(), format.key);
+            let (proposer, requests) = queue();
+            let (disconnects, disconnected) =
+                mpsc::channel(connection_probe::DISCONNECTS_QUEUED_MAX);
+            let controller = Self {
+                polls: MetadataPolls::new(published.clone(), env.clock.clone()),
+                voter_changes: Arc::new(VoterChanges {
+                    quorum: quorum.clone(),
+                    published: published.clone(),
+                    net: env.net.clone(),
+                    cluster_id: cluster_id.clone(),
+                    key,
+                    listener_name: config.listener_name.clone(),
+                    changing_voters: Default::default(),
+                    writing: Default::default(),
+                }),
+                broker_reports: Arc::new(
+                    BrokerReports::new(key, config.bootstrap_brokers.clone()).into(),
+                ),
+                generation_guard: Arc::new(GenerationGuard::new(quorum.clone())),
+                sessions: Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout))),
+                settings: Arc::new(config.settings.clone()),
+                initial_voters: format.voters.keys().copied().collect(),
+                initial_users: credentials::initial_users(&bootstrap),
+                is_initial_voter: discovers_voters || !format.voters.is_empty(),
+                store: Mutex::new(Some(store.clone())),
+                quorum,
+                published,
+                events,
+                proposer,
+                disconnects,
+                cluster_id,
                 key,
-                listener_name: config.listener_name.clone(),
-                changing_voters: Default::default(),
-                writing: Default::default(),
-            }),
-            broker_reports: Arc::new(
-                BrokerReports::new(key, config.bootstrap_brokers.clone()).into(),
-            ),
-            generation_guard: Arc::new(GenerationGuard::new(quorum.clone())),
-            sessions: Arc::new(Mutex::new(Sessions::new(config.broker_session_timeout))),
-            settings: Arc::new(config.settings.clone()),
-            initial_voters: format.voters.keys().copied().collect(),
-            initial_users: credentials::initial_users(&bootstrap),
-            is_initial_voter: discovers_voters || !format.voters.is_empty(),
-            store: Mutex::new(Some(store.clone())),
-            quorum,
-            published,
-            events,
-            proposer,
-            disconnects,
-            cluster_id,
-            key,
-            is_automatic,
-            decision_counter: Arc::default(),
-            log_reports: Mutex::default(),
-            election_waits: Mutex::default(),
-            position_warnings: Mutex::default(),
-            balancing: Arc::default(),
-            tasks: Mutex::default(),
-        };
-        let quorum_loop = QuorumLoop {
-            quorum: controller.quorum.clone(),
-            published: controller.published.clone(),
-            decision_counter: controller.decision_counter.clone(),
-            node: config.node_id,
-            clock: env.clock.clone(),
-            entropy: env.entropy.clone(),
-            observer: env.observer.clone(),
-            cluster_id: controller.cluster_id.clone(),
-            settings: controller.settings.clone(),
-            bootstrap,
-            history_term: None,
-        };
-        controller.spawn(quorum_loop.run(requests));
-        controller.spawn_failure_detection(&config, &env, disconnected);
-        controller.spawn_quorum_tasks(&config, &env, &store);
-        controller.spawn_maintenance(&config, &env);
-        controller.spawn_membership_tasks(config, env, store, discovers_voters);
-        if controller.is_active() {
-            // An empty decision writes a new cluster's bootstrap records. If it fails, the first
-            // request writes them.
-            let _ = controller.decide(|_, _| Decision::unchanged(())).await;
-        }
-        Ok(controller)
+                is_automatic,
+                decision_counter: Arc::default(),
+                log_reports: Mutex::default(),
+                election_waits: Mutex::default(),
+                position_warnings: Mutex::default(),
+                balancing: Arc::default(),
+                tasks: Mutex::default(),
+            };
+            let quorum_loop = QuorumLoop {
+                quorum: controller.quorum.clone(),
+                published: controller.published.clone(),
+                decision_counter: controller.decision_counter.clone(),
+                node: config.node_id,
+                clock: env.clock.clone(),
+                entropy: env.entropy.clone(),
+                observer: env.observer.clone(),
+                cluster_id: controller.cluster_id.clone(),
+                settings: controller.settings.clone(),
+                bootstrap,
+                history_term: None,
+            };
+            controller.spawn(quorum_loop.run(requests));
+            controller.spawn_failure_detection(&config, &env, disconnected);
+            controller.spawn_quorum_tasks(&config, &env, &store);
+            controller.spawn_maintenance(&config, &env);
+            controller.spawn_membership_tasks(config, env, store, discovers_voters);
+            if controller.is_active() {
+                // An empty decision writes a new cluster's bootstrap records. If it fails, the first
+                // request writes them.
+                let _ = controller.decide(|_, _| Decision::unchanged(())).await;
+            }
+            Ok(controller)
+        })
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

@@ -1,5 +1,6 @@
 //! The APIs that change the quorum's members.
 
+use futures_util::future::BoxFuture;
 use metadata::Refusal;
 use protocol::{
     ErrorCode,
@@ -18,54 +19,66 @@ impl Controller {
     ///
     /// # Errors
     /// NOT_CONTROLLER.
-    pub async fn add_raft_voter(
+    pub fn add_raft_voter(
         &self,
         request: AddRaftVoterRequest,
-    ) -> Result<AddRaftVoterResponse, ErrorCode> {
-        let (error_code, error_message) =
-            outcome(Box::pin(self.voter_changes.add_voter(&request)).await)?;
-        Ok(AddRaftVoterResponse { error_code, error_message, ..Default::default() })
+    ) -> BoxFuture<'_, Result<AddRaftVoterResponse, ErrorCode>> {
+        Box::pin(async move {
+            let (error_code, error_message) =
+                outcome(Box::pin(self.voter_changes.add_voter(&request)).await)?;
+            Ok(AddRaftVoterResponse { error_code, error_message, ..Default::default() })
+        })
     }
 
     /// Handles RemoveRaftVoter.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
-    pub async fn remove_raft_voter(
+    pub fn remove_raft_voter(
         &self,
         request: RemoveRaftVoterRequest,
-    ) -> Result<RemoveRaftVoterResponse, ErrorCode> {
-        let key = VoterKey { node_id: request.voter_id, directory_id: request.voter_directory_id };
-        let removal = self.voter_changes.remove_voter(request.cluster_id.as_deref(), key);
-        let (error_code, error_message) = outcome(Box::pin(removal).await)?;
-        Ok(RemoveRaftVoterResponse { error_code, error_message, ..Default::default() })
+    ) -> BoxFuture<'_, Result<RemoveRaftVoterResponse, ErrorCode>> {
+        Box::pin(async move {
+            let key =
+                VoterKey { node_id: request.voter_id, directory_id: request.voter_directory_id };
+            let removal = self.voter_changes.remove_voter(request.cluster_id.as_deref(), key);
+            let (error_code, error_message) = outcome(Box::pin(removal).await)?;
+            Ok(RemoveRaftVoterResponse { error_code, error_message, ..Default::default() })
+        })
     }
 
     /// Handles UnregisterController.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
-    pub async fn unregister_controller(
+    pub fn unregister_controller(
         &self,
         request: UnregisterControllerRequest,
-    ) -> Result<UnregisterControllerResponse, ErrorCode> {
-        let (error_code, error_message) =
-            outcome(Box::pin(self.voter_changes.unregister(request.controller_id)).await)?;
-        Ok(UnregisterControllerResponse { error_code, error_message, ..Default::default() })
+    ) -> BoxFuture<'_, Result<UnregisterControllerResponse, ErrorCode>> {
+        Box::pin(async move {
+            let (error_code, error_message) =
+                outcome(Box::pin(self.voter_changes.unregister(request.controller_id)).await)?;
+            Ok(UnregisterControllerResponse { error_code, error_message, ..Default::default() })
+        })
     }
 
     /// Handles RaftRegister, another controller's request to receive the log.
-    pub async fn raft_register(&self, request: RaftRegisterRequest) -> RaftRegisterResponse {
-        let Member { key, endpoint } = &request.member;
-        let registration = self.voter_changes.register(
-            &request.cluster_id,
-            *key,
-            endpoint,
-            request.changes_listener,
-        );
-        let (error_code, error_message) =
-            outcome(Box::pin(registration).await).unwrap_or_else(|error| (error, None));
-        RaftRegisterResponse { error_code, error_message, voters: self.quorum.voter_members() }
+    pub fn raft_register(
+        &self,
+        request: RaftRegisterRequest,
+    ) -> BoxFuture<'_, RaftRegisterResponse> {
+        Box::pin(async move {
+            let Member { key, endpoint } = &request.member;
+            let registration = self.voter_changes.register(
+                &request.cluster_id,
+                *key,
+                endpoint,
+                request.changes_listener,
+            );
+            let (error_code, error_message) =
+                outcome(Box::pin(registration).await).unwrap_or_else(|error| (error, None));
+            RaftRegisterResponse { error_code, error_message, voters: self.quorum.voter_members() }
+        })
     }
 }
 

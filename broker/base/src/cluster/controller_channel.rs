@@ -13,6 +13,7 @@ use std::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
+use futures_util::future::BoxFuture;
 use protocol::{ErrorCode, Request};
 use tokio::time::{sleep, timeout};
 
@@ -249,60 +250,62 @@ impl ControllerChannel {
     }
 
     /// Returns a connection to the preferred controller, and opens one if needed.
-    pub(crate) async fn connection(&self) -> Result<ControllerConnection, client::Error> {
-        let (active, generation) = self.active.address();
-        let (attempt, address) = {
-            let state = self.state();
-            let active = state.unless_just_failed(active, generation);
-            if let Some((address, connection)) = state.open()
-                && active.as_ref().is_none_or(|active| active == address)
-            {
-                let (connection, address) = (connection.clone(), address.clone());
-                return Ok(ControllerConnection {
-                    connection,
-                    address,
-                    attempt: state.attempt,
-                    generation,
-                    quorum: state.quorum.clone(),
-                });
-            }
-            (state.attempt, active.unwrap_or_else(|| self.candidate(&state)))
-        };
-        // Connect outside the lock, so that a slow attempt blocks no other caller.
-        let (host, port) = &address;
-        let opened = tokio::select! {
-            biased;
-            opened = self.connect(host, *port) => opened,
-            () = self.active.wait_for_move_from(&address, generation) => return Box::pin(self.connection()).await,
-        };
-        let is_refused = matches!(
-            &opened,
-            Err(client::Error::Connect { source, .. }) if source.kind() == std::io::ErrorKind::ConnectionRefused
-        );
-        // After a change of the voters, a configured address may be that of a removed one.
-        let voters = self.active.voters();
-        let is_voter = voters.is_empty() || voters.contains(&address);
-        self.active.refused_voters().record(&address, is_refused && is_voter);
-        match opened {
-            Ok((connection, quorum)) => {
-                let mut state = self.state();
-                if state.attempt == attempt {
-                    state.connection = Some((address.clone(), connection.clone()));
-                    state.quorum = quorum.clone();
-                }
-                Ok(ControllerConnection { connection, address, attempt, generation, quorum })
-            }
-            Err(error) => {
-                if error.is_security_failure()
-                    && self.refusals.lock().expect("no panic under this lock").are_due()
+    pub(crate) fn connection(&self) -> BoxFuture<'_, Result<ControllerConnection, client::Error>> {
+        Box::pin(async move {
+            let (active, generation) = self.active.address();
+            let (attempt, address) = {
+                let state = self.state();
+                let active = state.unless_just_failed(active, generation);
+                if let Some((address, connection)) = state.open()
+                    && active.as_ref().is_none_or(|active| active == address)
                 {
-                    crate::runtime::log::warn!(%error, "cannot connect to a controller; retrying");
+                    let (connection, address) = (connection.clone(), address.clone());
+                    return Ok(ControllerConnection {
+                        connection,
+                        address,
+                        attempt: state.attempt,
+                        generation,
+                        quorum: state.quorum.clone(),
+                    });
                 }
-                self.rotate(attempt, &address, generation);
-                sleep(RETRY_BACKOFF).await;
-                Err(error)
+                (state.attempt, active.unwrap_or_else(|| self.candidate(&state)))
+            };
+            // Connect outside the lock, so that a slow attempt blocks no other caller.
+            let (host, port) = &address;
+            let opened = tokio::select! {
+                biased;
+                opened = self.connect(host, *port) => opened,
+                () = self.active.wait_for_move_from(&address, generation) => return Box::pin(self.connection()).await,
+            };
+            let is_refused = matches!(
+                &opened,
+                Err(client::Error::Connect { source, .. }) if source.kind() == std::io::ErrorKind::ConnectionRefused
+            );
+            // After a change of the voters, a configured address may be that of a removed one.
+            let voters = self.active.voters();
+            let is_voter = voters.is_empty() || voters.contains(&address);
+            self.active.refused_voters().record(&address, is_refused && is_voter);
+            match opened {
+                Ok((connection, quorum)) => {
+                    let mut state = self.state();
+                    if state.attempt == attempt {
+                        state.connection = Some((address.clone(), connection.clone()));
+                        state.quorum = quorum.clone();
+                    }
+                    Ok(ControllerConnection { connection, address, attempt, generation, quorum })
+                }
+                Err(error) => {
+                    if error.is_security_failure()
+                        && self.refusals.lock().expect("no panic under this lock").are_due()
+                    {
+                        crate::runtime::log::warn!(%error, "cannot connect to a controller; retrying");
+                    }
+                    self.rotate(attempt, &address, generation);
+                    sleep(RETRY_BACKOFF).await;
+                    Err(error)
+                }
             }
-        }
+        })
     }
 
     async fn connect(

@@ -8,8 +8,8 @@
 use std::{sync::Arc, time::Duration};
 
 use client::{Connection, ConnectionOptions, net::Net};
+use controller::join::join_all;
 use controller::metadata_poll::MetadataPollRequest;
-use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::{ClusterView, active_controller::Address, own_quorum::directories};

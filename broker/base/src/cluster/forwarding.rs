@@ -3,8 +3,10 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
+use client::Connection;
+use futures_util::future::BoxFuture;
 use protocol::{
-    CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader,
+    ApiKey, CorrelationId, ErrorCode, Reader, Request, RequestHeader, ResponseHeader,
     api::envelope::{EnvelopeRequest, EnvelopeResponse},
 };
 use tokio::time::timeout;
@@ -18,6 +20,9 @@ use crate::{
 /// The backoff before a forwarded request is retried. A change of the active controller ends it
 /// early.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+/// Encloses a request at a version that the connection's controller supports, and returns both.
+type Enclose<'a> = dyn Fn(&Connection) -> Result<(i16, EnvelopeRequest), client::Error> + Sync + 'a;
 
 /// The client on whose behalf a request is forwarded.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +50,7 @@ impl Forwarder {
     ///
     /// While no controller is active, the request is retried for up to `request.timeout.ms`, so
     /// that clients ride out an election.
-    pub async fn forward<R: Request>(
+    pub async fn forward<R: Request + Sync>(
         &self,
         requester: Requester<'_>,
         request: &R,
@@ -56,7 +61,7 @@ impl Forwarder {
 
     /// Like [`Forwarder::forward`], for a request that may wait long, and would delay the responses
     /// behind it on the shared channel.
-    pub async fn forward_alone<R: Request>(
+    pub async fn forward_alone<R: Request + Sync>(
         &self,
         requester: Requester<'_>,
         request: &R,
@@ -66,15 +71,30 @@ impl Forwarder {
         self.forward_on(&channel, requester, request, version_max).await
     }
 
-    async fn forward_on<R: Request>(
+    async fn forward_on<R: Request + Sync>(
         &self,
         channel: &ControllerChannel,
         requester: Requester<'_>,
         request: &R,
         version_max: i16,
     ) -> Result<R::Response, ErrorCode> {
-        debug!(api = R::KEY.name(), "forwarding to the active controller");
-        self.with_retries(|| self.forward_once(channel, requester, request, version_max)).await
+        let enclose = |connection: &Connection| {
+            let version = connection.version_within::<R>(*R::VERSIONS.start()..=version_max)?;
+            Ok((version, requester.envelope(request, version)))
+        };
+        let (version, response) = self.send_envelope(channel, R::KEY, &enclose).await?;
+        requester.enclosed_response::<R>(response, version)
+    }
+
+    /// Returns the enclosed request's version, and the response.
+    fn send_envelope<'a>(
+        &'a self,
+        channel: &'a ControllerChannel,
+        api: ApiKey,
+        enclose: &'a Enclose<'a>,
+    ) -> BoxFuture<'a, Result<(i16, EnvelopeResponse), ErrorCode>> {
+        debug!(api = api.name(), "forwarding to the active controller");
+        Box::pin(self.with_retries(move || Self::forward_once(channel, api, enclose)))
     }
 
     /// Sends a request of this node itself, without an Envelope, and retries it like a forwarded
@@ -118,23 +138,19 @@ impl Forwarder {
         }
     }
 
-    async fn forward_once<R: Request>(
-        &self,
+    async fn forward_once(
         channel: &ControllerChannel,
-        requester: Requester<'_>,
-        request: &R,
-        version_max: i16,
-    ) -> Result<R::Response, ErrorCode> {
+        api: ApiKey,
+        enclose: &Enclose<'_>,
+    ) -> Result<(i16, EnvelopeResponse), ErrorCode> {
         let exchange = async {
             let controller = channel.connection().await?;
-            let versions = *R::VERSIONS.start()..=version_max;
-            let version = controller.connection.version_within::<R>(versions)?;
-            let envelope = requester.envelope(request, version);
+            let (version, envelope) = enclose(&controller.connection)?;
             let result = channel.call_on(&controller, &envelope, |response| response.error_code);
             Ok((version, result.await?))
         };
         let (version, response) = exchange.await.map_err(|error| {
-            debug!(api = R::KEY.name(), %error, "forwarding failed");
+            debug!(api = api.name(), %error, "forwarding failed");
             match error {
                 ChannelError::Client(client::Error::UnsupportedVersion { .. }) => {
                     ErrorCode::UnsupportedVersion
@@ -145,7 +161,10 @@ impl Forwarder {
                 _ => ErrorCode::NotController,
             }
         })?;
-        requester.enclosed_response::<R>(response, version)
+        if !response.error_code.is_none() {
+            return Err(response.error_code);
+        }
+        Ok((version, response))
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::{
 
 use client::{Connection, ConnectionOptions, net::Net};
 use controller::failure_detection::probe_broker::expecting;
+use futures_util::future::BoxFuture;
 use protocol::{
     BrokerEpoch, BrokerId,
     api::{api_versions::ApiVersionsRequest, broker_heartbeat::PurgedRemoteLog},
@@ -59,14 +60,16 @@ impl ClusterView {
 
     /// Connects to another broker. Any other node at its address refuses the connection, so that the
     /// next attempt resolves the address again.
-    pub async fn connect_to_broker(
-        &self,
-        net: &dyn Net,
+    pub fn connect_to_broker<'a>(
+        &'a self,
+        net: &'a dyn Net,
         broker: BrokerId,
-        (host, port): (&str, u16),
-        options: &ConnectionOptions,
-    ) -> Result<Connection, client::Error> {
-        Connection::open_expecting(net, host, port, options, &self.expecting(broker)).await
+        (host, port): (&'a str, u16),
+        options: &'a ConnectionOptions,
+    ) -> BoxFuture<'a, Result<Connection, client::Error>> {
+        Box::pin(async move {
+            Connection::open_expecting(net, host, port, options, &self.expecting(broker)).await
+        })
     }
 
     /// The first request to a broker of this cluster.

@@ -14,14 +14,13 @@ use std::{
 use bytes::Bytes;
 use client::net::FileSender;
 use storage::FileRange;
-use tokio::task::JoinHandle;
 
 use crate::runtime::{blocking, log::error};
 
 pub struct FileTransfer {
     range: Arc<FileRange>,
     sent: usize,
-    reading: Option<JoinHandle<Result<Bytes, storage::Error>>>,
+    reading: Option<blocking::Job<Result<Bytes, storage::Error>>>,
 }
 
 /// The result of one step of a transfer.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol::{Chunks, CorrelationId, ErrorCode, Message, ResponseHeader, Sink};
+use protocol::{ApiKey, Chunks, CorrelationId, ErrorCode, Message, ResponseHeader, Sink};
 
 use super::{Attachments, Part, memory_budget::MemoryPermit};
 
@@ -21,7 +21,7 @@ pub type ErrorCounts = BTreeMap<ErrorCode, u64>;
 
 /// Counts the error codes, and puts the attached records in place, while a response is encoded.
 #[derive(Default)]
-struct Encoder {
+pub struct Encoder {
     parts: Vec<Part>,
     /// The bytes that follow `parts`.
     chunks: Chunks,
@@ -68,21 +68,51 @@ impl Sink for Encoder {
     }
 }
 
+/// A response of any API. The code that follows a handler takes this, and so is compiled only once.
+pub trait AnyResponse: Send {
+    /// The field `throttle_time_ms`, if the response has one.
+    fn throttle_time(&mut self) -> Option<&mut i32>;
+
+    /// For a fetch, the size that its quota counts, without the attachments.
+    fn fetched_bytes(&self, version: i16) -> Option<usize>;
+
+    /// Appends the header and the body.
+    fn write_to(&self, correlation_id: CorrelationId, version: i16, encoder: &mut Encoder);
+}
+
+impl<M: Message + Send> AnyResponse for M {
+    fn throttle_time(&mut self) -> Option<&mut i32> {
+        self.throttle_time_ms_mut()
+    }
+
+    fn fetched_bytes(&self, version: i16) -> Option<usize> {
+        // With a constant condition, `size` is not compiled for the other responses.
+        if const { matches!(M::KEY, ApiKey::Fetch | ApiKey::ShareFetch) } {
+            return Some(self.size(M::context(version)));
+        }
+        None
+    }
+
+    fn write_to(&self, correlation_id: CorrelationId, version: i16, encoder: &mut Encoder) {
+        ResponseHeader { correlation_id }.write::<M>(version, encoder);
+        self.write(version, encoder);
+    }
+}
+
 impl EncodedResponse {
-    pub fn new<M: Message>(correlation_id: CorrelationId, version: i16, body: &M) -> Self {
+    pub fn new(correlation_id: CorrelationId, version: i16, body: &dyn AnyResponse) -> Self {
         Self::with_attachments(Attachments::default(), correlation_id, version, body)
     }
 
     /// Encodes a large response, which holds its attachments until it is sent.
-    pub fn with_attachments<M: Message>(
+    pub fn with_attachments(
         attachments: Attachments,
         correlation_id: CorrelationId,
         version: i16,
-        body: &M,
+        body: &dyn AnyResponse,
     ) -> Self {
         let mut encoder = Encoder { attachments, ..Encoder::default() };
-        ResponseHeader { correlation_id }.write::<M>(version, &mut encoder);
-        body.write(version, &mut encoder);
+        body.write_to(correlation_id, version, &mut encoder);
         encoder.flush_chunks();
         Self { parts: encoder.parts, permit: encoder.attachments.permit, errors: encoder.errors }
     }

@@ -1,3 +1,3 @@
 //! The blocking pool, which the broker shares with the controller.
 
-pub use controller::blocking::{preemption_point, spawn};
+pub use controller::blocking::{Job, preemption_point, spawn};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::Shutdown;
@@ -25,6 +26,14 @@ impl Supervisor {
     where
         Task: Future<Output = ()> + Send + 'static,
     {
+        self.spawn_boxed(name, Box::new(move || Box::pin(task())))
+    }
+
+    fn spawn_boxed(
+        &self,
+        name: &'static str,
+        task: Box<dyn Fn() -> BoxFuture<'static, ()> + Send>,
+    ) -> JoinHandle<()> {
         let Self { until, restart_backoff } = self.clone();
         tokio::spawn(async move {
             loop {

@@ -11,7 +11,7 @@ use std::{
 
 use base::runtime::blocking;
 use client::{Admin, Isolation, OffsetSpec};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::ClusterImage;
 use protocol::{
     GroupId, Offset, TopicPartition,

@@ -7,7 +7,7 @@ use std::{
 
 use base::network::ListenerKind;
 use client::{Endpoint, connection::api_versions_request};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::{BrokerRegistration, record::FenceReason};
 use protocol::{
     BrokerId,

@@ -9,7 +9,7 @@ use std::{
 
 use base::security::{Operation, Resource};
 use client::{Endpoint, connection::api_versions_request};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::{ClusterImage, Topic};
 use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
 
@@ -130,7 +130,7 @@ impl<'a> Source<'a> {
     }
 
     /// Sends the requests concurrently. Returns the responses, and warns about each failure.
-    pub(super) async fn call_each<R: Request>(
+    pub(super) async fn call_each<R: Request<Response: Send> + Sync>(
         &self,
         requests: Vec<(BrokerId, R)>,
     ) -> Vec<(BrokerId, R::Response)> {

@@ -4,7 +4,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use base::{config::topic_config, runtime::blocking};
 use client::{Connection, ConnectionOptions};
-use futures_util::future::{join, join_all};
+use controller::join::join_all;
+use futures_util::future::join;
 use metadata::{
     BrokerRegistration, ClusterImage,
     can_stop::{Replicas, Report, StopCheck, VoterWatch},

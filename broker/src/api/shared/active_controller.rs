@@ -20,7 +20,7 @@ use crate::api::{Broker, RequestContext};
 /// `decide` authorizes the request and calls the controller in this process. After forwarding, a
 /// broker waits a limited time until `is_visible` holds for its own image, so that the client can
 /// use the change at once.
-pub(in crate::api) async fn decide_or_forward<R: Request>(
+pub(in crate::api) async fn decide_or_forward<R: Request + Sync>(
     broker: &Broker,
     context: &RequestContext,
     request: R,

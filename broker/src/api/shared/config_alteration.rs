@@ -12,7 +12,7 @@ use super::{active_controller::decide_or_forward, config_access, tls_alteration}
 use crate::api::{Broker, RequestContext};
 
 /// A request that alters the configuration of resources.
-pub(in crate::api) trait Alteration: Request {
+pub(in crate::api) trait Alteration: Request + Sync {
     type Resource: Clone;
 
     fn resources(&mut self) -> &mut Vec<Self::Resource>;

@@ -18,17 +18,20 @@ use std::{
 use ::metadata::quota::{ClientQuotas, QuotaClient};
 use base::{
     metrics::{Waits, count},
-    network::ListenerKind,
+    network::{AnyResponse, ListenerKind},
     security::{
         Operation, Resource,
         quota::{Allowance, QuotaManager},
     },
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{ApiKey, Message, bug, quota::QuotaKey};
+use protocol::{ApiKey, bug, quota::QuotaKey};
 use tokio::time::Instant;
 
-use crate::api::{Broker, RequestContext, dispatch::Reply};
+use crate::api::{
+    Broker, RequestContext,
+    dispatch::{AnyReply, Reply},
+};
 pub(in crate::api) use fetch::{limit_fetch, limit_fetch_bytes};
 
 /// The delay that a connection's last request has caused, until the connection takes it.
@@ -90,12 +93,13 @@ impl Meter {
     }
 
     /// Charges the request, writes the delay into its response, and mutes the connection.
-    pub(in crate::api) fn finish<M: Message + Send + 'static>(
+    pub(in crate::api) fn finish(
         &self,
-        mut reply: Reply<M>,
+        api: ApiKey,
+        mut reply: AnyReply,
         waits: Waits,
-    ) -> Reply<M> {
-        if waits.is_follower || self.is_exempt(M::KEY) {
+    ) -> AnyReply {
+        if waits.is_follower || self.is_exempt(api) {
             return reply;
         }
         let manager = &self.broker.quotas;
@@ -115,17 +119,17 @@ impl Meter {
             _ => 0,
         };
         if let Reply::Now(response) | Reply::WithAttachments(response, _) = &mut reply {
-            delay = response.throttle_time_ms_mut().and_then(|millis| from_millis(*millis));
+            delay = response.throttle_time().and_then(|millis| from_millis(*millis));
             // The next fetch is delayed for these bytes, and comes back empty: see `limit_fetch`.
-            if matches!(M::KEY, ApiKey::Fetch | ApiKey::ShareFetch)
-                && delay.is_none()
+            if delay.is_none()
                 && let Some(quota) = quotas.for_client(&client, QuotaKey::ConsumerByteRate)
+                && let Some(bytes) = response.fetched_bytes(self.context.api_version)
             {
-                let bytes = response.size(M::context(self.context.api_version)) + attached_bytes;
+                let bytes = bytes + attached_bytes;
                 manager.record(QuotaKey::ConsumerByteRate, &quota, count(bytes), now);
             }
         }
-        if M::KEY == ApiKey::Produce {
+        if api == ApiKey::Produce {
             delay = delay.max(charge(QuotaKey::ProducerByteRate, count(self.request_bytes)));
         }
         // As in Kafka, only the byte rate limits a producer with acks=0.
@@ -167,9 +171,9 @@ fn is_node_client_id(client_id: &str) -> bool {
         || matches!(client_id, "ottla-probe" | "ottla-controller")
 }
 
-fn with_throttle_time<M: Message + Send + 'static>(reply: Reply<M>, delay: Duration) -> Reply<M> {
-    let set = move |mut response: M| {
-        if let Some(millis) = response.throttle_time_ms_mut() {
+fn with_throttle_time(reply: AnyReply, delay: Duration) -> AnyReply {
+    let set = move |mut response: Box<dyn AnyResponse>| {
+        if let Some(millis) = response.throttle_time() {
             *millis = to_millis(delay);
         }
         response

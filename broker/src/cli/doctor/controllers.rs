@@ -11,11 +11,11 @@ use client::{
     env::{Clock as _, SystemClock},
     net::Net,
 };
+use controller::join::join_all;
 use controller::{
     metadata_poll::{MetadataPollRequest, MetadataPollResponse},
     voter_list_difference,
 };
-use futures_util::future::join_all;
 use protocol::{
     BrokerId, ErrorCode, Timestamp,
     api::describe_cluster::{DescribeClusterRequest, ENDPOINT_CONTROLLERS},

@@ -9,7 +9,7 @@ use std::{
 };
 
 use base::config::BrokerConfig;
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::Timestamp;
 use rustix::fs::{Access, access};
 use storage::{MetaProperties, disk::OsDisk};

@@ -9,7 +9,7 @@ use base::{
     network::ListenerKind,
 };
 use client::net::{Net as _, Tcp};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use tokio::time::timeout;
 
 use super::{

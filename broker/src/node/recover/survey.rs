@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use base::{cluster::PeerNets, config::BrokerConfig, runtime::Env};
 use client::{Connection, ConnectionOptions, net::Net};
+use controller::join::join_all;
 use controller::{
     disaster_recovery::{
         backup::{Backup, MetadataBackupRequest},
@@ -11,7 +12,7 @@ use controller::{
     },
     metadata_poll::MetadataPollRequest,
 };
-use futures_util::{StreamExt, future::join_all, stream};
+use futures_util::{StreamExt, stream};
 use metadata::record::QuorumGeneration;
 use protocol::{BrokerId, ErrorCode};
 

@@ -6,7 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
 use client::{Admin, Cluster, Connection, ConnectionOptions, admin::Quorum};
-use futures_util::future::{join, join_all};
+use controller::join::join_all;
+use futures_util::future::join;
 use metadata::can_stop::{Replicas, Report, StopCheck, Verdict, VoterWatch};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use tokio::time::{Instant, sleep, timeout};

@@ -5,7 +5,7 @@ mod view;
 
 use clap::{Args, Subcommand};
 use client::{Admin, Cluster};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::BrokerId;
 
 use self::view::BrokerDirs;

@@ -12,7 +12,7 @@ use client::{
     admin::{PartitionReassignment, ReassignmentOptions, ReassignmentTargets},
     metadata_cache::Broker,
 };
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{
     BrokerId, ErrorCode, TopicName, TopicPartition,
     api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest},

@@ -17,7 +17,8 @@ use std::{
 
 use clap::Args;
 use client::{Admin, Cluster};
-use futures_util::future::{join, join_all, join5};
+use controller::join::join_all;
+use futures_util::future::{join, join5};
 use protocol::{BrokerId, api::describe_cluster::DescribeClusterBroker};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};

@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::{Cluster, metadata_cache::Topic};
-use futures_util::future::{join, join_all};
+use controller::join::join_all;
+use futures_util::future::join;
 use protocol::{
     BrokerId, ErrorCode, GroupId, TopicName, TopicPartition,
     api::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::{cluster::Pool, metadata_cache::Topic};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use indicatif::BinaryBytes;
 use protocol::{
     BrokerId, PartitionIndex,

@@ -21,7 +21,7 @@ use std::{
 use bytes::Bytes;
 use client::env::{Entropy as _, SystemEntropy};
 use tiering::{Listing, ObjectStore, StoreError, StoreErrorKind, StoreFuture};
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::sync::Semaphore;
 
 use super::{
     failure::{PERMISSION_DENIED, check_read_size, invalid_key},
@@ -80,7 +80,7 @@ impl DirectoryStore {
                 // A directory that was unmounted must not pass for an empty store.
                 root.exists().map_err(store_error).and(result)
             };
-            spawn_blocking(checked).await.unwrap_or_else(|_| Err(panicked()))
+            crate::runtime::blocking::spawn(checked).await.unwrap_or_else(|_| Err(panicked()))
         })
     }
 }

@@ -45,6 +45,7 @@ impl StoreRuntime {
         &self,
         request: impl Future<Output = Result<T, StoreError>> + Send + 'static,
     ) -> StoreFuture<'_, T> {
+        let request: StoreFuture<'static, T> = Box::pin(request);
         Box::pin(async move {
             let runtime = self.0.as_ref().expect("the runtime is not being dropped");
             let mut task = AbortOnDrop(runtime.spawn(request));

@@ -98,7 +98,7 @@ impl Actor<'_> {
     }
 
     /// Sends a request to a broker in an Envelope.
-    pub(super) async fn send<R: Request>(
+    pub(super) async fn send<R: Request + Sync>(
         &self,
         to: BrokerId,
         request: &R,

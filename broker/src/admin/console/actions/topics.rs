@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base::security::Operation;
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::{Topic, config::topic_key};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicPartition,

@@ -4,7 +4,7 @@ use base::{
     metrics::history::Resolution,
     security::{Operation, Resource},
 };
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{
     ErrorCode,
     api::describe_history::{

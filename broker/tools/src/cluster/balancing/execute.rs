@@ -9,7 +9,7 @@ use client::{
     Admin, Cluster,
     admin::{Election, ReassignmentOptions, ReassignmentTargets},
 };
-use futures_util::future::join_all;
+use controller::join::join_all;
 use indicatif::HumanBytes;
 use metadata::balance::{Move, MoveQueue};
 use protocol::{BrokerId, TopicPartition, api::describe_cluster::DescribeClusterBroker};

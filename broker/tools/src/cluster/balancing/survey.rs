@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::{Admin, Cluster, admin::PartitionReassignment, metadata_cache::Topic};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::balance::{BrokerLayout, BrokerState, Layout, PartitionLayout};
 use protocol::{
     BrokerId, ErrorCode, TopicPartition,

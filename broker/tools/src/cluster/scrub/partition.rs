@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use client::{Connection, ConnectionOptions, Endpoint, Env};
-use futures_util::future::join_all;
+use controller::join::join_all;
 use metadata::record::PartitionRecord;
 use protocol::{
     BrokerId, ErrorCode, Offset, PartitionIndex, Request, TopicId, TopicName,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use client::{
     Connection, ConnectionOptions, admin::Quorum, connection::api_versions_request, net::Net,
 };
-use futures_util::future::join_all;
+use controller::join::join_all;
 use protocol::{
     BrokerId,
     api::{api_versions::ApiVersionsResponse, describe_cluster::DescribeClusterBroker},

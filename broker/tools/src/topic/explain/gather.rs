@@ -7,8 +7,9 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use client::{Admin, ConfigResource, Endpoint};
+use controller::join::join_all;
 use controller::{blocking, events::ClusterEventsRequest};
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use metadata::{MetadataRecord, MetadataVersion, record::FenceReason};
 use protocol::{
     BrokerId, ErrorCode, PartitionIndex, TopicName,
