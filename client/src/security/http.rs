@@ -1,10 +1,13 @@
-//! One HTTP/1.1 POST with a bounded response, for token requests. It uses the injected network, and
-//! follows neither proxies nor redirects.
+//! One HTTP/1.1 POST with a bounded response, for token requests. It runs hyper on the injected
+//! network, and follows neither proxies nor redirects.
 
-use std::io;
+use std::{error::Error as _, io};
 
-use httparse::Status;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use http_body_util::BodyExt as _;
+use hyper::{Request, body::Incoming, client::conn::http1, header};
+use hyper_util::rt::TokioIo;
+use tls::HandshakeError::Refused;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Tls;
 use crate::{
@@ -12,9 +15,8 @@ use crate::{
     net::{Net, Stream},
 };
 
+/// The limit on a response's head, and on its body.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
-const READ_BYTES: usize = 16 << 10;
-const HEADERS_MAX: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Url {
@@ -66,81 +68,90 @@ pub(super) async fn post(
     if let Some(Tls(connector)) = tls {
         stream = Box::new(Box::pin(connector.connect(host, stream)).await?) as Stream;
     }
-    let request = format!(
-        "POST {target} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: {authorization}\r\n\
-         Accept: application/json\r\nContent-Type: application/x-www-form-urlencoded\r\n\
-         Content-Length: {}\r\nConnection: close\r\n\r\n{form}",
-        form.len()
-    );
-    stream.write_all(request.as_bytes()).await?;
-    stream.flush().await?;
-    let mut bytes = Vec::new();
-    loop {
-        bytes.reserve(READ_BYTES);
-        let has_ended = match stream.read_buf(&mut bytes).await {
-            Ok(read) => read == 0,
-            // Many servers close without TLS's close_notify. A truncated body is no valid JSON.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => true,
-            Err(error) => return Err(error),
-        };
-        if let Some(response) = parse(&bytes, has_ended)? {
-            return Ok(response);
-        }
-        if has_ended || bytes.len() > RESPONSE_BYTES_MAX {
-            return Err(io::Error::other("the HTTP response is incomplete or too large"));
-        }
+    let request = Request::post(target)
+        .header(header::HOST, authority)
+        .header(header::AUTHORIZATION, authorization)
+        .header(header::ACCEPT, "application/json")
+        .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .header(header::CONNECTION, "close")
+        .body(form.to_owned());
+    exchange(stream, request.map_err(io::Error::other)?).await
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<String>,
+) -> io::Result<Response> {
+    let mut builder = http1::Builder::new();
+    builder.title_case_headers(true).max_buf_size(RESPONSE_BYTES_MAX);
+    let (mut sender, connection) =
+        builder.handshake(TokioIo::new(stream)).await.map_err(io_error)?;
+    let response = async { read(sender.send_request(request).await.map_err(io_error)?).await };
+    let driving = async {
+        let _response_reports_the_error = connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        response = response => response,
+        never = driving => never,
     }
 }
 
-/// `None` while the response is incomplete.
-fn parse(bytes: &[u8], has_ended: bool) -> io::Result<Option<Response>> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut head = httparse::Response::new(&mut headers);
-    let Status::Complete(head_bytes) = head.parse(bytes).map_err(|_| malformed())? else {
-        return Ok(None);
-    };
-    let header = |name: &str| {
-        let found = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-        Some(String::from_utf8_lossy(found.value).trim().to_ascii_lowercase())
-    };
-    let rest = &bytes[head_bytes..];
-    let body = if header("transfer-encoding").is_some_and(|coding| coding == "chunked") {
-        join_chunks(rest)?
-    } else if let Some(length) = header("content-length") {
-        let length: usize = length.parse().map_err(|_| malformed())?;
-        rest.get(..length).map(<[u8]>::to_vec)
-    } else {
-        has_ended.then(|| rest.to_vec())
-    };
-    Ok(head.code.zip(body).map(|(status, body)| Response { status, body }))
-}
-
-fn join_chunks(mut rest: &[u8]) -> io::Result<Option<Vec<u8>>> {
+async fn read(mut response: hyper::Response<Incoming>) -> io::Result<Response> {
+    let framing = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING];
+    let ends_at_close = !framing.iter().any(|name| response.headers().contains_key(name));
     let mut body = Vec::new();
-    loop {
-        let parsed = httparse::parse_chunk_size(rest).map_err(|_| malformed())?;
-        let Status::Complete((start, size)) = parsed else { return Ok(None) };
-        if size == 0 {
-            return Ok(Some(body));
+    while let Some(frame) = response.frame().await {
+        match frame.map_err(io_error) {
+            Ok(frame) => body.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            // Many servers close without TLS's close_notify. A truncated body is no valid JSON.
+            Err(error) if ends_at_close && error.kind() == io::ErrorKind::UnexpectedEof => break,
+            Err(error) => return Err(error),
         }
-        let size = usize::try_from(size).map_err(|_| malformed())?;
-        let Some((chunk, after)) = rest[start..].split_at_checked(size) else { return Ok(None) };
-        // A line break follows each chunk.
-        let Some(next) = after.get(2..) else { return Ok(None) };
-        body.extend_from_slice(chunk);
-        rest = next;
+        if body.len() > RESPONSE_BYTES_MAX {
+            return Err(io::Error::other("the HTTP response is too large"));
+        }
     }
+    Ok(Response { status: response.status().as_u16(), body })
 }
 
-fn malformed() -> io::Error {
-    io::Error::other("malformed HTTP response")
+/// Keeps the stream's own error, which hyper's message leaves out. A TLS refusal stays one, so that
+/// the caller does not retry it.
+fn io_error(error: hyper::Error) -> io::Error {
+    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+    let Some(cause) = causes.find_map(|cause| cause.downcast_ref::<io::Error>()) else {
+        return io::Error::other(error);
+    };
+    match cause.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Refused(reason)) => io::Error::new(cause.kind(), Refused(reason.clone())),
+        _ => io::Error::new(cause.kind(), cause.to_string()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        pin::Pin,
+        task::{Context, Poll},
+    };
+
     use proptest::prelude::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadBuf, duplex};
 
     use super::*;
+
+    /// The body that the client gets from a server that sends `text` and closes.
+    fn body_of(text: &str) -> io::Result<Vec<u8>> {
+        let (client, mut server) = duplex(4 * RESPONSE_BYTES_MAX);
+        let serving = async move {
+            server.read_u8().await.unwrap();
+            server.write_all(text.as_bytes()).await.unwrap();
+        };
+        let both = futures_util::future::join(exchange(client, Request::default()), serving);
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        runtime.block_on(both).0.map(|response| response.body)
+    }
 
     #[test]
     fn urls_have_a_default_port_and_path() {
@@ -158,25 +169,47 @@ mod tests {
 
     #[test]
     fn response_is_complete_only_with_its_whole_body() {
-        for (text, unneeded) in [
-            ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc", 0),
-            (
-                "HTTP/1.1 200 OK\r\ntransfer-encoding: Chunked\r\n\r\n1\r\na\r\n2\r\nbc\r\n0\r\n\r\n",
-                2,
-            ),
+        for text in [
+            "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc",
+            "HTTP/1.1 200 OK\r\ntransfer-encoding: Chunked\r\n\r\n1\r\na\r\n2\r\nbc\r\n0\r\n\r\n",
         ] {
-            let needed = text.len() - unneeded;
-            for length in 0..needed {
-                assert!(parse(&text.as_bytes()[..length], false).unwrap().is_none(), "{length}");
+            for length in 0..text.len() {
+                assert!(body_of(&text[..length]).is_err(), "{length}");
             }
-            assert_eq!(parse(&text.as_bytes()[..needed], false).unwrap().unwrap().body, b"abc");
+            assert_eq!(body_of(text).unwrap(), b"abc");
         }
+    }
+
+    #[test]
+    fn body_without_a_length_ends_at_the_close_or_the_limit() {
+        let of_size = |size| body_of(&format!("HTTP/1.0 200 OK\r\n\r\n{}", "a".repeat(size)));
+        assert_eq!(of_size(RESPONSE_BYTES_MAX).unwrap().len(), RESPONSE_BYTES_MAX);
+        assert!(of_size(RESPONSE_BYTES_MAX + 1).unwrap_err().to_string().contains("too large"));
+    }
+
+    /// In TLS 1.3, the first read reports that the server has refused the client's certificate.
+    #[tokio::test]
+    async fn late_tls_refusal_is_recognised() {
+        struct Refusing;
+        impl AsyncRead for Refusing {
+            fn poll_read(
+                self: Pin<&mut Self>,
+                _: &mut Context<'_>,
+                _: &mut ReadBuf<'_>,
+            ) -> Poll<io::Result<()>> {
+                Poll::Ready(Err(io::Error::other(Refused("no certificate".to_owned()))))
+            }
+        }
+        let stream = tokio::io::join(Refusing, tokio::io::sink());
+        let error = exchange(stream, Request::default()).await.err().unwrap();
+        assert!(tls::is_refusal(&error), "{error}");
     }
 
     proptest! {
         #[test]
         fn chunks_are_no_longer_than_their_encoding(text in "[0-9a-f;\r\n]{0,40}") {
-            if let Ok(Some(body)) = join_chunks(text.as_bytes()) {
+            let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
+            if let Ok(body) = body_of(&format!("{head}{text}")) {
                 prop_assert!(body.len() < text.len());
             }
         }
