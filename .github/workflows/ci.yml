@@ -44,6 +44,9 @@ jobs:
     timeout-minutes: 180
     env:
       CARGO_INCREMENTAL: "0"
+      # Two hours of seeds repay the longer build.
+      CARGO_PROFILE_SIM_OPT_LEVEL: "3"
+      CARGO_PROFILE_SIM_LTO: "false"
     steps:
       - uses: actions/checkout@v4
       - run: cargo xtask sim fresh --minutes 120
