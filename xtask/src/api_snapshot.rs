@@ -38,6 +38,9 @@ const INTERNAL: [&str; 11] = [
     "tls",
 ];
 
+/// The crate whose items are released where `broker` re-exports them.
+const BASE: &str = "base";
+
 pub(crate) fn run() -> Result<ExitCode> {
     let project = Project::locate()?;
     let toolchain = Toolchain::prepare(&project)?;
@@ -46,25 +49,38 @@ pub(crate) fn run() -> Result<ExitCode> {
     released::extract(&project, commit, &directory.join("source"))?;
     let generated = project.root.join("xtask/released-api/src/generated");
 
-    let libraries = [&RELEASED[..], &INTERNAL].concat();
+    let mut libraries = [&RELEASED[..], &INTERNAL].concat();
+    // Up to 0.2.0, it was a part of `broker`.
+    libraries.extend(directory.join("source/broker").join(BASE).is_dir().then_some(BASE));
     let mut crates = document(&toolchain, BuildMode::Real, &directory, &libraries)?;
     crates.extend(document(&toolchain, BuildMode::Simulation, &directory, &["sim"])?);
-    let paths = PublicPaths::new(&crates);
+    add_uses(&crates, &generated)?;
+    Ok(ExitCode::SUCCESS)
+}
 
-    for krate in &crates {
+/// Extends the files in `generated`.
+fn add_uses(crates: &[Crate], generated: &Path) -> Result<()> {
+    let broker = crates.iter().find(|it| paths::crate_name(it) == "broker").context("no broker")?;
+    let exports = |krate| match paths::crate_name(krate) {
+        BASE => (krate, paths::reexports(broker, krate)),
+        _ => (krate, paths::exports(krate)),
+    };
+    let crates: Vec<_> = crates.iter().map(exports).collect();
+    let paths = PublicPaths::new(&crates);
+    for (krate, exports) in crates {
         let name = paths::crate_name(krate);
         if INTERNAL.contains(&name) {
             continue;
         }
-        let file = generated.join(format!("{name}.rs"));
+        let file = generated.join(if name == BASE { "broker" } else { name }).with_extension("rs");
         let earlier = std::fs::read_to_string(&file)
             .with_context(|| format!("reading {}", file.display()))?;
-        let text = union(&earlier, &items::uses(krate, &paths));
+        let text = union(&earlier, &items::uses(krate, exports, &paths));
         std::fs::write(&file, &text).with_context(|| format!("writing {}", file.display()))?;
         let unchecked = text.matches(syntax::UNCHECKED).count();
         println!("{name}: {} lines, {unchecked} uses left out", text.lines().count());
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// The top-level items of both sources, each once.

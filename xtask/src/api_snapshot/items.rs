@@ -1,6 +1,6 @@
 //! Uses of a crate's exported items: every path, and the fields and variants of each type.
 
-use super::paths::{PublicPaths, crate_name, exports};
+use super::paths::{Exports, PublicPaths, crate_name};
 use super::syntax::{Scope, block, enclosed, name, or_comment, parameter_names, try_map};
 use super::{functions, traits};
 use anyhow::Result;
@@ -13,13 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 const GROWING_TABLES: [&str; 4] =
     ["protocol::ApiKey", "protocol::ErrorCode", "protocol::Bug", "broker::config::BrokerConfig"];
 
-/// Source that compiles only if `krate` still offers every item that it exports.
-pub(super) fn uses(krate: &Crate, paths: &PublicPaths) -> String {
+/// Source that compiles only if `krate` still offers every item of `exports`.
+pub(super) fn uses(krate: &Crate, exports: Exports, paths: &PublicPaths) -> String {
     let scope = Scope::new(krate, paths);
     let mut source = String::new();
     let mut first_paths = BTreeMap::new();
     let mut used_impls = BTreeSet::new();
-    for (path, id) in exports(krate) {
+    for (path, id) in exports {
         let import = format!("use {path} as _;\n");
         // An item of another crate is not in the index.
         let Some(item) = krate.index.get(&id).filter(|item| item.crate_id == 0) else {

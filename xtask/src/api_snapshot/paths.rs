@@ -52,16 +52,16 @@ pub(super) struct PublicPaths {
 }
 
 impl PublicPaths {
-    pub(super) fn new(crates: &[Crate]) -> Self {
+    pub(super) fn new(crates: &[(&Crate, Exports)]) -> Self {
         let mut shortest = BTreeMap::new();
-        for krate in crates {
-            for (path, id) in exports(krate) {
-                if let Some(summary) = krate.paths.get(&id).filter(|item| item.crate_id == 0) {
-                    shortest.entry(summary.path.clone()).or_insert(path);
+        for (krate, exports) in crates {
+            for (path, id) in exports {
+                if let Some(summary) = krate.paths.get(id).filter(|item| item.crate_id == 0) {
+                    shortest.entry(summary.path.clone()).or_insert_with(|| path.clone());
                 }
             }
         }
-        let workspace_crates = crates.iter().map(|krate| crate_name(krate).to_owned()).collect();
+        let workspace_crates = crates.iter().map(|(it, _)| crate_name(it).to_owned()).collect();
         Self { workspace_crates, shortest }
     }
 
@@ -80,16 +80,38 @@ pub(super) fn crate_name(krate: &Crate) -> &str {
     krate.index[&krate.root].name.as_deref().unwrap_or_default()
 }
 
-/// Every public path of `krate` with its item, shallow paths first.
-pub(super) fn exports(krate: &Crate) -> Vec<(String, Id)> {
+/// Public paths with their items, shallow paths first.
+pub(super) type Exports = Vec<(String, Id)>;
+
+/// Every public path of `krate`.
+pub(super) fn exports(krate: &Crate) -> Exports {
     let mut exports = Vec::new();
     collect_exports(krate, krate.root, crate_name(krate), &mut exports);
+    sorted(exports)
+}
+
+/// The paths at which `outer` exports items of `inner`. Only the JSON of `inner` describes those.
+pub(super) fn reexports(outer: &Crate, inner: &Crate) -> Exports {
+    let mut found = Vec::new();
+    for (path, id) in exports(outer) {
+        let Some(wanted) = outer.paths.get(&id) else { continue };
+        let mut own = inner.paths.iter().filter(|(_, it)| it.crate_id == 0);
+        if let Some((id, _)) = own.find(|(_, it)| it.path == wanted.path && it.kind == wanted.kind)
+        {
+            collect_exports(inner, *id, &path, &mut found);
+            found.push((path, *id));
+        }
+    }
+    sorted(found)
+}
+
+fn sorted(mut exports: Exports) -> Exports {
     exports.sort_by_key(|(path, _)| (path.matches("::").count(), path.clone()));
     exports.dedup();
     exports
 }
 
-fn collect_exports(krate: &Crate, parent: Id, prefix: &str, exports: &mut Vec<(String, Id)>) {
+fn collect_exports(krate: &Crate, parent: Id, prefix: &str, exports: &mut Exports) {
     let Some(ItemEnum::Module(module)) = krate.index.get(&parent).map(|item| &item.inner) else {
         return;
     };
