@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use base::network::ListenerKind;
+use base::{network::ListenerKind, runtime::build_info};
 use metadata::{Feature, MetadataVersion};
 use protocol::{
     ApiKey, BrokerId, ErrorCode,
@@ -12,10 +12,7 @@ use protocol::{
     },
 };
 
-use crate::{
-    api::{Broker, RequestContext, table::Api, update_features::METADATA_VERSION_ALIAS},
-    build_info,
-};
+use crate::api::{Broker, RequestContext, table::Api, update_features::METADATA_VERSION_ALIAS};
 
 /// The `client_software_name` of Ottla's client library.
 const OWN_CLIENT: &str = "ottla";

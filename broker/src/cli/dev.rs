@@ -11,7 +11,10 @@ mod tiered;
 
 use std::{path::PathBuf, sync::Arc};
 
-use base::{config::BrokerConfig, runtime::blocking};
+use base::{
+    config::BrokerConfig,
+    runtime::{Env, blocking},
+};
 use clap::{Args, ValueEnum};
 use client::env::{Entropy as _, SystemEntropy};
 use serde_json::Value;
@@ -27,7 +30,7 @@ use super::{
     logging::LogFormat,
     start::{console_url, example_commands},
 };
-use crate::{Env, node::identity};
+use crate::node::identity;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -21,7 +21,7 @@ pub enum Error {
     NotFound(String),
     /// The node failed to start, or failed while running.
     #[error(transparent)]
-    Node(#[from] crate::Error),
+    Node(#[from] base::error::Error),
     /// The cluster timed out or is degraded, or the nodes of a development cluster have exited.
     #[error("{0}")]
     Ended(String),
@@ -72,9 +72,9 @@ impl Error {
         match self {
             Self::Config(_)
             | Self::Usage(_)
-            | Self::Node(crate::Error::Config(_) | crate::Error::InitialControllers(_)) => {
-                Exit::Usage
-            }
+            | Self::Node(
+                base::error::Error::Config(_) | base::error::Error::InitialControllers(_),
+            ) => Exit::Usage,
             Self::NotFound(_) => Exit::NotFound,
             Self::Client(error) => error.code().map_or(Exit::Fault, exit_for_error_code),
             Self::Node(_)

@@ -1,12 +1,15 @@
 //! `ottla format`: writes the cluster id and node id to a node's directories, like Kafka's storage
 //! tool.
 
-use base::config::{ClusterId, InitialUser, Loaded, Logins};
+use base::{
+    config::{ClusterId, InitialUser, Loaded, Logins},
+    runtime::Env,
+};
 use clap::Args;
 use protocol::{Secret, Uuid};
 use tracing::warn;
 
-use crate::{DirectoryFormatted, Env, FormatMode, InitialControllers, format_node};
+use crate::{DirectoryFormatted, FormatMode, InitialControllers, format_node};
 
 use super::{Error, Process, configuration::Configuration};
 

@@ -12,14 +12,13 @@ use std::{
     time::Duration,
 };
 
-use base::runtime::blocking;
+use base::runtime::{Env, blocking};
 use clap::{Args, ValueEnum};
 use import::{Plan, Progress, Request, SourceSecurity, TopicConfigs, TopicList};
 use tokio::time::sleep;
 
 use self::{nodes::Nodes, report::Report};
 use super::{Error, Process};
-use crate::Env;
 
 const EXAMPLES: &str = "\
 Examples:

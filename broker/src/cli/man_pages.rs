@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base::runtime::build_info::VERSION;
 use clap::{Args, Command, CommandFactory as _};
 use clap_mangen::{
     Man,
@@ -13,7 +14,6 @@ use clap_mangen::{
 };
 
 use super::{Cli, Error, Process};
-use crate::build_info::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base::{
     config::{BrokerConfig, Loaded},
-    runtime::blocking,
+    runtime::{Env, blocking},
 };
 use clap::{Args, ValueEnum};
 use client::Endpoint;
@@ -16,10 +16,7 @@ use tracing::warn;
 
 use self::report::Report;
 use super::{Error, Process, configuration::Configuration};
-use crate::{
-    Env,
-    recover::{self, RecoverError, RecoverOptions},
-};
+use crate::recover::{self, RecoverError, RecoverOptions};
 
 const EXAMPLES: &str = "\
 Examples:

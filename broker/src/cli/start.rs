@@ -2,11 +2,14 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use base::config::{Address, BrokerConfig, Loaded, SecurityProtocol};
+use base::{
+    config::{Address, BrokerConfig, Loaded, SecurityProtocol},
+    runtime::{Env, build_info},
+};
 use clap::Args;
 use tracing::{info, warn};
 
-use crate::{Env, Node, build_info, node::advertised_check};
+use crate::{Node, node::advertised_check};
 
 use super::{
     Error, Process, attached, configuration::Configuration, logging::LogFormat, systemd::Systemd,

@@ -12,6 +12,7 @@ macro_rules! log_target {
         const { as_str(&BYTES) }
     }};
 }
+pub use log_target;
 
 /// Defines a macro for each level. `$d` is a dollar sign, which a nested definition needs.
 macro_rules! levels {
@@ -20,11 +21,11 @@ macro_rules! levels {
         #[macro_export]
         macro_rules! $exported {
             (name: $d event:expr, $d($d rest:tt)+) => {{
-                const TARGET: &str = $crate::log_target!();
+                const TARGET: &str = $crate::runtime::log::log_target!();
                 $crate::runtime::log::tracing::$name!(name: $d event, target: TARGET, $d($d rest)+)
             }};
             ($d($d rest:tt)+) => {{
-                const TARGET: &str = $crate::log_target!();
+                const TARGET: &str = $crate::runtime::log::log_target!();
                 $crate::runtime::log::tracing::$name!(target: TARGET, $d($d rest)+)
             }};
         }

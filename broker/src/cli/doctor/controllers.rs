@@ -47,7 +47,7 @@ enum Contact {
 pub(super) async fn check(
     config: &BrokerConfig,
     node: &NodeState,
-    peers: Result<&PeerNets, &crate::Error>,
+    peers: Result<&PeerNets, &base::error::Error>,
 ) -> (Vec<Finding>, Vec<Sample>) {
     let net = match peers {
         Ok(peers) => &*peers.controllers,

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, io, path::PathBuf};
 
 use base::{
     config::{BrokerConfig, ClusterId, Loaded},
+    runtime::Env,
     security::initial_credential,
 };
 use clap::Args;
@@ -13,7 +14,6 @@ use protocol::BrokerId;
 use tracing::warn;
 
 use crate::{
-    Env,
     cli::{Error, Process, configuration::Configuration},
     node::identity::store_path,
 };
