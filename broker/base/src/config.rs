@@ -75,7 +75,6 @@ pub use groups::OffsetsTopic;
 pub use groups::group_layers;
 pub(crate) use initial_users::InitialPassword;
 pub use initial_users::InitialUser;
-#[cfg(feature = "cli")]
 pub use keys::all as broker_keys;
 pub use keys::key as broker_key;
 pub use listener::{Address, Listener, SecurityProtocol};

@@ -3,7 +3,6 @@
 //! A logger is a module path with dots, such as `broker.network`, because kafka-configs.sh refuses
 //! a key with a colon. It covers the modules below it. Like the log subscriber, the levels belong
 //! to the process and not to a node.
-#![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only `cli` installs the levels"))]
 
 use std::{
     collections::{BTreeMap, BTreeSet},
