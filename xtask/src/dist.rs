@@ -177,7 +177,6 @@ fn split_symbols(binary: &Path, symbols: &Path) -> Result<()> {
 
 impl Release {
     fn of(project: &Project, binary: PathBuf) -> Result<Self> {
-        let printed = output(Command::new(&binary).arg("--version"))?;
         ensure!(
             !output(Command::new("readelf").arg("--dynamic").arg(&binary))?
                 .contains("/librocksdb."),
@@ -185,6 +184,7 @@ impl Release {
              build it with ROCKSDB_STATIC=1",
             binary.display()
         );
+        let printed = output(Command::new(&binary).arg("--version"))?;
         let (version, commit) = parse_version(&printed)
             .with_context(|| format!("expected `ottla VERSION (COMMIT)`, not {printed:?}"))?;
         let time = std::env::var("SOURCE_DATE_EPOCH")

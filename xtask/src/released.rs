@@ -52,7 +52,11 @@ pub(crate) fn binary(
     }
     let binary = cache::directory(context.project).join("released").join(commit).join("ottla");
     if binary.is_file() {
-        return Ok(Ok(binary));
+        if Command::new(&binary).arg("--version").output().is_ok_and(|it| it.status.success()) {
+            return Ok(Ok(binary));
+        }
+        // The RocksDB library that it links is gone.
+        std::fs::remove_file(&binary).context("removing a released binary that does not start")?;
     }
     let lookup = git(context.project).args(["cat-file", "-e", commit]).output();
     if !lookup.context("running git")?.status.success() {

@@ -8,12 +8,18 @@ use std::path::{Path, PathBuf};
 /// `ottla` in the user's cache directory. If that is not writable, the target directory serves.
 pub fn directory(project: &Project) -> PathBuf {
     let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
-    absolute("XDG_CACHE_HOME")
-        .or_else(|| Some(absolute("HOME")?.join(".cache")))
+    let shared = || -> Result<PathBuf> {
+        let caches = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
         // Machines of several kinds may share a home directory.
-        .map(|caches| caches.join("ottla").join(std::env::consts::ARCH))
-        .filter(|cache| lock_file(cache).is_ok())
-        .unwrap_or_else(|| project.target.clone())
+        let cache = caches.context("HOME is not set")?.join("ottla").join(std::env::consts::ARCH);
+        lock_file(&cache)?;
+        // Binaries store the path, so every link to the cache must give the same one.
+        Ok(cache.canonicalize()?)
+    };
+    shared().unwrap_or_else(|error| {
+        eprintln!("caching in the target directory: {error:#}");
+        project.target.clone()
+    })
 }
 
 /// Creates and locks a directory, until the returned file is dropped.

@@ -73,7 +73,8 @@ pub fn require(programs: &[&str]) -> Result<()> {
 pub(crate) fn run_checked(command: &mut Command) -> Result<Vec<u8>> {
     let done = command.output().with_context(|| format!("starting {command:?}"))?;
     if !done.status.success() {
-        bail!("{command:?}: {}", String::from_utf8_lossy(&done.stderr).trim_end());
+        let errors = String::from_utf8_lossy(&done.stderr);
+        bail!("{command:?} ended with {}\n{}", done.status, errors.trim_end());
     }
     Ok(done.stdout)
 }

@@ -26,16 +26,23 @@ pub(super) fn install(library: &Path, bindings: &Bindings) -> Result<()> {
     ensure!(cfg!(all(target_os = "linux", target_env = "gnu")), "it needs Linux with glibc");
     let prefix = library.with_file_name("environment");
     let (originals, patchelf) = (prefix.join("lib"), prefix.join("bin/patchelf"));
-    // The cache may have been moved, or conda may have removed the environment.
-    let is_usable = || {
-        let soname = run_checked(Command::new(&patchelf).arg("--print-soname").arg(library));
+    let cpp_library = library.with_file_name(CPP_LIBRARY);
+    // The cache may have been moved, or a cleaner may have removed some of its files.
+    let is_usable = |copy: &Path| {
+        let printed =
+            |command: &mut Command| String::from_utf8(run_checked(command.arg(copy)).ok()?).ok();
+        let soname = printed(Command::new(&patchelf).arg("--print-soname")).unwrap_or_default();
         let original = originals.join(LIBRARY);
-        let path = original.as_os_str().as_encoded_bytes();
-        original.is_file() && soname.is_ok_and(|soname| soname.trim_ascii_end() == path)
+        original == Path::new(soname.trim_end())
+            && original.is_file()
+            && cpp_library.is_file()
+            && printed(&mut Command::new("ldd")).is_some_and(|it| !it.contains("not found"))
     };
-    if library.is_file() && !is_usable() {
+    let lock = cache::lock(&library.with_file_name(""))?;
+    if library.is_file() && !is_usable(library) {
         std::fs::remove_file(library).context("removing an unusable library")?;
     }
+    drop(lock);
     cache::fill(library, |partial| {
         // The package's other build replaces the allocator with jemalloc.
         let package = format!("rocksdb={}=*_default", bindings.rocksdb_version());
@@ -54,7 +61,9 @@ pub(super) fn install(library: &Path, bindings: &Bindings) -> Result<()> {
             // GNU ld also resolves a library's own dependencies.
             run_checked(Command::new(&patchelf).arg("--set-rpath").arg(&originals).arg(copy))
         };
-        copy_for_linker(CPP_LIBRARY, &library.with_file_name(CPP_LIBRARY))?;
-        copy_for_linker(LIBRARY, partial).map(drop)
+        copy_for_linker(CPP_LIBRARY, &cpp_library)?;
+        copy_for_linker(LIBRARY, partial)?;
+        ensure!(is_usable(partial), "it does not load: see `ldd {}`", partial.display());
+        Ok(())
     })
 }
