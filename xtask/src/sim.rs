@@ -17,6 +17,7 @@ mod shrink;
 use crate::project::Project;
 use crate::step::{Level, Outcome, StepContext};
 use crate::toolchain::{BuildMode, Toolchain};
+use crate::watchdog::Limit;
 use anyhow::{Context, Result, bail, ensure};
 use campaign::{Campaign, Report, Until};
 use seed_run::RunOptions;
@@ -34,7 +35,7 @@ const TRANSACTIONS: &str = "transactions";
 /// The variable that tells the simulator where to write the reports of failures.
 const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
 
-/// A run of a large cluster that takes longer is considered hung.
+/// A run of a large cluster that computes longer is considered hung.
 const SCALE_TIME_MAX: Duration = Duration::from_secs(900);
 
 #[derive(Debug, clap::Args)]
@@ -226,7 +227,10 @@ pub(crate) fn check_scale(stage: &mut StepContext<'_>) -> Result<Outcome> {
         let scenario = Some(format!("failover_with_{brokers}_brokers"));
         let options = RunOptions { scenario, ..RunOptions::default() };
         let mut command = options.command(&program(stage.project), 1);
-        stage.log.run(command.env("RUST_LOG", "sim::scale=info"), SCALE_TIME_MAX)?;
+        stage.log.run_within(
+            command.env("RUST_LOG", "sim::scale=info"),
+            Limit::CpuTime(SCALE_TIME_MAX),
+        )?;
     }
     Ok(Outcome::Passed(format!("figures in {}", stage.log.path().display())))
 }

@@ -8,7 +8,7 @@ use anyhow::Result;
 use std::process::Command;
 use std::time::Duration;
 
-/// How long `cargo test` may go without finishing a test. The large model check is the slowest.
+/// How long `cargo test` may go without starting a crate or finishing a test.
 const TEST_SILENCE_MAX: Duration = Duration::from_secs(45 * 60);
 
 /// Renamed steps with their released names, which still select them.
@@ -109,7 +109,11 @@ impl StepContext<'_> {
     /// Runs `cargo test`, and reports the number of passed tests. Failures are repeated at the end of
     /// the log, which is the only part that CI prints.
     pub(crate) fn tests(&mut self, command: &mut Command) -> Result<Outcome> {
-        if let Err(error) = self.log.run(command, TEST_SILENCE_MAX) {
+        self.tests_within(command, Limit::Silence(TEST_SILENCE_MAX))
+    }
+
+    pub(crate) fn tests_within(&mut self, command: &mut Command, limit: Limit) -> Result<Outcome> {
+        if let Err(error) = self.log.run_within(command, limit) {
             let failures = failure_summary(&self.log.text()?);
             self.log.note(&failures)?;
             return Err(error);

@@ -27,6 +27,7 @@ use crate::{
     tiered_storage::long_retention,
     toolchain::{BuildMode, Toolchain},
     upgrade,
+    watchdog::Limit,
 };
 use anyhow::{Context, Result, bail};
 use launcher::progress;
@@ -296,14 +297,9 @@ fn simulation_tests(context: &mut StepContext<'_>) -> Result<Outcome> {
 
 fn model_check(context: &mut StepContext<'_>) -> Result<Outcome> {
     let mut command = cargo_test(context, BuildMode::Simulation)?;
-    context.tests(command.args([
-        "--test",
-        "bounds",
-        "--",
-        "--ignored",
-        "--nocapture",
-        LARGE_MODEL_CHECK,
-    ]))
+    command.args(["--test", "bounds", "--", "--ignored", "--nocapture", LARGE_MODEL_CHECK]);
+    // The states are finite, so computing is progress.
+    context.tests_within(&mut command, Limit::Idle)
 }
 
 /// The commands for the simulator's unit tests and for its integration tests. The former compile the
