@@ -57,7 +57,7 @@ pub struct FetchPartition {
     pub last_fetched_epoch: LeaderEpoch,
     /// The follower's log start offset.
     pub log_start_offset: Offset,
-    /// The high watermark that the client knows; a higher one is sent to it. [`ANY_HIGH_WATERMARK`]
+    /// The high watermark that the client knows; a higher one is sent to it. `ANY_HIGH_WATERMARK`
     /// if the client does not track it.
     pub high_watermark: Offset,
 }

@@ -11,7 +11,7 @@ pub enum ServedBy {
     Leader,
     /// Followers in the ISR too: the request is a consumer's Fetch (KIP-392).
     InSyncReplica,
-    /// Followers too: the request is from the [`DEBUGGING_REPLICA`].
+    /// Followers too: the request is from the `DEBUGGING_REPLICA`.
     AnyReplica,
 }
 

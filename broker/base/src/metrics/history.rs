@@ -1,7 +1,7 @@
 //! The last hour of this broker's traffic, and of the lag of the groups that it coordinates.
 //!
 //! The console's samplers write it, and DescribeHistory reads it. No key holds a name, so the limits
-//! on series bound the memory: see [`BYTES_MAX`].
+//! on series bound the memory: see `BYTES_MAX`.
 
 mod series;
 #[cfg(test)]

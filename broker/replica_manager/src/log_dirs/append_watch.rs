@@ -41,7 +41,7 @@ impl Drop for Append<'_> {
     }
 }
 
-/// The samples of one directory's [`Appends`].
+/// The samples of one directory's `Appends`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendWatch {
     /// While an append is in progress: the count of ended ones, since when, and the samples since.
