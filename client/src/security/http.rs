@@ -1,13 +1,18 @@
 //! One HTTP/1.1 POST with a bounded response, for token requests. It runs hyper on the injected
 //! network, and follows neither proxies nor redirects.
 
-use std::{error::Error as _, io};
+use std::{
+    error::Error as _,
+    io,
+    pin::Pin,
+    task::{Context, Poll},
+};
 
 use http_body_util::BodyExt as _;
 use hyper::{Request, body::Incoming, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use tls::HandshakeError::Refused;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
 use super::Tls;
 use crate::{
@@ -45,6 +50,7 @@ impl Url {
             endpoint.port = default_port;
         }
         let target = format!("/{}", target.strip_prefix('/').unwrap_or(target));
+        target.parse::<hyper::Uri>().ok()?;
         Some(Self { is_https, endpoint, authority: authority.to_owned(), target })
     }
 }
@@ -79,9 +85,11 @@ pub(super) async fn post(
 }
 
 async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: impl AsyncRead + AsyncWrite,
     request: Request<String>,
 ) -> io::Result<Response> {
+    let (reader, writer) = tokio::io::split(stream);
+    let stream = tokio::io::join(YieldOnce::default().chain(reader), writer);
     let mut builder = http1::Builder::new();
     builder.title_case_headers(true).max_buf_size(RESPONSE_BYTES_MAX);
     let (mut sender, connection) =
@@ -95,6 +103,27 @@ async fn exchange(
         biased;
         response = response => response,
         never = driving => never,
+    }
+}
+
+/// An empty reader that is pending once, so that hyper writes before it reads. It would discard the
+/// response of a server that does not wait for the request.
+#[derive(Default)]
+struct YieldOnce {
+    has_yielded: bool,
+}
+
+impl AsyncRead for YieldOnce {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        _: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if std::mem::replace(&mut self.has_yielded, true) {
+            return Poll::Ready(Ok(()));
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 }
 
@@ -131,13 +160,8 @@ fn io_error(error: hyper::Error) -> io::Error {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        pin::Pin,
-        task::{Context, Poll},
-    };
-
     use proptest::prelude::*;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadBuf, duplex};
+    use tokio::io::{AsyncWriteExt as _, duplex};
 
     use super::*;
 
@@ -161,8 +185,14 @@ mod tests {
         assert_eq!(parsed("https://example.com").unwrap(), "true example.com:443 /");
         assert_eq!(parsed("http://[::1]/a?b=c").unwrap(), "false [::1]:80 /a?b=c");
         assert_eq!(parsed("HTTPS://example.com:8443?b").unwrap(), "true example.com:8443 /?b");
-        for invalid in ["example.com", "ftp://a/", "https://u:p@a/", "https:///a", "http://a/\r\nb"]
-        {
+        for invalid in [
+            "example.com",
+            "ftp://a/",
+            "https://u:p@a/",
+            "https:///a",
+            "http://a/<b>",
+            "http://a/\r\nb",
+        ] {
             assert_eq!(parsed(invalid), None, "{invalid}");
         }
     }
@@ -185,6 +215,12 @@ mod tests {
         let of_size = |size| body_of(&format!("HTTP/1.0 200 OK\r\n\r\n{}", "a".repeat(size)));
         assert_eq!(of_size(RESPONSE_BYTES_MAX).unwrap().len(), RESPONSE_BYTES_MAX);
         assert!(of_size(RESPONSE_BYTES_MAX + 1).unwrap_err().to_string().contains("too large"));
+    }
+
+    #[tokio::test]
+    async fn response_may_arrive_before_the_request_is_written() {
+        let stream = tokio::io::join(&b"HTTP/1.1 401 No\r\n\r\n"[..], tokio::io::sink());
+        assert_eq!(exchange(stream, Request::default()).await.unwrap().status, 401);
     }
 
     /// In TLS 1.3, the first read reports that the server has refused the client's certificate.
