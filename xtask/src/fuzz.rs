@@ -15,7 +15,8 @@ const INSTRUMENTATION: &str = "--cfg fuzzing -Cdebug-assertions -Cpasses=sancov-
     -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares";
 
 /// These crates take long to optimise, and the targets run little of their code.
-const UNOPTIMISED: [&str; 6] = ["broker", "client", "controller", "runner", "testkit", "tools"];
+const UNOPTIMISED: [&str; 8] =
+    ["base", "broker", "client", "controller", "replica_manager", "runner", "testkit", "tools"];
 
 /// An input that takes more time or memory counts as a crash.
 const LIMITS: [&str; 3] = ["-timeout=10", "-rss_limit_mb=2048", "-max_len=4096"];
