@@ -51,12 +51,12 @@ pub(crate) fn binary(
         return Ok(Ok(binary.into()));
     }
     let binary = cache::directory(context.project).join("released").join(commit).join("ottla");
-    if binary.is_file() {
-        if Command::new(&binary).arg("--version").output().is_ok_and(|it| it.status.success()) {
-            return Ok(Ok(binary));
-        }
-        // The RocksDB library that it links is gone.
-        std::fs::remove_file(&binary).context("removing a released binary that does not start")?;
+    // The RocksDB library that it links may be gone.
+    let starts = |file: &Path| {
+        Command::new(file).arg("--version").output().is_ok_and(|it| it.status.success())
+    };
+    if starts(&binary) {
+        return Ok(Ok(binary));
     }
     let lookup = git(context.project).args(["cat-file", "-e", commit]).output();
     if !lookup.context("running git")?.status.success() {
@@ -65,7 +65,7 @@ pub(crate) fn binary(
         )));
     }
 
-    cache::fill(&binary, |partial| {
+    cache::fill(&binary, starts, |partial| {
         let source = context.project.target.join("released").join(commit).join("source");
         extract(context.project, commit, &source)?;
         // The toolchain's environment links the RocksDB library of the current build.

@@ -23,7 +23,7 @@ pub fn directory(project: &Project) -> PathBuf {
 }
 
 /// Creates and locks a directory, until the returned file is dropped.
-pub fn lock(directory: &Path) -> Result<File> {
+pub(crate) fn lock(directory: &Path) -> Result<File> {
     let file = lock_file(directory)?;
     if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
         eprintln!("waiting for another xtask, which is filling {}", directory.display());
@@ -38,12 +38,19 @@ fn lock_file(directory: &Path) -> Result<File> {
         .with_context(|| format!("writing to {}", directory.display()))
 }
 
-/// Creates `file` unless it exists. `build` writes the path that it is given, which is then renamed:
-/// so an interrupted build is never used, and of concurrent callers only one builds.
-pub fn fill(file: &Path, build: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+/// Creates `file` unless a usable one exists. `build` writes the path that it is given, which is then
+/// renamed: so an interrupted build is never used, and of concurrent callers only one builds.
+pub fn fill(
+    file: &Path,
+    is_usable: impl FnOnce(&Path) -> bool,
+    build: impl FnOnce(&Path) -> Result<()>,
+) -> Result<()> {
     let _lock = lock(file.parent().context("a cached file needs a directory")?)?;
     if file.is_file() {
-        return Ok(());
+        if is_usable(file) {
+            return Ok(());
+        }
+        std::fs::remove_file(file).with_context(|| format!("removing {}", file.display()))?;
     }
     let partial = file.with_extension("partial");
     build(&partial)?;
@@ -70,7 +77,7 @@ mod tests {
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
-                    fill(&file, build).unwrap();
+                    fill(&file, |_| true, build).unwrap();
                     assert_eq!(std::fs::read(&file).unwrap(), b"whole");
                 });
             }
@@ -79,15 +86,28 @@ mod tests {
     }
 
     #[test]
+    fn unusable_file_is_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("a");
+        std::fs::write(&file, "damaged").unwrap();
+        fill(&file, |_| false, |partial| Ok(std::fs::write(partial, "whole")?)).unwrap();
+        assert_eq!(std::fs::read(&file).unwrap(), b"whole");
+    }
+
+    #[test]
     fn failed_build_is_repeated() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("a");
-        let interrupted = fill(&file, |partial| {
-            std::fs::write(partial, "half")?;
-            anyhow::bail!("interrupted")
-        });
+        let interrupted = fill(
+            &file,
+            |_| true,
+            |partial| {
+                std::fs::write(partial, "half")?;
+                anyhow::bail!("interrupted")
+            },
+        );
         assert!(interrupted.is_err());
-        fill(&file, |partial| Ok(std::fs::write(partial, "whole")?)).unwrap();
+        fill(&file, |_| true, |partial| Ok(std::fs::write(partial, "whole")?)).unwrap();
         assert_eq!(std::fs::read(&file).unwrap(), b"whole");
     }
 }

@@ -38,12 +38,7 @@ pub(super) fn install(library: &Path, bindings: &Bindings) -> Result<()> {
             && cpp_library.is_file()
             && printed(&mut Command::new("ldd")).is_some_and(|it| !it.contains("not found"))
     };
-    let lock = cache::lock(&library.with_file_name(""))?;
-    if library.is_file() && !is_usable(library) {
-        std::fs::remove_file(library).context("removing an unusable library")?;
-    }
-    drop(lock);
-    cache::fill(library, |partial| {
+    cache::fill(library, is_usable, |partial| {
         // The package's other build replaces the allocator with jemalloc.
         let package = format!("rocksdb={}=*_default", bindings.rocksdb_version());
         let mut create = conda::create(&prefix, &[&package, "patchelf"])

@@ -39,7 +39,7 @@ fn cpu_flags() -> String {
 
 /// Compiles the archive, unless it exists.
 pub(super) fn install(archive: &Path, bindings: &Bindings, libclang: &Environment) -> Result<()> {
-    cache::fill(archive, |partial| {
+    cache::fill(archive, Path::is_file, |partial| {
         eprintln!("compiling RocksDB once for all checkouts, into {}", archive.display());
         let scratch = archive.with_file_name("build");
         let built = build(&scratch, bindings, libclang)?;
