@@ -13,6 +13,7 @@ use std::{
 };
 
 use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
+use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use futures_util::future::BoxFuture;
 use protocol::{ErrorCode, Request};
 use tokio::time::{sleep, timeout};
@@ -197,9 +198,25 @@ impl ControllerChannel {
         result
     }
 
+    /// Polls any controller for metadata.
+    pub(super) async fn poll(
+        &self,
+        controller: &ControllerConnection,
+        request: &MetadataPollRequest,
+        timeout: Duration,
+    ) -> Result<MetadataPollResponse, ChannelError> {
+        let response = self.call_any(controller, request, timeout, |it| it.error_code).await?;
+        // The active controller's address may have led to a standby, through a stale DNS record. That one
+        // never responds with NOT_CONTROLLER, so only a new connection finds the right node.
+        if !response.is_active && self.active.address().0.as_ref() == Some(&controller.address) {
+            self.state().connection = None;
+        }
+        Ok(response)
+    }
+
     /// Sends a request that any controller serves, so a response confirms nothing. `timeout` covers
     /// the whole response.
-    pub(crate) async fn call_any<R: Request>(
+    async fn call_any<R: Request>(
         &self,
         controller: &ControllerConnection,
         request: &R,

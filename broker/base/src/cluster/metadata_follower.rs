@@ -193,8 +193,7 @@ impl MetadataFollower {
             ..MetadataPollRequest::default()
         };
         let controller = self.channel.connection().await.map_err(|error| error.to_string())?;
-        let error_of = |response: &MetadataPollResponse| response.error_code;
-        let polling = self.channel.call_any(&controller, &request, self.poll_timeout(), error_of);
+        let polling = self.channel.poll(&controller, &request, self.poll_timeout());
         let response = polling.await.map_err(|error| error.to_string())?;
         // The controller may have had no log when the connection was opened, or be an older build.
         let gate = &self.cluster.generation;

@@ -85,8 +85,6 @@ async fn fetch_controller_index(cluster: &ClusterView, channel: &ControllerChann
     };
     let controller = channel.connection().await.ok()?;
     let timeout = controller.connection.request_timeout();
-    let result =
-        channel.call_any(&controller, &request, timeout, |response| response.error_code).await;
-    let response = result.ok()?;
+    let response = channel.poll(&controller, &request, timeout).await.ok()?;
     (response.error_code.is_none() && response.is_active).then_some(response.controller_index)
 }
