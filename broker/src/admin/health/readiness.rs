@@ -13,13 +13,17 @@ use std::{
 
 use base::{cluster::STALE_CONTROLLER, config::Roles};
 use metadata::IsrRejoin;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{ActiveQuorum, is_online};
 use crate::api::Broker;
 
 /// How often a voter that is catching up checks its progress.
 const VOTER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How often a controller that is not a voter asks whether it has become one.
+const OBSERVER_CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const OBSERVER_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(15);
 
 pub(super) struct Readiness {
     voter: Obstacle,
@@ -86,14 +90,21 @@ impl Readiness {
 
     async fn follow_voter(&self, broker: &Broker, quorum: &ActiveQuorum) {
         let Some(controller) = &broker.controller else { return };
-        let described = quorum.describe(broker).await;
-        if !described.current_voters.iter().any(|voter| voter.replica_id == broker.id()) {
+        let mut described = quorum.describe(broker).await;
+        while !described.current_voters.iter().any(|voter| voter.replica_id == broker.id()) {
             if broker.config.roles.broker {
                 // The broker is of use without its controller.
                 return;
             }
             self.voter.set(Some("the controller is not a voter of the quorum".to_owned()));
-            return std::future::pending().await;
+            // Its addition would be an entry of the metadata log.
+            let (applied, deadline) =
+                (controller.applied_index(), Instant::now() + OBSERVER_CHECK_INTERVAL_MAX);
+            while controller.applied_index() == applied && Instant::now() < deadline {
+                sleep(OBSERVER_CHECK_INTERVAL_MIN).await;
+            }
+            // On a new connection: a stale address may have led to another quorum.
+            described = ActiveQuorum::new(broker).describe(broker).await;
         }
         let committed = described.high_watermark.0;
         loop {
