@@ -105,7 +105,9 @@ impl Partition {
                 let (log, own_end) = (log_offsets(&state.log), state.log.epoch_end_offset(epoch));
                 Truncation::for_diverging_epoch(log, (epoch, end_offset), own_end, leader_start)
             };
-            return self.truncate(*requested, Cause::Divergence, now, decide).await;
+            return self
+                .truncate(*requested, Cause::Divergence(epoch, end_offset), now, decide)
+                .await;
         }
         if data.tombstones_removed_before > requested.offset
             && let ControlFlow::Break(outcome) = self.check_tombstones(requested, &data, now).await

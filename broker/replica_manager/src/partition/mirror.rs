@@ -89,10 +89,16 @@ impl PartitionState {
         self.mirror.as_ref().is_some_and(|mirror| !mirror.record.is_stopped)
     }
 
-    /// The leader epoch that an emptied log continues from, in place of `epoch`.
-    pub(super) fn epoch_of_emptied_log(&self, epoch: LeaderEpoch) -> LeaderEpoch {
-        let is_local = epoch >= self.log.config().first_local_epoch;
-        if self.is_read_only() && is_local { LeaderEpoch(0) } else { epoch }
+    /// The leader epoch that an emptied log continues from, in place of `epoch`. `common` is the leader's epoch
+    /// before the log's end. With an earlier one the log would diverge again, and end below the high watermark.
+    pub(super) fn epoch_of_emptied_log(
+        &self,
+        epoch: LeaderEpoch,
+        common: LeaderEpoch,
+    ) -> LeaderEpoch {
+        let is_allowed =
+            |it: &LeaderEpoch| !self.is_read_only() || *it < self.log.config().first_local_epoch;
+        [epoch, common.max(LeaderEpoch(0))].into_iter().find(is_allowed).unwrap_or(LeaderEpoch(0))
     }
 
     /// The end of an epoch that is later than any in the cache. The current epoch is missing there until it has a

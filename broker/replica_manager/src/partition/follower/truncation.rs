@@ -16,8 +16,8 @@ use crate::partition::{FetchOutcome, Partition, PartitionState};
 /// The reason for a truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// The leader has other records, or none, at these offsets.
-    Divergence,
+    /// The leader has other records, or none, at these offsets. Holds the end of its last common epoch.
+    Divergence(LeaderEpoch, Offset),
     /// The leader's log starts elsewhere.
     OutOfRange,
     /// The log is fetched anew. The leader has all its records that still count.
@@ -130,7 +130,11 @@ impl Partition {
                     Ok(requested) => requested,
                     Err(outcome) => return Some(outcome),
                 };
-                plan.last_epoch = state.epoch_of_emptied_log(plan.last_epoch);
+                let common_epoch = match cause {
+                    Cause::Divergence(epoch, end) if requested == Truncation::To(end) => epoch,
+                    _ => LeaderEpoch(0),
+                };
+                plan.last_epoch = state.epoch_of_emptied_log(plan.last_epoch, common_epoch);
                 let truncation = match state.config.cleanup_policy.compact {
                     true => requested.of_compacted_log(
                         state.log.log_start_offset(),
@@ -148,7 +152,7 @@ impl Partition {
                 {
                     return Some(FetchOutcome::Failed);
                 }
-                let is_set_aside = cause == Cause::Divergence
+                let is_set_aside = matches!(cause, Cause::Divergence(..))
                     && offset < state.log.log_end_offset()
                     && state.log.last_epoch().is_some_and(|epoch| epoch < state.damage.lossy_epoch);
                 (
@@ -196,6 +200,7 @@ impl Partition {
             Err(TruncationFailure { error, is_retriable }) => {
                 if !is_retriable {
                     // Only recovery can determine how much of the log is left.
+                    sometimes!("a failed truncation takes a replica offline");
                     state.take_offline();
                 }
                 self.handle_storage_error(state, &error);
@@ -234,7 +239,8 @@ impl Partition {
         let partition = Arc::clone(self);
         let decide = move |_: &PartitionState| Some(Truncation::To(position.high_watermark));
         tokio::spawn(async move {
-            partition.truncate(position, Cause::Divergence, Timestamp(0), decide).await
+            let cause = Cause::Divergence(position.leader_epoch, position.high_watermark);
+            partition.truncate(position, cause, Timestamp(0), decide).await
         });
     }
 }
