@@ -78,7 +78,8 @@ pub enum RecoverError {
     /// The controller is to rejoin, but no recovery has replaced its quorum.
     #[error(
         "this controller has quorum generation {0}, and no newer one is known to this node or to \
-         the configured controllers: start the recovered controller first"
+         the configured controllers: start the recovered controller first, and name it in this node's \
+         controller.quorum.bootstrap.servers or controller.quorum.voters"
     )]
     NotSuperseded(QuorumGeneration),
     /// This node's certificates or login cannot be loaded.
