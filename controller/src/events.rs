@@ -14,7 +14,9 @@ use std::{
 };
 
 use metadata::{DamageEvent, Event, LeaderChange, ReassignmentStage, record::DamageKind};
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName};
+use protocol::{
+    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName, limit, variation::Limit,
+};
 
 use crate::{
     published::signed,
@@ -23,7 +25,7 @@ use crate::{
 
 /// The maximum number of retained events. A broker failure can cause one for each partition that
 /// the broker led.
-const EVENTS_KEPT_MAX: usize = 10_000;
+const EVENTS_KEPT_MAX: Limit = limit!(10_000, 1..=16);
 /// The maximum number of events in a response, regardless of the requested limit.
 const RESPONSE_EVENTS_MAX: usize = 1_000;
 
@@ -173,7 +175,7 @@ impl EventLog {
 
 impl State {
     fn push(&mut self, event: ClusterEvent) {
-        if self.events.len() == EVENTS_KEPT_MAX {
+        if self.events.len() == EVENTS_KEPT_MAX.get() {
             self.events.pop_front();
         }
         self.events.push_back(event);
@@ -375,12 +377,12 @@ mod tests {
     #[test]
     fn oldest_events_are_evicted() {
         let log = EventLog::default();
-        for index in 0..EVENTS_KEPT_MAX as u64 + 1 {
+        for index in 0..EVENTS_KEPT_MAX.get() as u64 + 1 {
             log.record(position(0, index), stamp(0), vec![Event::Unfenced(BrokerId(1))]);
         }
         let response = log.respond(&ClusterEventsRequest::default());
         assert_eq!(response.events.len(), RESPONSE_EVENTS_MAX);
-        assert_eq!(response.left_out as usize, EVENTS_KEPT_MAX - RESPONSE_EVENTS_MAX);
+        assert_eq!(response.left_out as usize, EVENTS_KEPT_MAX.get() - RESPONSE_EVENTS_MAX);
         assert_eq!(log.state().events.front().unwrap().index, 1);
     }
 }

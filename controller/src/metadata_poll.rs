@@ -13,7 +13,7 @@ use std::{
 use bytes::Bytes;
 use client::env::Clock;
 use metadata::{HistoryPosition, RecordBatch, record::QuorumGeneration};
-use protocol::{BrokerId, ErrorCode, Secret, Stored, Timestamp};
+use protocol::{BrokerId, ErrorCode, Secret, Stored, Timestamp, limit, variation::Limit};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
@@ -27,7 +27,7 @@ const WAITING_MAX: usize = 4096;
 /// The upper limit on a poll's `max_wait_ms`.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// The upper limit on a poll's `max_bytes`.
-const RESPONSE_BYTES_MAX: usize = 8 << 20;
+const RESPONSE_BYTES_MAX: Limit = limit!(8 << 20, 64..=2048);
 
 protocol::api! {
     key MetadataPoll, versions 0..=1, flexible 0..;
@@ -121,7 +121,8 @@ impl MetadataPolls {
     /// Builds a response with the changes applied after the poll's index.
     pub(crate) fn respond(&self, request: &MetadataPollRequest) -> MetadataPollResponse {
         let index = request.applied_index;
-        let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX);
+        let bytes_max =
+            usize::try_from(request.max_bytes).unwrap_or(0).min(RESPONSE_BYTES_MAX.get());
         let wall_clock = self.clock.now();
         let mut response = MetadataPollResponse { index, wall_clock, ..Default::default() };
         let current = self.published.current();

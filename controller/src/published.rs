@@ -11,14 +11,15 @@ use std::{
 
 use arc_swap::ArcSwap;
 use metadata::{ClusterImage, RecordBatch};
+use protocol::{limit, variation::Limit};
 use tokio::sync::Notify;
 
 use crate::raft::{Position, VoterKey};
 
 /// The limits on the number and the approximate size of retained changes. A reader that lags
 /// further gets a snapshot.
-const CHANGES_KEPT_MAX: usize = 4096;
-const CHANGES_KEPT_BYTES_MAX: usize = 4 << 20;
+const CHANGES_KEPT_MAX: Limit = limit!(4096, 1..=16);
+const CHANGES_KEPT_BYTES_MAX: Limit = limit!(4 << 20, 256..=4096);
 
 /// The image at one entry of the log.
 #[derive(Clone, Debug, Default)]
@@ -156,7 +157,9 @@ impl Recent {
     fn push(&mut self, change: Change) {
         self.bytes += size(&change.batch);
         self.changes.push_back(change);
-        while self.changes.len() > CHANGES_KEPT_MAX || self.bytes > CHANGES_KEPT_BYTES_MAX {
+        while self.changes.len() > CHANGES_KEPT_MAX.get()
+            || self.bytes > CHANGES_KEPT_BYTES_MAX.get()
+        {
             let Some(evicted) = self.changes.pop_front() else { break };
             self.bytes -= size(&evicted.batch);
             self.floor = evicted.index;
@@ -225,7 +228,7 @@ mod tests {
     #[test]
     fn reader_behind_the_retained_changes_gets_a_snapshot() {
         let published = Published::default();
-        let large = CHANGES_KEPT_BYTES_MAX / 2;
+        let large = CHANGES_KEPT_BYTES_MAX.get() / 2;
         published.advance(applied(3), vec![change(1, large), change(2, large), change(3, large)]);
         assert!(matches!(published.update_after(0, 100), Some(Update::Snapshot(_))));
         assert_eq!(indexes(published.update_after(1, usize::MAX)), (vec![2, 3], 3));

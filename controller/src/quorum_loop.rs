@@ -16,7 +16,7 @@ use metadata::{
     ClusterImage, DecideContext, Decision, Event, MetadataRecord, MetadataVersion, RecordBatch,
     Settings,
 };
-use protocol::{BrokerId, ErrorCode, Uuid, bug, sometimes};
+use protocol::{BrokerId, ErrorCode, Uuid, bug, limit, sometimes, variation::Limit};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
@@ -30,12 +30,12 @@ use crate::{
 /// The capacity of the request queue. Further callers wait.
 const REQUESTS_QUEUED_MAX: usize = 1024;
 /// The maximum number of requests in one log entry.
-const REQUESTS_PER_PROPOSAL_MAX: usize = 256;
+const REQUESTS_PER_PROPOSAL_MAX: Limit = limit!(256, 1..=4);
 /// An entry with this many records takes no further requests, because a large entry delays all
 /// later ones.
-const RECORDS_PER_PROPOSAL_MAX: usize = 10_000;
+const RECORDS_PER_PROPOSAL_MAX: Limit = limit!(10_000, 1..=8);
 /// The same limit in bytes.
-const BYTES_PER_PROPOSAL_MAX: usize = 8 << 20;
+const BYTES_PER_PROPOSAL_MAX: Limit = limit!(8 << 20, 64..=1024);
 /// The maximum size of one request's records. With the limit above, it keeps an entry small enough
 /// for followers to accept; a larger one would block the log forever.
 const BYTES_PER_REQUEST_MAX: usize = 64 << 20;
@@ -147,7 +147,8 @@ impl Draft {
     }
 
     fn has_capacity(&self) -> bool {
-        self.batch.records.len() < RECORDS_PER_PROPOSAL_MAX && self.bytes < BYTES_PER_PROPOSAL_MAX
+        self.batch.records.len() < RECORDS_PER_PROPOSAL_MAX.get()
+            && self.bytes < BYTES_PER_PROPOSAL_MAX.get()
     }
 
     /// Adds one decision's records. They are encoded at the `metadata.version` that they were
@@ -200,7 +201,7 @@ impl QuorumLoop {
         let quorum = Arc::clone(&self.quorum);
         let _panic_guard = quorum.panic_guard("the quorum loop");
         let mut drained = Vec::new();
-        while queue.recv_many(&mut drained, REQUESTS_PER_PROPOSAL_MAX).await > 0 {
+        while queue.recv_many(&mut drained, REQUESTS_PER_PROPOSAL_MAX.get()).await > 0 {
             let mut requests: Requests = drained.drain(..).collect();
             while !requests.is_empty() {
                 self.process_batch(&mut requests).await;

@@ -25,6 +25,7 @@ use crate::{
 pub use bucket::Bucket;
 use cache::Cache;
 pub use limits::{Pace, Slots, Turn};
+use protocol::{limit, variation::Limit};
 pub use reader::{LoadedChunk, RemoteLogReader};
 #[cfg(feature = "cli")]
 pub use stores::failure;
@@ -38,7 +39,7 @@ pub mod object_store {
 }
 
 /// The size of the cache of pages, and of that of segment indexes.
-const METADATA_CACHE_BYTES: usize = 16 << 20;
+const METADATA_CACHE_BYTES: Limit = limit!(16 << 20, 16_384..=131_072);
 
 /// How long a chunk stays in the cache for a consumer that has not read all of it, even if others wait for room.
 const CHUNK_HOLD: Duration = Duration::from_secs(3);
@@ -73,8 +74,8 @@ impl RemoteStorage {
         Self {
             bucket: Bucket::new(store, Arc::clone(&metrics)),
             chunks: Cache::new(config.cache_bytes, loads_max, CHUNK_HOLD, &metrics),
-            indexes: Cache::new(METADATA_CACHE_BYTES, loads_max, Duration::ZERO, &metrics),
-            pages: Cache::new(METADATA_CACHE_BYTES, loads_max, Duration::ZERO, &metrics),
+            indexes: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, Duration::ZERO, &metrics),
+            pages: Cache::new(METADATA_CACHE_BYTES.get(), loads_max, Duration::ZERO, &metrics),
             readers: Slots::default(),
             fetch_pace: Pace::default(),
             config,

@@ -22,6 +22,8 @@ use protocol::{
     api::{list_groups::ListedGroup, share_group_describe},
     bug,
     group_record::ShareGroupMemberMetadataValue,
+    limit,
+    variation::Limit,
 };
 
 use crate::{
@@ -38,7 +40,7 @@ use state_partitions::StatePartitions;
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The limit on members removed in one write, whose records must fit in one batch.
-const REMOVED_AT_ONCE_MAX: usize = 8;
+const REMOVED_AT_ONCE_MAX: Limit = limit!(8, 1..=2);
 
 #[derive(Clone, Debug)]
 pub(crate) struct ShareGroup {
@@ -120,7 +122,7 @@ impl ShareGroup {
         }
         let members = self.members.iter_mut();
         let expired = members.filter(|(_, member)| member.session_deadline <= now);
-        let expired = expired.take(REMOVED_AT_ONCE_MAX).map(|(member_id, member)| {
+        let expired = expired.take(REMOVED_AT_ONCE_MAX.get()).map(|(member_id, member)| {
             member.session_deadline = now + RETRY_BACKOFF;
             member_id.clone()
         });

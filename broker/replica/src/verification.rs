@@ -8,10 +8,10 @@
 
 use std::collections::BTreeMap;
 
-use protocol::{ProducerEpoch, ProducerId, Sequence, Timestamp};
+use protocol::{ProducerEpoch, ProducerId, Sequence, Timestamp, limit, variation::Limit};
 
 /// The most verifications per partition. One more drops the oldest.
-pub(crate) const VERIFICATIONS_MAX: usize = 4096;
+pub(crate) const VERIFICATIONS_MAX: Limit = limit!(4096, 2..=8);
 
 /// The age at which a verification that led to no append is dropped, in milliseconds. It exceeds
 /// the clients' default `delivery.timeout.ms`, during which they retry a batch.
@@ -79,7 +79,7 @@ impl Verifications {
             }
             return known.guard;
         }
-        if self.by_producer.len() >= VERIFICATIONS_MAX {
+        if self.by_producer.len() >= VERIFICATIONS_MAX.get() {
             self.drop_oldest();
         }
         let guard = VerificationGuard { number: self.next_guard, coordinator_epoch };

@@ -14,7 +14,7 @@ use metadata::{
     ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
     ResourceType, config::TopicConfig,
 };
-use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug};
+use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug, limit, variation::Limit};
 use replica::{ActiveBrokers, Assignment};
 
 use super::{
@@ -25,7 +25,7 @@ use super::{
 };
 
 /// The most logs that one call of `retry_failed_opens` opens.
-const OPEN_RETRIES_PER_CALL_MAX: usize = 8;
+const OPEN_RETRIES_PER_CALL_MAX: Limit = limit!(8, 1..=2);
 
 impl ReplicaManager {
     /// Updates the replicas from the published image to `newer`. Returns the delta between the two.
@@ -232,7 +232,7 @@ impl ReplicaManager {
                     Arc::new(topic_config::resolve(&self.config, &image, topic))
                 };
                 retriable
-                    .take(OPEN_RETRIES_PER_CALL_MAX)
+                    .take(OPEN_RETRIES_PER_CALL_MAX.get())
                     .map(|(request, _)| OpenRequest { config: config(request), ..request.clone() })
                     .collect()
             };

@@ -24,13 +24,15 @@ use protocol::{
         AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, AssignedDirectory,
         AssignedPartition, AssignedTopic,
     },
+    limit,
+    variation::Limit,
 };
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
 use super::{Key, partition::Partition};
 
 /// The most replicas in one request. Kafka has the same limit.
-const ASSIGNMENTS_PER_REQUEST_MAX: usize = 2250;
+const ASSIGNMENTS_PER_REQUEST_MAX: Limit = limit!(2250, 1..=4);
 
 /// The backoff after the first failed request. It doubles with each further failure.
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -96,7 +98,7 @@ impl DirectoryAssignments {
     fn next_batch(&self) -> DirectoryMap {
         let pending = self.pending();
         let batch = pending.iter().map(|(key, dir_id)| (*key, *dir_id));
-        batch.take(ASSIGNMENTS_PER_REQUEST_MAX).collect()
+        batch.take(ASSIGNMENTS_PER_REQUEST_MAX.get()).collect()
     }
 
     /// Removes an acknowledged assignment, unless the partition's directory has changed since.
@@ -203,12 +205,12 @@ mod tests {
     fn overflow_goes_into_the_next_request() {
         let assignments = DirectoryAssignments::default();
         let dir_id = protocol::Uuid([1; 16]);
-        let keys = (0..=ASSIGNMENTS_PER_REQUEST_MAX).map(key);
+        let keys = (0..=ASSIGNMENTS_PER_REQUEST_MAX.get()).map(key);
         assignments.pending().extend(keys.map(|key| (key, dir_id)));
         let first = assignments.next_batch();
-        assert_eq!(first.len(), ASSIGNMENTS_PER_REQUEST_MAX);
+        assert_eq!(first.len(), ASSIGNMENTS_PER_REQUEST_MAX.get());
         first.iter().for_each(|(key, dir_id)| assignments.acknowledge(key, *dir_id));
-        let last = key(ASSIGNMENTS_PER_REQUEST_MAX);
+        let last = key(ASSIGNMENTS_PER_REQUEST_MAX.get());
         assert_eq!(assignments.next_batch(), DirectoryMap::from([(last, dir_id)]));
     }
 

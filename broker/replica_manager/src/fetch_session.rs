@@ -14,7 +14,10 @@ use std::{
 };
 
 use base::security::Principal;
-use protocol::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, sometimes};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, limit, rarely, sometimes,
+    variation::Limit,
+};
 use replica::ReadBounds;
 use tokio::time::Instant;
 
@@ -27,11 +30,11 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 /// The most partitions in all sessions together. A client that would exceed it gets no session, and
 /// sends full fetch requests.
-const PARTITIONS_MAX: usize = 1_000_000;
+const PARTITIONS_MAX: Limit = limit!(1_000_000, 2..=64);
 
 /// The most partitions in a consumer's session. A small request may have to read all of them. A
 /// follower has no such limit: without a session, each record would cost it a fetch of all partitions.
-const SESSION_PARTITIONS_MAX: usize = 20_000;
+const SESSION_PARTITIONS_MAX: Limit = limit!(20_000, 1..=16);
 
 /// The special session epochs: see [`FetchSessionCache::new_context`].
 const EPOCH_FINAL: i32 = -1;
@@ -215,9 +218,9 @@ fn lock_for(
 /// A limit of the fetch session cache.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SessionLimit {
-    #[error("{0} partitions exceed the limit of {SESSION_PARTITIONS_MAX} per session")]
+    #[error("{0} partitions exceed the limit of {max} per session", max = SESSION_PARTITIONS_MAX.get())]
     SessionPartitions(usize),
-    #[error("{0} partitions exceed the limit of {PARTITIONS_MAX} in all sessions")]
+    #[error("{0} partitions exceed the limit of {max} in all sessions", max = PARTITIONS_MAX.get())]
     CachedPartitions(usize),
     #[error("all {0} slots are in use (max.incremental.fetch.session.cache.slots)")]
     Slots(usize),
@@ -287,8 +290,11 @@ impl FetchSessionCache {
         let source = session.begin_request(request.partitions, &request.forgotten, now);
         let size = session.size;
         self.cached_partitions = self.cached_partitions + size - size_before;
-        let is_oversized = size > SESSION_PARTITIONS_MAX && !request.is_follower;
-        if is_oversized || self.cached_partitions > PARTITIONS_MAX {
+        let is_oversized = size > SESSION_PARTITIONS_MAX.get() && !request.is_follower;
+        if is_oversized
+            || self.cached_partitions > PARTITIONS_MAX.get()
+            || rarely!("a fetch session is evicted")
+        {
             self.remove(request.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -347,9 +353,9 @@ impl FetchSessionCache {
         now: Instant,
     ) -> Result<(), SessionLimit> {
         let cached = self.cached_partitions + partitions;
-        if partitions > SESSION_PARTITIONS_MAX && !is_follower {
+        if partitions > SESSION_PARTITIONS_MAX.get() && !is_follower {
             Err(SessionLimit::SessionPartitions(partitions))
-        } else if cached > PARTITIONS_MAX {
+        } else if cached > PARTITIONS_MAX.get() {
             Err(SessionLimit::CachedPartitions(cached))
         } else if self.try_free_slot(is_follower, now) {
             Ok(())

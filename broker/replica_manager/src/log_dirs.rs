@@ -39,8 +39,9 @@ use base::{
 use futures_util::{StreamExt as _, stream};
 use metadata::{ClusterImage, config::TopicConfig};
 use protocol::{
-    BrokerEpoch, DirectoryId, ProducerStateEntry, TopicId, TopicPartition,
+    BrokerEpoch, DirectoryId, ProducerStateEntry, TopicId, TopicPartition, limit,
     records::{BatchHeader, EndTransactionMarker},
+    variation::Limit,
 };
 use replica::ProducerStates;
 use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Removal, Replay};
@@ -63,7 +64,7 @@ pub(crate) use opening::Opened;
 
 /// How many threads create, sync, delete or close logs. They mostly wait for the device, and concurrent
 /// syncs share that wait.
-const SYNCING_THREADS: usize = 16;
+const SYNCING_THREADS: Limit = limit!(16, 1..=4);
 
 /// A request to open a partition's log, or to create it if it does not exist.
 #[derive(Clone, Debug)]
@@ -317,7 +318,7 @@ impl LogManager {
             let removal = partition.delete(self.env.entropy.uuid()).await;
             (partition, removal)
         });
-        let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS);
+        let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS.get());
         while let Some((partition, removal)) = deletions.next().await {
             // A log that could not be deleted keeps its location, so that the next topic with that
             // name finds it there, unless the directory is offline.
@@ -390,7 +391,7 @@ impl LogManager {
             let closed = partition.close().await;
             (partition, closed)
         });
-        let mut closings = stream::iter(closings).buffer_unordered(SYNCING_THREADS);
+        let mut closings = stream::iter(closings).buffer_unordered(SYNCING_THREADS.get());
         while let Some((partition, closed)) = closings.next().await {
             if closed {
                 open.remove(partition.name());

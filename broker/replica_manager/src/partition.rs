@@ -106,8 +106,11 @@ pub(crate) struct StateGuard<'a> {
 }
 
 impl Drop for StateGuard<'_> {
-    /// Every change of the state ends here, so none can escape the periodic checks.
+    /// Every change of the state ends here, so none can escape the assertions or the periodic checks.
     fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.state.assert_invariants();
+        }
         if !self.state.has_requested_checks && self.state.needs_periodic_check() {
             self.state.has_requested_checks = true;
             self.partition.log_dir.signals().request_checks(Weak::clone(&self.partition.this));

@@ -26,14 +26,14 @@ use base::{
 };
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch};
+use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, limit, variation::Limit};
 use tiering::{ObjectId, StoreError};
 use tokio::time::{Instant, sleep};
 
 use super::partition::{Partition, Term, TierSignals};
 
 /// How many partitions load or write a manifest at once. After a broker's failure thousands need to.
-const MANIFEST_REQUESTS_MAX: usize = 64;
+const MANIFEST_REQUESTS_MAX: Limit = limit!(64, 1..=4);
 
 /// The reason why a step of a leader's task has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,6 +18,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use protocol::{
     BrokerId, ErrorCode, Offset,
     api::read_replica::{ReadReplicaRequest, ReadReplicaResponse},
+    rarely, sometimes,
 };
 use storage::{Hole, Repair, RepairStep};
 use tokio::{
@@ -264,6 +265,8 @@ impl Repairer {
         discard: Discard<'_>,
     ) -> Result<(), Failure> {
         let begun = partition.begin_repair(hole, cleaned_end, self.clock.now()).await;
+        sometimes!("a repair starts");
+        sometimes!("a repair rewrites a compacted range", cleaned_end > Offset(0));
         let mut repair = begun.ok_or(Failure::Transient)?;
         loop {
             let (stepped, step) =
@@ -274,6 +277,7 @@ impl Repairer {
                     self.fill(partition, stepped, offsets, sources, discard).await?
                 }
                 RepairStep::Done => {
+                    sometimes!("a repair is about to swap its segments");
                     let removed =
                         sources.iter().map(|it| it.compaction.tombstones_removed_before).max();
                     let is_committed =
@@ -308,6 +312,8 @@ impl Repairer {
             if response.readable_from > offsets.start {
                 readable_from = readable_from.min(response.readable_from);
             }
+            sometimes!("a repair fetches batches");
+            sometimes!("a repair reads from the bucket", source.peer == Peer::Bucket);
             let supply = move |it: &mut Repair| {
                 it.supply(&response.records, response.next_offset, response.next_epoch)
             };
@@ -348,6 +354,9 @@ impl Repairer {
         peer: Peer,
         offsets: Range<Offset>,
     ) -> Option<ReadReplicaResponse> {
+        if rarely!("a read for a repair times out") {
+            return None;
+        }
         let Peer::Replica(broker) = peer else {
             let read = partition.read_bucket_for_repair(&self.cluster.cluster_id, offsets);
             return timeout(READ_TIMEOUT, Box::pin(read)).await.ok()?;

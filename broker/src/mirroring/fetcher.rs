@@ -19,8 +19,10 @@ use protocol::{
         fetch::{FetchRequest, FetchResponse, FetchTopic, PartitionData},
         list_offsets::EARLIEST,
     },
+    limit,
     records::gap_batches,
     sometimes,
+    variation::Limit,
 };
 use replica::FetchPosition;
 use replica_manager::{
@@ -50,7 +52,7 @@ const FETCH_VERSION_BY_NAME: i16 = 12;
 
 /// A partition is left out of fetches while this much of it is not committed here. The followers then set the pace,
 /// and stay in the ISR.
-const UNCOMMITTED_BYTES_MAX: usize = 16 << 20;
+const UNCOMMITTED_BYTES_MAX: Limit = limit!(16 << 20, 512..=16_384);
 
 /// How often such a partition is checked.
 const HELD_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -59,7 +61,7 @@ const HELD_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The partitions that may wait for the disk at once.
-const DISK_WAITS_MAX: usize = 16;
+const DISK_WAITS_MAX: Limit = limit!(16, 1..=2);
 
 /// A leader change in the source is no problem until this many routes have failed in a row.
 const LEADER_CHANGES_MAX: u32 = 4;
@@ -184,7 +186,7 @@ impl Fetcher {
         let added = std::mem::take(&mut *lock(&self.inbox.routes));
         let entries: Vec<_> =
             added.into_values().map(|it| Entry::open(&self.mirror, &self.link, it)).collect();
-        let opened: Vec<_> = stream::iter(entries).buffered(DISK_WAITS_MAX).collect().await;
+        let opened: Vec<_> = stream::iter(entries).buffered(DISK_WAITS_MAX.get()).collect().await;
         for entry in opened.into_iter().flatten() {
             let key = self.topics.add(&entry.route.copy);
             self.session.add_for_response(key);
@@ -343,7 +345,7 @@ impl Fetcher {
                 applied.is_ok().then_some((key, entry))
             });
         }
-        let kept: Vec<_> = stream::iter(work).buffered(DISK_WAITS_MAX).collect().await;
+        let kept: Vec<_> = stream::iter(work).buffered(DISK_WAITS_MAX.get()).collect().await;
         self.entries.extend(kept.into_iter().flatten());
         Ok(())
     }
@@ -371,7 +373,7 @@ impl Entry {
         }
         self.uncommitted.retain(|(end, _)| Some(*end) > log.high_watermark);
         let uncommitted: usize = self.uncommitted.iter().map(|(_, bytes)| bytes).sum();
-        if self.route.has_ended() || uncommitted > UNCOMMITTED_BYTES_MAX {
+        if self.route.has_ended() || uncommitted > UNCOMMITTED_BYTES_MAX.get() {
             self.route.copy.detach(&self.link);
             return None;
         }
@@ -449,7 +451,11 @@ impl Entry {
             MirrorAppendError::Storage => Some(storage_failure()),
         })?;
         // Tiny appends are merged, which bounds the queue.
-        match self.uncommitted.back_mut().filter(|(_, size)| *size < UNCOMMITTED_BYTES_MAX / 64) {
+        match self
+            .uncommitted
+            .back_mut()
+            .filter(|(_, size)| *size < UNCOMMITTED_BYTES_MAX.get() / 64)
+        {
             Some(last) => *last = (self.log.end_offset, last.1 + bytes),
             None => self.uncommitted.push_back((self.log.end_offset, bytes)),
         }

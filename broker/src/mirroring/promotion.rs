@@ -66,6 +66,7 @@ async fn complete(mirror: &Mirror, pattern: &NamePattern) -> Result<(), Vec<Stri
     let topics = selected(mirror, &image, pattern);
     let ends = check_partitions(mirror, &topics).await?;
     if !bug!(PromotionSkipsOffsetCopy) && !topics.is_empty() {
+        sometimes!("a promotion copies the last offsets");
         copy_offsets(mirror, &image, &topics).await?;
     }
     if !bug!(PromotionIgnoresLag) {
@@ -82,6 +83,7 @@ async fn complete(mirror: &Mirror, pattern: &NamePattern) -> Result<(), Vec<Stri
         topics = topics.len(),
         "the source is quiet and copied; completing the promotion"
     );
+    sometimes!("a promotion is about to complete");
     let request = UpdateMirrorRequest { promoted, ..UpdateMirrorRequest::default() };
     mirror.update(request).await.map(drop).map_err(|problem| vec![describe(problem)])
 }

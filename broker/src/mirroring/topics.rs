@@ -13,12 +13,14 @@ use protocol::{
         metadata::MetadataResponseTopic,
         update_mirror::{SourceTopic, UpdateMirrorRequest},
     },
+    limit,
+    variation::Limit,
 };
 
 use super::{Mirror, Problem, problem, router::Leaders, source, topic_configs};
 
 /// The topics in one DescribeConfigs request, and so in one change.
-const TOPICS_PER_REQUEST_MAX: usize = 100;
+const TOPICS_PER_REQUEST_MAX: Limit = limit!(100, 1..=4);
 
 /// The controller raises the local leader epochs once the source's are this near.
 const EPOCH_DISTANCE_MIN: i32 = 1000;
@@ -55,7 +57,7 @@ pub(super) async fn copy(mirror: &Mirror) -> Result<Vec<Problem>, Problem> {
             problems.push(of_topic(name, source::refused("Metadata", topic.error_code)));
         }
     }
-    for topics in selected.chunks(TOPICS_PER_REQUEST_MAX) {
+    for topics in selected.chunks(TOPICS_PER_REQUEST_MAX.get()) {
         copy_topics(mirror, &image, topics, &mut problems).await?;
     }
     Ok(problems)

@@ -10,6 +10,8 @@ use metadata::MetadataVersion;
 use protocol::{
     TopicId,
     api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage},
+    limit,
+    variation::Limit,
 };
 use tokio::time::timeout;
 use tracing::debug;
@@ -20,7 +22,7 @@ use crate::api::Broker;
 const HEARTBEATS_PER_REPORT: u32 = 5;
 
 /// The maximum number of partitions in a report, which is then about 1 MB.
-const PARTITIONS_PER_REPORT_MAX: usize = 50_000;
+const PARTITIONS_PER_REPORT_MAX: Limit = limit!(50_000, 1..=8);
 
 /// The timeout of a report. The next one replaces it anyway.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,7 +56,7 @@ fn measure(broker: &Broker) -> Option<ReportDiskUsageRequest> {
     }
     let partitions = broker.replicas.partitions.led_by(broker_id, &image);
     let mut topics: BTreeMap<TopicId, Vec<PartitionUsage>> = BTreeMap::new();
-    for partition in partitions.iter().take(PARTITIONS_PER_REPORT_MAX) {
+    for partition in partitions.iter().take(PARTITIONS_PER_REPORT_MAX.get()) {
         let (topic_id, partition_index) = partition.key();
         let bytes = i64::try_from(partition.size_in_bytes()).unwrap_or(i64::MAX);
         topics.entry(topic_id).or_default().push(PartitionUsage { partition_index, bytes });

@@ -17,8 +17,9 @@ use protocol::{
         },
         produce::{PartitionProduceData, ProduceRequest, TopicProduceData},
     },
-    bug,
+    bug, limit,
     records::{Batch, BatchBuilder, BatchOptions, DECOMPRESSED_BYTES_MAX, Record},
+    variation::Limit,
 };
 use replica_manager::partition::FetchIsolation;
 use tracing::{debug, warn};
@@ -29,10 +30,10 @@ use super::{
 };
 
 /// The limit on the records of one Produce request.
-const RECORDS_MAX: usize = 500;
+const RECORDS_MAX: Limit = limit!(500, 1..=4);
 
 /// The size of one read, and the size at which a batch takes no further record.
-const BYTES_MAX: usize = 256 << 10;
+const BYTES_MAX: Limit = limit!(256 << 10, 256..=8192);
 
 /// A failover of the topic's leader takes fewer attempts.
 const FAILURES_BEFORE_WARNING: u32 = 10;
@@ -53,7 +54,7 @@ pub(super) async fn copy_all(task: &Task<'_>) -> Result<Infallible, ErrorCode> {
         stored.as_mut().enable();
         // After a failure the records are tried one by one, so that one that is too large for the topic
         // holds back no other.
-        let records_max = if failures == 0 { RECORDS_MAX } else { 1 };
+        let records_max = if failures == 0 { RECORDS_MAX.get() } else { 1 };
         let next =
             handle.inspect(|it| it.dead_letters(from).take(records_max).collect::<Vec<_>>())?;
         let Some(mut letters) = next.filter(|letters| !letters.is_empty()) else {
@@ -100,7 +101,7 @@ async fn copy(
         if copies_records { read_records(task, letters).await? } else { BTreeMap::new() };
     let (mut batch, now) = (BatchBuilder::new(), manager.clock.now());
     letters.retain(|letter| {
-        let fits = batch.size_in_bytes() < BYTES_MAX;
+        let fits = batch.size_in_bytes() < BYTES_MAX.get();
         if fits {
             let missing = || Record {
                 offset: letter.offset,
@@ -197,7 +198,8 @@ async fn read_records(
 ) -> Result<BTreeMap<Offset, Record>, String> {
     let (handle, isolation, first) =
         (task.handle, FetchIsolation::ReadUncommitted, letters[0].offset);
-    let read = handle.read(first, BYTES_MAX, isolation).await.map_err(|error| error.to_string())?;
+    let read =
+        handle.read(first, BYTES_MAX.get(), isolation).await.map_err(|error| error.to_string())?;
     let Some(end) = read.end_offset() else {
         let readable = handle.partition.readable_offsets(handle.leader_epoch, isolation);
         let log_start_offset = readable.map_err(|error| error.to_string())?.start;
@@ -222,7 +224,7 @@ fn decode(
 ) -> Result<(BTreeMap<Offset, Record>, Offset), String> {
     let (mut records, mut end, mut bytes) = (BTreeMap::new(), Offset(0), 0);
     for (batch, position) in read.batches.iter().zip(&read.positions) {
-        if bytes < BYTES_MAX && offsets.iter().any(|offset| batch.offsets.contains(offset)) {
+        if bytes < BYTES_MAX.get() && offsets.iter().any(|offset| batch.offsets.contains(offset)) {
             let decoded =
                 Batch::decode(&read.bytes.slice(position.clone()), DECOMPRESSED_BYTES_MAX);
             let decoded = decoded.map_err(|error| error.to_string())?;
@@ -233,7 +235,7 @@ fn decode(
                     records.insert(record.offset, record);
                 }
             }
-        } else if bytes >= BYTES_MAX {
+        } else if bytes >= BYTES_MAX.get() {
             break;
         }
         end = batch.offsets.end;

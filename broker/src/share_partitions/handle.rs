@@ -121,7 +121,16 @@ impl SharePartitionHandle {
         let Some(machine) = machine else { return Ok(None) };
         let next = |machine: &SharePartition| machine.next_read(1, config).map(|read| read.start);
         let (version, next_before) = (machine.version(), next(machine));
+        let start_offset = machine.start_offset();
         let result = change(machine, self.started_at.elapsed());
+        if cfg!(debug_assertions) {
+            machine.assert_invariants();
+            assert!(machine.start_offset() >= start_offset, "the start offset went back");
+            assert!(
+                machine.start_offset() == start_offset || machine.version() > version,
+                "a new start offset would not be stored"
+            );
+        }
         // KAFKA-19227: a record is available again, or the limit admits new ones.
         if next(machine).is_some_and(|next| next_before.is_none_or(|before| next < before))
             && !(next_before.is_none() && bug!(ShareFetchMissesFreedLimit))

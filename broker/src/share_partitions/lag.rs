@@ -6,15 +6,16 @@ use std::{ops::Range, time::Duration};
 use coordinator::share::StateRequest;
 use futures_util::{StreamExt as _, stream};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset,
+    ErrorCode, LeaderEpoch, Offset, limit,
     share_record::{ShareSnapshotKey, ShareSnapshotValue},
+    variation::Limit,
 };
 use tokio::time::sleep;
 
 use super::SharePartitionManager;
 
 /// The limit on one lookup's reads in flight at the share coordinators.
-const READS_IN_FLIGHT_MAX: usize = 16;
+const READS_IN_FLIGHT_MAX: Limit = limit!(16, 1..=2);
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl SharePartitionManager {
             let read = self.coordinator.call(key, StateRequest::Summarize);
             reads.push(async move { (index, read.await) });
         }
-        let reads = stream::iter(reads).buffer_unordered(READS_IN_FLIGHT_MAX);
+        let reads = stream::iter(reads).buffer_unordered(READS_IN_FLIGHT_MAX.get());
         let summaries: Vec<_> = reads.take_until(sleep(step_timeout)).collect().await;
         // After the summaries, so that no start offset is ahead of its log's end.
         let partitions: Vec<_> = keys.iter().map(|key| (key.topic_id, key.partition)).collect();

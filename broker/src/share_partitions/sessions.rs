@@ -13,7 +13,7 @@ use coordinator::share::Refusal;
 use protocol::{
     ErrorCode, GroupId, MemberId,
     api::share_fetch::{SESSION_EPOCH_FINAL, SESSION_EPOCH_INITIAL},
-    bug,
+    bug, rarely,
 };
 
 use super::{Attachment, PartitionKey, SharePartitionManager, lock};
@@ -84,7 +84,9 @@ impl ShareSessions {
         let is_new = is_initial && !self.entries.contains_key(&key);
         let limit_reached =
             |message| Err(Refusal::new(ErrorCode::ShareSessionLimitReached, message));
-        if is_new && self.entries.len() >= self.sessions_max {
+        if is_new
+            && (self.entries.len() >= self.sessions_max || rarely!("a share session is refused"))
+        {
             return limit_reached("The broker has group.share.max.share.sessions sessions.");
         }
         let growth = match self.entries.get(&key).filter(|_| !is_initial) {
@@ -119,7 +121,13 @@ impl ShareSessions {
         request.forgotten.iter().for_each(|key| drop(partitions.remove(key)));
         self.partition_count = self.partition_count + partitions.len() - entry.partition_count;
         entry.partition_count = partitions.len();
-        Ok(Arc::clone(&entry.session))
+        drop(partitions);
+        let session = Arc::clone(&entry.session);
+        debug_assert_eq!(
+            self.partition_count,
+            self.entries.values().map(|it| it.partition_count).sum::<usize>()
+        );
+        Ok(session)
     }
 
     pub(super) fn remove_connection(&mut self, connection: u64) -> Vec<Arc<ShareSession>> {

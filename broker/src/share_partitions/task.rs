@@ -7,7 +7,9 @@ use base::runtime::Timer;
 use client::backoff::Backoff;
 use coordinator::share::{SharePartition, StateRequest};
 use metadata::config::ShareOffsetReset;
-use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue, sometimes,
+};
 use replica_manager::{
     partition::{FetchIsolation, FetchWaiter, OffsetSpec},
     served_by::ServedBy,
@@ -86,6 +88,7 @@ impl Task<'_> {
                 };
                 let (start_offset, batches);
                 (version, (start_offset, batches)) = handle.inspect(unstored).ok()???;
+                sometimes!("a share-partition stores its state");
                 Some(StateRequest::Write { state_epoch, leader_epoch, start_offset, batches })
             };
             self.call(write).await?;
@@ -104,6 +107,7 @@ impl Task<'_> {
         let stored =
             self.call(|| Some(StateRequest::Read { leader_epoch })).await?.ok_or(RELOAD)?;
         let settings = self.manager.settings(&self.handle.key.group_id);
+        sometimes!("a share-partition loads unfinished records", !stored.state_batches.is_empty());
         let is_new = stored.start_offset < Offset(0);
         let start_offset = match is_new {
             true => self.first_start_offset(settings.all.offset_reset).await?,
@@ -181,6 +185,7 @@ impl Task<'_> {
                 ErrorCode::InvalidRequest
                 | ErrorCode::FencedStateEpoch
                 | ErrorCode::FencedLeaderEpoch => {
+                    sometimes!("a share-partition is fenced");
                     return Err(RELOAD);
                 }
                 _ => self.back_off(attempts, index).await,
@@ -209,15 +214,16 @@ impl Task<'_> {
                 state.wake_at.map(|at| handle.started_at + at)
             };
             tokio::select! {
-                biased;
-                () = timer.sleep_until(wake_at.unwrap_or(handle.started_at)), if wake_at.is_some() => {
-                    let config = self.manager.settings(&handle.key.group_id).delivery;
-                    let expired = handle.update(&config, |it, now| it.process_timeouts(&config, now));
-                    let expired = expired.ok().flatten().unwrap_or(0);
-                    self.manager.counters.lock_timeouts.add(expired.unsigned_abs());
-                }
-                () = handle.timers_changed.notified() => {}
-            }
+                            biased;
+                            () = timer.sleep_until(wake_at.unwrap_or(handle.started_at)), if wake_at.is_some() => {
+                                let config = self.manager.settings(&handle.key.group_id).delivery;
+                                let expired = handle.update(&config, |it, now| it.process_timeouts(&config, now));
+                                let expired = expired.ok().flatten().unwrap_or(0);
+                                sometimes!("a record lock expires", expired > 0);
+            self.manager.counters.lock_timeouts.add(expired.unsigned_abs());
+                            }
+                            () = handle.timers_changed.notified() => {}
+                        }
         }
     }
 }

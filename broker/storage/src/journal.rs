@@ -21,7 +21,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use protocol::{Offset, TopicPartition, sometimes};
+use protocol::{Offset, TopicPartition, limit, rarely, sometimes, variation::Limit};
 
 use crate::{Error, LogDir, disk::Disk, no_wait::assert_may_wait};
 use entry::JournalEntry;
@@ -32,7 +32,7 @@ use writer::Writer;
 pub(crate) const FILE_NAMES: [&str; 2] = ["journal-0.v1", "journal-1.v1"];
 
 /// The limit on the entries that wait for the next sync.
-const BUFFER_BYTES_MAX: usize = 16 << 20;
+const BUFFER_BYTES_MAX: Limit = limit!(16 << 20, 1024..=16_384);
 
 /// The journal of one log directory. It has no files until it takes an append.
 #[derive(Debug, Default)]
@@ -157,7 +157,10 @@ impl Journal {
         let state = &mut *lock(&self.state);
         state.switch_if_due();
         let turn_bytes = state.turn_bytes.saturating_add(size as u64);
-        if turn_bytes > state.bytes_max / 2 || state.buffer.len() + size > BUFFER_BYTES_MAX {
+        if turn_bytes > state.bytes_max / 2
+            || state.buffer.len() + size > BUFFER_BYTES_MAX.get()
+            || rarely!("an append bypasses the journal")
+        {
             sometimes!("an append finds the journal full");
             return None;
         }

@@ -11,6 +11,7 @@ mod cleaning;
 mod copy;
 mod damage;
 mod epoch_check;
+mod invariants;
 mod journaling;
 mod offset_validator;
 mod producer_replay;

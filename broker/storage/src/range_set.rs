@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use protocol::{limit, variation::Limit};
+
 /// The most ranges in a set. Each sequential reader of a file needs one.
-const RANGES_MAX: usize = 16;
+const RANGES_MAX: Limit = limit!(16, 1..=2);
 
 /// Ascending ranges that are not empty, and neither overlap nor touch.
 #[derive(Debug, Default)]
@@ -44,7 +46,7 @@ impl RangeSet {
     /// Replaces the ranges at `indexes`, and drops the shortest range if the set is then too large.
     fn replace(&mut self, indexes: Range<usize>, with: impl IntoIterator<Item = Range<u64>>) {
         self.0.splice(indexes, with);
-        if self.0.len() > RANGES_MAX {
+        if self.0.len() > RANGES_MAX.get() {
             let shortest = (0..self.0.len()).min_by_key(|at| self.0[*at].end - self.0[*at].start);
             self.0.remove(shortest.expect("the set is not empty"));
         }
@@ -84,8 +86,8 @@ mod tests {
     fn full_set_drops_its_shortest_range() {
         let mut set = RangeSet::default();
         set.insert(0..1);
-        (1..=RANGES_MAX as u64).for_each(|at| set.insert(at * 10..at * 10 + 2));
-        assert_eq!(set.0.len(), RANGES_MAX);
+        (1..=RANGES_MAX.get() as u64).for_each(|at| set.insert(at * 10..at * 10 + 2));
+        assert_eq!(set.0.len(), RANGES_MAX.get());
         assert!(!set.contains(&(0..1)) && set.contains(&(10..12)));
     }
 }

@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::records::{self, BatchError, BatchHeader, HEADER_SIZE};
+use protocol::{
+    limit,
+    records::{self, BatchError, BatchHeader, HEADER_SIZE},
+    variation::Limit,
+};
 
 use crate::{
     Error,
@@ -13,7 +17,7 @@ use crate::{
 };
 
 /// The default read size. One read covers many small batches, or the start of a large one.
-const READ_BYTES: usize = 64 * 1024;
+const READ_BYTES: Limit = limit!(64 * 1024, 64..=2048);
 
 /// The positions of the length field and the CRC in a batch.
 const LENGTH_AT: usize = 8;
@@ -58,7 +62,7 @@ impl Scan {
             read_mode: ReadMode::Blocking,
             position,
             limit,
-            read_bytes: READ_BYTES,
+            read_bytes: READ_BYTES.get(),
             buffer: ReadBuffer::empty(),
             buffered: 0,
             buffered_at: 0,

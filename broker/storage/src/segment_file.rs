@@ -9,6 +9,8 @@ use std::{
     },
 };
 
+use protocol::{limit, variation::Limit};
+
 use crate::{
     Error, LogDir,
     disk::{File, HeldFile, Mode, TEMPORARY_SUFFIX},
@@ -18,11 +20,11 @@ use crate::{
 
 /// The longest cache-only read of a `.log` file. A longer copy would delay the other tasks of an
 /// async worker.
-const CACHE_ONLY_BYTES_MAX: usize = 2 << 20;
+const CACHE_ONLY_BYTES_MAX: Limit = limit!(2 << 20, 256..=4096);
 
 /// The same for unverified bytes. They have come from the device, and reading them may make the
 /// calling thread allocate and submit the next read-ahead window.
-const CACHE_ONLY_UNVERIFIED_BYTES_MAX: usize = 64 << 10;
+const CACHE_ONLY_UNVERIFIED_BYTES_MAX: Limit = limit!(64 << 10, 128..=2048);
 
 /// Whether a read may wait for the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,8 +202,8 @@ impl SegmentFile {
             let range = position..position + buffer.len() as u64;
             let residency = pages.residency(handle, &range);
             let cache_only_bytes_max = match residency {
-                Residency::Verified | Residency::Unknown => CACHE_ONLY_BYTES_MAX,
-                Residency::Unverified => CACHE_ONLY_UNVERIFIED_BYTES_MAX,
+                Residency::Verified | Residency::Unknown => CACHE_ONLY_BYTES_MAX.get(),
+                Residency::Unverified => CACHE_ONLY_UNVERIFIED_BYTES_MAX.get(),
                 // Even a read that does not wait would start the I/O, on this thread.
                 Residency::Uncached => 0,
             };

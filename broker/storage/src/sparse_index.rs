@@ -6,7 +6,7 @@
 
 use std::{fmt::Debug, io, marker::PhantomData, sync::Arc};
 
-use protocol::{Offset, bug};
+use protocol::{Offset, bug, limit, variation::Limit};
 
 use crate::{
     Error,
@@ -16,10 +16,10 @@ use crate::{
 
 /// When the in-memory tail reaches this many entries, its older half is written. Lookups near the
 /// log end need no I/O.
-const TAIL_ENTRIES_MAX: usize = 512;
+const TAIL_ENTRIES_MAX: Limit = limit!(512, 2..=8);
 
 /// A search reads this many entries at once, which costs about as much as reading one.
-const SEARCH_BLOCK_ENTRIES: u64 = 512;
+const SEARCH_BLOCK_ENTRIES: Limit<u64> = limit!(512, 2..=8);
 
 /// An entry of an index.
 pub(crate) trait IndexEntry: Copy + Debug + PartialEq + Send + Sync + 'static {
@@ -139,10 +139,10 @@ impl<E: IndexEntry> SparseIndex<E> {
         assert!(ascends || bug!(IndexNotTruncated), "index entries must ascend");
         self.tail.push(entry);
         self.last = Some(entry);
-        if self.tail.len() < TAIL_ENTRIES_MAX {
+        if self.tail.len() < TAIL_ENTRIES_MAX.get() {
             return Ok(());
         }
-        match self.write_first(TAIL_ENTRIES_MAX / 2) {
+        match self.write_first(TAIL_ENTRIES_MAX.get() / 2) {
             Err(Error::Io { source, .. }) if is_resource_exhausted(&source) => Ok(()),
             result => result,
         }
@@ -336,7 +336,7 @@ impl<E: IndexEntry> IndexReader<E> {
             return Ok(None);
         }
         let (mut low, mut high) = (0, self.count()?);
-        while high - low > SEARCH_BLOCK_ENTRIES {
+        while high - low > SEARCH_BLOCK_ENTRIES.get() {
             let middle = low + (high - low) / 2;
             match self.get(read_mode, middle)? {
                 None if read_mode == ReadMode::CacheOnly => return Ok(None),

@@ -15,7 +15,7 @@ mod lookup;
 
 use std::sync::Arc;
 
-use protocol::Offset;
+use protocol::{Offset, limit, variation::Limit};
 
 use crate::{
     Error, LogDir,
@@ -31,10 +31,10 @@ pub use lookup::AbortedLookup;
 pub(crate) const EXTENSION: &str = "txnindex";
 
 /// The number of entries in memory at which a sync is due.
-const UNWRITTEN_ENTRIES_MAX: usize = 4096;
+const UNWRITTEN_ENTRIES_MAX: Limit = limit!(4096, 1..=4);
 
 /// The number of entries in a block, which is the unit of reads and checksums.
-const ENTRIES_PER_READ: u64 = 120;
+const ENTRIES_PER_READ: Limit<u64> = limit!(120, 1..=4);
 
 /// One segment's transaction index.
 #[derive(Clone, Debug)]
@@ -72,7 +72,7 @@ impl Summary {
         };
         let mut summary = summary.unwrap_or_else(empty);
         let (checksum, blocks) = (last.checksum(summary.count), Arc::make_mut(&mut summary.blocks));
-        match blocks.last_mut().filter(|_| !summary.count.is_multiple_of(ENTRIES_PER_READ)) {
+        match blocks.last_mut().filter(|_| !summary.count.is_multiple_of(ENTRIES_PER_READ.get())) {
             Some(block) => *block = block.wrapping_add(checksum),
             None => blocks.push(checksum),
         }
@@ -172,7 +172,7 @@ impl TxnIndex {
     }
 
     pub(crate) fn is_sync_due(&self) -> bool {
-        self.unwritten.len() >= UNWRITTEN_ENTRIES_MAX
+        self.unwritten.len() >= UNWRITTEN_ENTRIES_MAX.get()
     }
 
     /// The write of the entries that are only in memory; `None` if there are none.
@@ -256,7 +256,7 @@ fn summarize(
 ) -> Result<Option<Summary>, Error> {
     let (mut summary, mut at) = (None, 0);
     while at < count {
-        let end = count.min(at + ENTRIES_PER_READ);
+        let end = count.min(at + ENTRIES_PER_READ.get());
         let entries = entry::read(file, ReadMode::Blocking, at..end)?;
         for entry in entries.expect("a blocking read always completes") {
             let Some(entry) = entry.filter(|entry| offsets.contains(&entry.last_offset)) else {

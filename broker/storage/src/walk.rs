@@ -5,7 +5,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::{Offset, records::BatchHeader};
+use protocol::{Offset, limit, records::BatchHeader, variation::Limit};
 
 use crate::{
     Error,
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The size up to which a scan of headers reads whole batches anyway.
-const SMALL_BATCH_BYTES_MAX: usize = 16 << 10;
+const SMALL_BATCH_BYTES_MAX: Limit = limit!(16 << 10, 64..=1024);
 
 /// A range of offsets whose records a log has lost, although it continues after them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub(crate) enum EndGap {
 }
 
 /// How many damaged batches in a row are skipped by their length fields, before the index is used.
-const SKIPPED_BATCHES_MAX: usize = 64;
+const SKIPPED_BATCHES_MAX: Limit = limit!(64, 1..=4);
 
 #[derive(Debug)]
 pub(crate) struct Walk {
@@ -197,7 +197,7 @@ impl Walk {
             return Ok(Err(OVERLAP.to_owned()));
         }
         let is_verified = self.verifies_large_batches
-            || header.size_in_bytes() <= SMALL_BATCH_BYTES_MAX
+            || header.size_in_bytes() <= SMALL_BATCH_BYTES_MAX.get()
             || header.attributes.is_transactional();
         if is_verified && let Err(error) = self.scan.validate(position, &header)? {
             return Ok(Err(error.to_string()));
@@ -217,7 +217,7 @@ impl Walk {
     /// The first good batch after the damaged one at `position`.
     fn find_resume(&mut self, position: u64) -> Result<Option<(u64, BatchHeader)>, Error> {
         self.scan.seek(position);
-        for _ in 0..SKIPPED_BATCHES_MAX {
+        for _ in 0..SKIPPED_BATCHES_MAX.get() {
             if !self.scan.skip_damaged()? {
                 break;
             }

@@ -26,6 +26,8 @@ mod sink;
 mod tests;
 mod transaction_protocol;
 pub mod transaction_record;
+#[doc(hidden)]
+pub mod variation;
 mod wire;
 
 pub use api_key::ApiKey;

@@ -22,7 +22,7 @@ use openraft::{
     OptionalSend, RaftLogReader,
     storage::{IOFlushed, LogState, RaftLogStorage},
 };
-use protocol::{BrokerId, DecodeError, Stored, bug};
+use protocol::{BrokerId, DecodeError, Stored, bug, limit, variation::Limit};
 use store::{Batch, Durability, Order, Store};
 use tokio::sync::Notify;
 
@@ -36,10 +36,10 @@ use super::{
 use crate::{Error, HardState, Milestone, Observer, blocking, controller::locked, keys};
 
 /// The limits on the number and the approximate size of entries in one message to a follower.
-const ENTRIES_PER_MESSAGE_MAX: u64 = 256;
-const BYTES_PER_MESSAGE_MAX: usize = 1 << 20;
+const ENTRIES_PER_MESSAGE_MAX: Limit<u64> = limit!(256, 1..=8);
+const BYTES_PER_MESSAGE_MAX: Limit = limit!(1 << 20, 64..=2048);
 /// How many written entries stay in the tail, so that replication and the state machine rarely read the store.
-const WRITTEN_ENTRIES_CACHED: usize = 16;
+const WRITTEN_ENTRIES_CACHED: Limit = limit!(16, 1..=2);
 
 /// The log as openraft sees it, which is ahead of the store by the writes in the queue.
 #[derive(Debug, Default)]
@@ -71,7 +71,7 @@ impl State {
 
     fn written_up_to(&mut self, index: u64) {
         let written = self.tail.partition_point(|entry| entry.log_id.index <= index);
-        self.tail.drain(..written.saturating_sub(WRITTEN_ENTRIES_CACHED));
+        self.tail.drain(..written.saturating_sub(WRITTEN_ENTRIES_CACHED.get()));
         self.durable_end = self.durable_end.max(index + 1);
         self.durable.notify_waiters();
     }
@@ -298,7 +298,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
         let truncations = locked(&self.state).truncations;
-        let mut entries = self.entries(start..end.min(start + ENTRIES_PER_MESSAGE_MAX)).await?;
+        let mut entries =
+            self.entries(start..end.min(start + ENTRIES_PER_MESSAGE_MAX.get())).await?;
         if locked(&self.state).truncations != truncations {
             // The caller has lost leadership, and must not send the next leader's entries under its
             // own vote.
@@ -307,7 +308,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let mut bytes = 0;
         let fitting = entries.iter().take_while(|entry| {
             bytes += size(entry);
-            bytes <= BYTES_PER_MESSAGE_MAX
+            bytes <= BYTES_PER_MESSAGE_MAX.get()
         });
         entries.truncate(fitting.count().max(1));
         Ok(entries)

@@ -18,7 +18,7 @@ use openraft::{
     },
 };
 use openraft_rt::{Instant as _, WatchReceiver};
-use protocol::{BrokerId, ErrorCode, Request};
+use protocol::{BrokerId, ErrorCode, Request, limit, variation::Limit};
 
 use super::{
     RuntimeInstant,
@@ -37,7 +37,7 @@ use super::{
 use crate::{controller::locked, published::Published};
 
 /// The size of a snapshot chunk.
-const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
+const SNAPSHOT_CHUNK_BYTES: Limit = limit!(1 << 20, 256..=4096);
 /// The delay before a snapshot chunk is hedged. It is long, because a duplicate restarts the
 /// transfer.
 const SNAPSHOT_HEDGE_AFTER: Duration = Duration::from_secs(20);
@@ -194,7 +194,7 @@ impl Peer {
         let bytes = &snapshot.snapshot;
         let mut position = 0;
         loop {
-            let end = bytes.len().min(position + SNAPSHOT_CHUNK_BYTES);
+            let end = bytes.len().min(position + SNAPSHOT_CHUNK_BYTES.get());
             let message = |_: &Link| RaftSnapshotRequest {
                 cluster_id: self.network.cluster_id.to_string(),
                 generation: self.network.published.current().image.generation(),

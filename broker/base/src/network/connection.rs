@@ -17,6 +17,7 @@ use std::{
 
 use client::net::{FileSender, Stream};
 use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::{limit, variation::Limit};
 use tokio::{
     io::{ReadHalf, WriteHalf},
     time::Instant,
@@ -36,11 +37,11 @@ use crate::{
 };
 
 /// The limit on requests that are read but not yet started.
-const REQUESTS_AHEAD_MAX: usize = 8;
+const REQUESTS_AHEAD_MAX: Limit = limit!(8, 1..=4);
 
 /// The limit on started requests with a pending response. An idempotent producer has at most five
 /// in flight; other clients may pipeline more.
-const PENDING_RESPONSES_MAX: usize = 64;
+const PENDING_RESPONSES_MAX: Limit = limit!(64, 2..=8);
 
 /// While further requests are already readable, responses are held back so that one write sends
 /// several. Coalescing ends after this many request bytes since the last write.
@@ -220,7 +221,7 @@ impl<H: Handler> Connection<H> {
 
     fn may_read(&self) -> bool {
         self.is_reading
-            && self.read_ahead.len() < REQUESTS_AHEAD_MAX
+            && self.read_ahead.len() < REQUESTS_AHEAD_MAX.get()
             && (self.login_deadline.is_none() || !self.is_busy())
     }
 
@@ -279,7 +280,7 @@ impl<H: Handler> Connection<H> {
     fn may_start(&self) -> bool {
         self.starting.is_none()
             && self.mute.is_none()
-            && self.pending_responses.len() < PENDING_RESPONSES_MAX
+            && self.pending_responses.len() < PENDING_RESPONSES_MAX.get()
             && self.writer.has_capacity()
     }
 

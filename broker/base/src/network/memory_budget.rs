@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use protocol::rarely;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A pool of bytes, counted in kibibytes.
@@ -69,6 +70,9 @@ impl MemoryBudget {
     pub fn try_acquire(&self, bytes: usize, held: &MemoryPermit) -> Option<MemoryPermit> {
         if held.overdraft.is_some() {
             return Some(MemoryPermit::default());
+        }
+        if rarely!("a memory budget refuses") {
+            return None;
         }
         let wanted = kibibytes(bytes).min(self.total);
         let permits = Arc::clone(&self.kibibytes).try_acquire_many_owned(wanted).ok()?;

@@ -14,6 +14,7 @@ use std::{
 
 use bytes::{Buf, Bytes};
 use client::net::FileSender;
+use protocol::{limit, variation::Limit};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt},
     task::yield_now,
@@ -28,7 +29,7 @@ use super::{
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The bytes of a response that may go uncharged to the memory budget.
-const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
+const UNCOUNTED_BYTES_MAX: Limit = limit!(16 << 10, 64..=2048);
 
 /// The writer has no capacity for more responses while this many bytes are unsent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
@@ -37,11 +38,11 @@ const UNSENT_BYTES_MAX: usize = 1 << 20;
 const UNSENT_RESPONSES_MAX: usize = 1024;
 
 /// The most slices per vectored write: Linux's `IOV_MAX`.
-const SLICES_PER_WRITE_MAX: usize = 1024;
+const SLICES_PER_WRITE_MAX: Limit = limit!(1024, 1..=8);
 
 /// The most bytes per write, and between two yields. A client that reads fast never fills its socket,
 /// and would otherwise keep a worker from all other connections for a whole response.
-const BYTES_PER_WRITE_MAX: usize = 1 << 20;
+const BYTES_PER_WRITE_MAX: Limit = limit!(1 << 20, 256..=8192);
 
 /// The queue of unsent responses. [`ResponseWriter::write`] is cancellation safe: the next call
 /// resumes where the last one stopped. Each response has a tag `T`, which is handed back once its
@@ -96,7 +97,7 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
         let size: usize = parts.iter().map(Part::len).sum();
         let length = i32::try_from(size).expect("a response is smaller than 2 GiB").to_be_bytes();
         let uncounted = size.saturating_sub(permit.bytes());
-        if uncounted > UNCOUNTED_BYTES_MAX {
+        if uncounted > UNCOUNTED_BYTES_MAX.get() {
             permit.merge(self.memory.acquire_up_to(uncounted));
         }
         self.queue
@@ -124,7 +125,7 @@ impl<W: AsyncWrite + Unpin, T> ResponseWriter<W, T> {
     pub(crate) async fn write(&mut self, mut on_sent: impl FnMut(T, Instant)) -> io::Result<()> {
         let mut bytes_since_yield = 0;
         while !self.queue.parts.is_empty() {
-            if bytes_since_yield >= BYTES_PER_WRITE_MAX {
+            if bytes_since_yield >= BYTES_PER_WRITE_MAX.get() {
                 yield_now().await;
                 bytes_since_yield = 0;
             }
@@ -167,7 +168,7 @@ impl<W: AsyncWrite + Unpin> Queue<W> {
                 match ready!(transfer.poll_step(
                     cx,
                     self.file_sender.as_deref(),
-                    BYTES_PER_WRITE_MAX
+                    BYTES_PER_WRITE_MAX.get()
                 ))? {
                     Step::Sent(sent) => sent,
                     Step::Read(rest) => {
@@ -184,9 +185,9 @@ impl<W: AsyncWrite + Unpin> Queue<W> {
 
     /// Writes the parts before the first one that is in a file.
     fn poll_write_bytes(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_PER_WRITE_MAX));
-        let mut bytes_left = BYTES_PER_WRITE_MAX;
-        for (part, _) in self.parts.iter().take(SLICES_PER_WRITE_MAX) {
+        let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_PER_WRITE_MAX.get()));
+        let mut bytes_left = BYTES_PER_WRITE_MAX.get();
+        for (part, _) in self.parts.iter().take(SLICES_PER_WRITE_MAX.get()) {
             match (part, &self.file_sender) {
                 _ if bytes_left == 0 => break,
                 (Part::Bytes(bytes), _) => {
@@ -322,12 +323,12 @@ mod tests {
 
     #[tokio::test]
     async fn large_response_yields_although_the_socket_takes_it() {
-        static RECORDS: [u8; BYTES_PER_WRITE_MAX] = [0; BYTES_PER_WRITE_MAX];
+        let records: &[u8] = vec![0; BYTES_PER_WRITE_MAX.get()].leak();
         let mut writer = ResponseWriter::new(Vec::new(), IDLE_MAX, MemoryBudget::new(1 << 20));
-        writer.push(response(&[&RECORDS[..]; 4], MemoryPermit::default()), (), Instant::now());
+        writer.push(response(&[records; 4], MemoryPermit::default()), (), Instant::now());
         for turn in 1..=4 {
             assert!(writer.write(|(), _| {}).now_or_never().is_none());
-            assert_eq!(writer.queue.stream.len(), turn * BYTES_PER_WRITE_MAX);
+            assert_eq!(writer.queue.stream.len(), turn * BYTES_PER_WRITE_MAX.get());
         }
         writer.write(|(), _| {}).await.unwrap();
         assert!(!writer.is_busy());

@@ -4,7 +4,9 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use protocol::{Offset, ProducerStateEntry, api::fetch::AbortedTransaction, bug};
+use protocol::{
+    Offset, ProducerStateEntry, api::fetch::AbortedTransaction, bug, limit, variation::Limit,
+};
 use tiering::{
     BatchLimits, Chunk, Damaged, Entry, Location, Manifest, Page, SegmentIndex, SnapshotLocation,
     StoreError, StoreErrorKind, select_batches, unseal,
@@ -16,8 +18,8 @@ use crate::metrics::count;
 
 /// How far a read prefetches, in chunks of the configured size and in loads. At 4 MiB and 50 ms for each, that
 /// keeps up with 600 MB/s.
-const PREFETCH_CHUNKS: usize = 8;
-const PREFETCH_LOADS_MAX: usize = 16;
+const PREFETCH_CHUNKS: Limit = limit!(8, 1..=4);
+const PREFETCH_LOADS_MAX: Limit = limit!(16, 1..=4);
 
 /// The same under a fetch quota, where prefetches delay the reads of other consumers.
 const THROTTLED_PREFETCH_LOADS_MAX: usize = 2;
@@ -134,10 +136,11 @@ impl RemoteLogReader {
     /// Starts the loads for `offsets`, as far as the cached pages and indexes lead. Later reads continue it.
     fn prefetch(&self, offsets: Range<Offset>) {
         let storage = &*self.storage;
-        let mut bytes_left = count(storage.config.chunk_bytes.saturating_mul(PREFETCH_CHUNKS));
+        let mut bytes_left =
+            count(storage.config.chunk_bytes.saturating_mul(PREFETCH_CHUNKS.get()));
         let is_throttled = storage.settings().fetch_bytes_per_second_max.is_some();
         let mut loads_left =
-            if is_throttled { THROTTLED_PREFETCH_LOADS_MAX } else { PREFETCH_LOADS_MAX };
+            if is_throttled { THROTTLED_PREFETCH_LOADS_MAX } else { PREFETCH_LOADS_MAX.get() };
         let mut offset = offsets.start;
         while offset < offsets.end && bytes_left > 0 && loads_left > 0 {
             let Some(segment) = self.prefetch_segment_from(offset) else { return };

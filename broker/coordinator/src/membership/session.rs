@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use protocol::{GroupEpoch, GroupId, MemberId};
+use protocol::{GroupEpoch, GroupId, MemberId, limit, variation::Limit};
 
 use super::{Member, MemberMetadata, Members, State};
 use crate::{Cause, GroupConfig, GroupEvent};
@@ -11,7 +11,7 @@ use crate::{Cause, GroupConfig, GroupEvent};
 const REMOVAL_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The limit on members removed in one write, whose records must fit in one batch.
-const REMOVED_AT_ONCE_MAX: usize = 200;
+const REMOVED_AT_ONCE_MAX: Limit = limit!(200, 1..=2);
 
 /// A write takes no further member once the ids in its tombstones reach this size, since ids may be
 /// long.
@@ -70,7 +70,11 @@ impl<M: MemberMetadata> Members<M> {
             bytes += TOMBSTONES_PER_MEMBER * (group_id.as_str().len() + member_id.as_str().len());
             has_space
         };
-        expired.map(|(member_id, _)| member_id).take(REMOVED_AT_ONCE_MAX).take_while(fits).collect()
+        expired
+            .map(|(member_id, _)| member_id)
+            .take(REMOVED_AT_ONCE_MAX.get())
+            .take_while(fits)
+            .collect()
     }
 
     /// The reason for removing an expired member.

@@ -2,7 +2,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use protocol::{MemberId, Offset, api::share_fetch::AcquiredRecords};
+use protocol::{MemberId, Offset, api::share_fetch::AcquiredRecords, limit, variation::Limit};
 
 use super::{
     partition::{DeliveryConfig, RecordState, SharePartition},
@@ -10,7 +10,7 @@ use super::{
 };
 
 /// A read spans no longer range of offsets that it cannot acquire, since their batches are sent too.
-const UNACQUIRABLE_RANGE_MAX: i64 = 1000;
+const UNACQUIRABLE_RANGE_MAX: Limit<i64> = limit!(1000, 1..=20);
 
 /// A batch that was read from the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,8 @@ impl SharePartition {
         let mut read = ranges.next()?;
         let mut count = len(&read);
         for range in ranges {
-            if count >= records_max || len(&(read.end..range.start)) > UNACQUIRABLE_RANGE_MAX {
+            if count >= records_max || len(&(read.end..range.start)) > UNACQUIRABLE_RANGE_MAX.get()
+            {
                 break;
             }
             (read.end, count) = (range.end, count + len(&range));

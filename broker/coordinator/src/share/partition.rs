@@ -13,7 +13,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use protocol::{MemberId, Offset, api::read_share_group_state::StateBatch, bug};
+use protocol::{MemberId, Offset, api::read_share_group_state::StateBatch, bug, sometimes};
 
 use super::{
     range_map::{RangeMap, len},
@@ -286,6 +286,7 @@ impl SharePartition {
 
     /// Finishes records that are in the dead-letter topic.
     pub fn dead_letters_written(&mut self, letters: &[DeadLetter]) {
+        sometimes!("a dead letter is written, and its record not yet stored as finished");
         for DeadLetter { offset, .. } in letters {
             self.change(*offset..offset.plus(1), |_| Some(RecordState::Finished));
         }
@@ -297,6 +298,26 @@ impl SharePartition {
         self.is_stored(self.version)
             && self.deadline().is_none()
             && self.dead_letters(Offset(0)).next().is_none()
+    }
+
+    /// Checks every range of records.
+    ///
+    /// # Panics
+    /// If the state is inconsistent.
+    pub fn assert_invariants(&self) {
+        assert!(self.stored_version <= self.version, "a future version is stored");
+        // The start offset moves over finished records, as if they were merged with earlier ones.
+        let mut previous = &RecordState::Finished;
+        for (range, state) in self.records.iter() {
+            assert!(!range.is_empty() && state != previous, "{range:?} is empty or not merged");
+            match *state {
+                RecordState::Available { deliveries, .. } => assert!(deliveries >= 0),
+                RecordState::Acquired { deliveries, .. } => assert!(deliveries >= 1),
+                RecordState::Archiving { version, .. } => assert!(version <= self.version),
+                RecordState::Finished => {}
+            }
+            previous = state;
+        }
     }
 
     fn span(&self) -> Range<Offset> {

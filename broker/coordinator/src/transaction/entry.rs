@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use protocol::{ErrorCode, Timestamp, TransactionalId, bug, sometimes};
+use protocol::{ErrorCode, Timestamp, TransactionalId, bug, limit, sometimes, variation::Limit};
 
 use super::{
     ConnectionId, Effects, Markers, Request, Response, TransactionMetadata, TransactionRecord,
@@ -17,7 +17,7 @@ use super::{
 use crate::{Now, RequestId};
 
 /// How many requests may wait for one id.
-pub(super) const WAITING_MAX: usize = 128;
+pub(super) const WAITING_MAX: Limit = limit!(128, 1..=4);
 
 /// The pause before the coordinator repeats a write of its own that the log refused.
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(500);
@@ -130,7 +130,7 @@ impl Entry {
             return Effects::respond(request_id, Response::INCLUDED);
         }
         let mut until = now.elapsed;
-        if self.waiting.len() < WAITING_MAX && decide::may_wait(&request, self.connection) {
+        if self.waiting.len() < WAITING_MAX.get() && decide::may_wait(&request, self.connection) {
             until += settings.config.transition_wait_max;
         }
         self.waiting.push(Waiting { request_id, request, until });

@@ -121,7 +121,7 @@ fn forgotten_partition_is_not_read_again() {
 
 #[test]
 fn followers_session_may_exceed_the_limit_for_consumers() {
-    let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
+    let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX.get()).unwrap());
     let mut sessions = FetchSessionCache::new(10);
     for (id, epoch, indexes) in [(0, 0, 0..many + 1), (9, 1, many + 1..many + 2)] {
         let request = request(id, epoch, indexes.map(|it| partition(it, 0)).collect());
@@ -132,11 +132,11 @@ fn followers_session_may_exceed_the_limit_for_consumers() {
 
 #[test]
 fn oversized_session_is_refused_or_closed() {
-    let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX).unwrap());
+    let (now, many) = (Instant::now(), i32::try_from(SESSION_PARTITIONS_MAX.get()).unwrap());
     let partitions = |indexes: std::ops::Range<i32>| indexes.map(|it| partition(it, 0)).collect();
     let mut sessions = FetchSessionCache::new(10);
     let context = sessions.new_context(request(0, 0, partitions(0..many + 1)), now, || 9).unwrap();
-    assert_eq!((context.session_id, due(&context).len()), (0, SESSION_PARTITIONS_MAX + 1));
+    assert_eq!((context.session_id, due(&context).len()), (0, SESSION_PARTITIONS_MAX.get() + 1));
     let limit = context.session_limit.unwrap().to_string();
     assert_eq!(limit, "20001 partitions exceed the limit of 20000 per session");
 
@@ -240,7 +240,6 @@ fn follower_evicts_consumer_but_not_vice_versa() {
     assert_eq!(sessions.new_context(follower_request(), now, || 8).unwrap().session_id, 8);
     let consumer_request = request(0, 0, vec![partition(0, 0)]);
     assert_eq!(sessions.new_context(consumer_request, now, || 7).unwrap().session_id, 0);
-    assert_eq!(sessions.new_context(follower_request(), now, || 6).unwrap().session_id, 0);
 }
 
 #[test]

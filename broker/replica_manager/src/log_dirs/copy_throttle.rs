@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use protocol::{limit, variation::Limit};
 use tokio::time::Instant;
 
 /// The broker key that sets the rate, in bytes per second.
 pub(super) const RATE_KEY: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 const STEP_BYTES_MIN: u64 = 1 << 10;
-const STEP_BYTES_MAX: u64 = 4 << 20;
+const STEP_BYTES_MAX: Limit<u64> = limit!(4 << 20, 1024..=8192);
 
 /// The number of steps per second at a rate between those limits.
 const STEPS_PER_SECOND: u64 = 10;
@@ -18,7 +19,7 @@ const WAIT_MAX: Duration = Duration::from_millis(200);
 
 /// The bytes that one step copies. They also bound the work of the switch, during which appends wait.
 pub(super) fn step_bytes(rate: u64) -> u64 {
-    (rate / STEPS_PER_SECOND).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
+    (rate / STEPS_PER_SECOND).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX.get())
 }
 
 /// Counts the copied bytes that the rate has not yet allowed. Idle time earns no credit.

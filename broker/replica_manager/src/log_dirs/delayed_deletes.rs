@@ -6,6 +6,7 @@ use std::{
 };
 
 use base::runtime::{Shutdown, blocking, log::error};
+use protocol::{limit, variation::Limit};
 use storage::DeletedFiles;
 use tokio::{
     sync::Notify,
@@ -13,7 +14,7 @@ use tokio::{
 };
 
 /// The most deletions that may be queued. Further files are removed without delay.
-const QUEUED_MAX: usize = 10_000;
+const QUEUED_MAX: Limit = limit!(10_000, 1..=8);
 
 /// How often the queue is checked while it is not empty.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -52,7 +53,7 @@ impl DelayedDeletes {
         }
         {
             let mut queue = self.queue();
-            if queue.len() < QUEUED_MAX {
+            if queue.len() < QUEUED_MAX.get() {
                 queue.push(Delayed { files, since: Instant::now(), delay });
                 self.added.notify_one();
                 return;

@@ -20,7 +20,9 @@ use base::{
         log::{error, info, warn},
     },
 };
-use protocol::{BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid};
+use protocol::{
+    BrokerEpoch, DirectoryId, Offset, TopicId, TopicPartition, Uuid, limit, variation::Limit,
+};
 use storage::{
     DeletedFiles, LogDir, Removal,
     disk::{Space, SyncObserver},
@@ -48,24 +50,24 @@ use crate::{
 const CHECKPOINT_DELAY: Duration = Duration::from_secs(1);
 
 /// The most concurrent timestamp lookups. Each may hold a decompressed batch in memory.
-const TIMESTAMP_LOOKUPS_MAX: usize = 4;
+const TIMESTAMP_LOOKUPS_MAX: Limit = limit!(4, 1..=2);
 
 /// The most concurrent reads for consumers on the blocking pool. More would only lengthen the
 /// device's queue for syncs and followers, and take threads from them.
-const CONSUMER_READS_MAX: usize = 8;
+const CONSUMER_READS_MAX: Limit = limit!(8, 1..=2);
 
 /// The most concurrent reads ahead of consumers. Each keeps a core busy, which producers may need.
 const READS_AHEAD_MAX: usize = 1;
 
 /// The memory for the uncommitted batches that this directory's leaders keep for their followers.
-const UNREPLICATED_BYTES_MAX: usize = 64 << 20;
+const UNREPLICATED_BYTES_MAX: Limit = limit!(64 << 20, 256..=16_384);
 
 /// How many logs roll at a time, so that a stalled directory cannot fill the blocking pool.
-const ROLLS_MAX: usize = 32;
+const ROLLS_MAX: Limit = limit!(32, 1..=2);
 
 /// The most concurrent checks of whole segments, and repairs. Each reads at the device's full speed.
-const CHECKS_MAX: usize = 2;
-const REPAIRS_MAX: usize = 4;
+const CHECKS_MAX: Limit = limit!(2, 1..=1);
+const REPAIRS_MAX: Limit = limit!(4, 1..=2);
 
 /// One log directory with its queue of partitions to sync.
 #[derive(Debug)]
@@ -125,14 +127,14 @@ impl LogDirHandle {
             disk_space: DiskSpace::new(reserve),
             space: Mutex::default(),
             sync_queue: Mutex::default(),
-            timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX),
-            consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX)),
-            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX),
+            timestamp_lookups: Semaphore::new(TIMESTAMP_LOOKUPS_MAX.get()),
+            consumer_reads: Arc::new(Semaphore::new(CONSUMER_READS_MAX.get())),
+            unreplicated_memory: MemoryBudget::new(UNREPLICATED_BYTES_MAX.get()),
             reads_ahead: Semaphore::new(READS_AHEAD_MAX),
-            rolls: Semaphore::new(ROLLS_MAX),
-            checks: Semaphore::new(CHECKS_MAX),
-            scrubs: Semaphore::new(CHECKS_MAX),
-            repairs: Semaphore::new(REPAIRS_MAX),
+            rolls: Semaphore::new(ROLLS_MAX.get()),
+            checks: Semaphore::new(CHECKS_MAX.get()),
+            scrubs: Semaphore::new(CHECKS_MAX.get()),
+            repairs: Semaphore::new(REPAIRS_MAX.get()),
             appends: Appends::default(),
             signals,
             deletes: DelayedDeletes::default(),

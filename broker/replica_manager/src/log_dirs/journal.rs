@@ -17,7 +17,7 @@ use base::runtime::{
 };
 use futures_util::future::join_all;
 use metadata::{ClusterImage, MetadataVersion};
-use protocol::TopicPartition;
+use protocol::{TopicPartition, sometimes};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{LogDirHandle, LogManager, SYNCING_THREADS};
@@ -111,6 +111,7 @@ impl LogDirHandle {
         // The partitions are taken first, so their entries are in this round or an earlier one.
         let waiting = mem::take(&mut *self.journal.waiting());
         if let Some(mut sync) = self.dir.begin_journal_sync() {
+            sometimes!("a journal starts to sync");
             let synced = blocking::spawn(move || (sync.run(), sync)).await;
             let (result, sync) = synced.expect("a sync does not panic");
             sync.finish();
@@ -145,6 +146,7 @@ impl LogDirHandle {
             let logs = if is_complete { journal.logs() } else { journal.logs_of_retired_file() };
             let is_drained = logs.is_empty() || self.drain(partitions, &logs).await;
             if is_complete && !self.journal.was_used.swap(false, Ordering::Relaxed) {
+                sometimes!("a drained journal is removed");
                 let dir = Arc::clone(&self.dir);
                 let removed = blocking::spawn(move || dir.remove_drained_journal()).await;
                 if let Err(error) = removed.expect("removing files does not panic") {
@@ -164,11 +166,13 @@ impl LogDirHandle {
     /// Syncs logs, and returns whether all succeeded. They take turns while there is time, which
     /// leaves the device to the journal.
     async fn drain(&self, partitions: &Partitions, logs: &BTreeSet<TopicPartition>) -> bool {
+        sometimes!("a journal starts to drain");
         let mut hosted = partitions.all();
         hosted.retain(|it| it.log_dir().id() == self.id && logs.contains(it.name()));
         let mut synced = 0;
         while !hosted.is_empty() {
-            let count = if self.dir.journal().is_drain_urgent() { SYNCING_THREADS } else { 1 };
+            let count =
+                if self.dir.journal().is_drain_urgent() { SYNCING_THREADS.get() } else { 1 };
             let next = hosted.drain(hosted.len().saturating_sub(count)..);
             // On their own tasks, because a sync must not be cancelled.
             let results = join_all(next.map(|it| tokio::spawn(it.sync_now()))).await;

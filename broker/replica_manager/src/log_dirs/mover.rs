@@ -18,7 +18,7 @@ use base::{
     },
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use protocol::TopicPartition;
+use protocol::{TopicPartition, limit, variation::Limit};
 use storage::{LogCopy, MoveDir, MoveRole};
 use tokio::{
     sync::Semaphore,
@@ -41,7 +41,7 @@ use crate::{
 const THREADS_KEY: &str = "num.replica.alter.log.dirs.threads";
 
 /// The most copied bytes that may be unsynced.
-const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
+const UNSYNCED_BYTES_MAX: Limit<u64> = limit!(16 << 20, 512..=16_384);
 
 /// How many steps in a row may find that a job has changed the log's files. More mean that a file
 /// is really missing or damaged.
@@ -90,7 +90,7 @@ impl LogMover {
             assignments: Arc::clone(&replicas.directory_assignments),
             shutdown: shutdown.clone(),
             copies: Semaphore::new(copies.max(1)),
-            directory_jobs: Semaphore::new(SYNCING_THREADS),
+            directory_jobs: Semaphore::new(SYNCING_THREADS.get()),
             throttle: Mutex::new(CopyThrottle::new(Instant::now())),
         }
     }
@@ -246,7 +246,7 @@ impl LogMover {
                 }
                 continue;
             }
-            let must_sync = is_caught_up || copy.unsynced_bytes() >= UNSYNCED_BYTES_MAX;
+            let must_sync = is_caught_up || copy.unsynced_bytes() >= UNSYNCED_BYTES_MAX.get();
             let step = move || match must_sync {
                 true => (copy.sync().map(|()| 0), copy),
                 false => (copy.step(&source, bytes_max), copy),

@@ -14,7 +14,7 @@ use base::runtime::{
 };
 use futures_util::{StreamExt as _, stream};
 use metadata::config::TopicConfig;
-use protocol::{Offset, TopicId, TopicPartition, bug};
+use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 use replica::{ProducerStates, Replica};
 use storage::Log;
 use tokio::sync::Semaphore;
@@ -26,13 +26,13 @@ use super::{
 use crate::partition::{self, Partition, PartitionState, ReplicaObserver};
 
 /// The most logs that one job on the blocking pool opens.
-const LOGS_PER_JOB_MAX: usize = 32;
+const LOGS_PER_JOB_MAX: Limit = limit!(32, 1..=2);
 
 /// Each thread's share of the existing logs is split into at least this many jobs.
 const JOBS_PER_THREAD_MIN: usize = 8;
 
 /// From this many new logs on, syncing the whole file system is likely to be faster than syncing each.
-const BULK_CREATION_LOGS_MIN: usize = 1000;
+const BULK_CREATION_LOGS_MIN: Limit = limit!(1000, 1..=4);
 
 /// The result of each request.
 pub(crate) type Opened = Vec<(OpenRequest, Result<Arc<Partition>, Retry>)>;
@@ -123,11 +123,12 @@ impl LogManager {
         // that needs recovery delays the rest of its job, so each thread's share is split into
         // several jobs.
         let (threads, jobs_per_thread) = match are_new {
-            true => (SYNCING_THREADS, 1),
+            true => (SYNCING_THREADS.get(), 1),
             false => (self.recovery_threads.load(Ordering::Relaxed), JOBS_PER_THREAD_MIN),
         };
         let permits = Arc::new(Semaphore::new(threads));
-        let logs_per_job = (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX);
+        let logs_per_job =
+            (requests.len() / threads / jobs_per_thread).clamp(1, LOGS_PER_JOB_MAX.get());
         let mut jobs = Vec::new();
         for requests in requests.chunks(logs_per_job).map(<[Placed]>::to_vec) {
             let permit =
@@ -159,7 +160,7 @@ impl LogManager {
     async fn create_in_bulk(&self, dir_index: usize, requests: &mut [Placed]) {
         let missing = requests.iter().filter(|(_, directory)| *directory == Directory::Missing);
         let logs: Vec<_> = missing.map(|(it, _)| (it.name.clone(), it.topic_id)).collect();
-        if logs.len() < BULK_CREATION_LOGS_MIN {
+        if logs.len() < BULK_CREATION_LOGS_MIN.get() {
             return;
         }
         let dir = Arc::clone(&self.dirs[dir_index].dir);
@@ -372,5 +373,5 @@ async fn sync_recovered(partitions: Vec<Weak<Partition>>) {
             partition.sync_if_recovered().await;
         }
     };
-    stream::iter(partitions).for_each_concurrent(SYNCING_THREADS, sync).await;
+    stream::iter(partitions).for_each_concurrent(SYNCING_THREADS.get(), sync).await;
 }

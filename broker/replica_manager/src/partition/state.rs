@@ -1,5 +1,7 @@
 //! The state under a partition's lock: the replica, the log and the waiting requests.
 
+mod invariants;
+
 use std::{sync::Arc, time::Duration};
 
 use base::runtime::observer::{Event, ReplicaId};

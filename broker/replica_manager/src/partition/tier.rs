@@ -176,6 +176,28 @@ impl PartitionState {
         }
     }
 
+    pub(super) fn assert_tier(&self) {
+        let Some(tier) = &self.tier else { return };
+        let leading = self.replica.leader().ok().map(|_| self.replica.leader_epoch());
+        let elected = tier.held.as_ref().map(|held| held.leader_epoch);
+        assert!(
+            leading.is_none() || elected.is_none(),
+            "a replica leads before its manifest is confirmed"
+        );
+        assert_eq!(tier.role, elected.or(leading), "the tier and the replica have different roles");
+        assert!(
+            tier.role.is_some() || tier.leadership.manifest.is_none(),
+            "a follower has a manifest"
+        );
+        if let Some(manifest) = tier.confirmed() {
+            assert_eq!(
+                Some(manifest.id.leader_epoch),
+                tier.role,
+                "another leader's manifest is confirmed"
+            );
+        }
+    }
+
     fn tier_in(&mut self, term: &Term) -> Result<&mut Tier, ErrorCode> {
         let is_current = |tier: &&mut Tier| {
             tier.log.generation == term.log.generation && tier.role == Some(term.leader_epoch)

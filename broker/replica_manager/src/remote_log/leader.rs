@@ -10,7 +10,7 @@ use base::{
     remote_storage::RemoteLogReader,
     runtime::log::{debug, info, warn},
 };
-use protocol::{Offset, ProducerStateEntry, bug, sometimes};
+use protocol::{Offset, ProducerStateEntry, bug, rarely, sometimes};
 use tiering::{
     Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
     seal,
@@ -285,6 +285,7 @@ impl Leader {
         let is_abandoned =
             |it: &mut Upload| it.start_offset() != tiered_offset || config.remote.is_copy_disabled;
         if self.upload.take_if(is_abandoned).is_some() {
+            sometimes!("an upload is abandoned");
             self.sweeper.expect_orphans();
         }
         let upload = match &mut self.upload {
@@ -306,6 +307,7 @@ impl Leader {
         if let Some((entry, upload)) = stepped.and_then(|entry| Some((entry, self.upload.take()?)))
         {
             debug!(partition = %context.partition.name(), from = %entry.start_offset, to = %entry.end_offset, "copied a segment");
+            sometimes!("a copied segment waits for its manifest");
             upload.finish(entry, &mut self.manifest);
             self.commit_at.get_or_insert_with(|| Instant::now() + COMMIT_DELAY_MAX);
         }
@@ -317,6 +319,10 @@ impl Leader {
         let written = self.write_manifest().await;
         if !bug!(FailedManifestWriteIsConfirmed) {
             written?;
+        }
+        sometimes!("a manifest waits for its confirmation");
+        if rarely!("the confirmation of a manifest fails") {
+            return Err(Failure::TRANSIENT);
         }
         if !bug!(ManifestSkipsReadBarrier) {
             self.context.confirm(self.manifest.id).await?;
@@ -340,7 +346,7 @@ impl Leader {
     async fn write_manifest(&mut self) -> Result<(), Failure> {
         let (context, manifest) = (&self.context, &mut self.manifest);
         let storage = context.storage();
-        let _slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX).await;
+        let _slot = context.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
         while let Some(page) = manifest.next_page(storage.config.page_segments, context.next_id()?)
         {
             let key = manifest.directory().page(page.segments[0].start_offset, page.id);

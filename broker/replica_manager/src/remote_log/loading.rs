@@ -62,7 +62,7 @@ impl Context {
         let (log, bucket) = (&self.term.log, &self.storage().bucket);
         let prefix = log.prefix(&self.manager.cluster.cluster_id);
         let directory = Directory { prefix: &prefix, partition: self.partition.name().partition };
-        let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX).await;
+        let _slot = self.manager.manifest_requests.acquire(MANIFEST_REQUESTS_MAX.get()).await;
         let writer = self.writer()?;
         if let Some(manifest) = bucket.latest_manifest(directory).await? {
             return match manifest.id.writer() <= writer {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use base::{metrics::count, remote_storage::Turn};
 use bytes::Bytes;
-use protocol::{Offset, Timestamp, bug};
+use protocol::{Offset, Timestamp, bug, sometimes};
 use storage::SegmentSummary;
 use tiering::{CHUNKS_PER_PART, Directory, Entry, Manifest, ObjectId, SegmentIndex, seal};
 use tokio::sync::SemaphorePermit;
@@ -36,6 +36,7 @@ impl Upload {
         let offsets = from..segment.offsets.end;
         let (aborted, snapshot) =
             context.partition.read_transactions_for_copy(&context.term, offsets.clone()).await?;
+        sometimes!("an upload starts");
         let index = SegmentIndex::new(context.next_id()?, &aborted);
         // The age is unknown after a repair, until the next round has read it.
         let retention_timestamp = match segment.retention_timestamp {
@@ -68,6 +69,7 @@ impl Upload {
         if !is_last {
             put_part.await?;
             self.index = index;
+            sometimes!("an upload has stored a part of its segment");
             return Ok(None);
         }
         let (sealed, aux) = (seal(&index), directory.aux(start, id));

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::{limit, variation::Limit};
 use tokio::{
     task::JoinHandle,
     time::{Instant, timeout},
@@ -13,7 +14,7 @@ use super::Key;
 use crate::partition::FetchOutcome;
 
 /// How many responses may be pending. Each holds its records in memory; at the limit the fetcher waits.
-const PENDING_MAX: usize = 64;
+const PENDING_MAX: Limit = limit!(64, 1..=4);
 
 /// How long the next fetch waits for new pending writes before it leaves their partitions out.
 const WAIT_MAX: Duration = Duration::from_millis(50);
@@ -50,7 +51,7 @@ impl<Context> PendingWrites<Context> {
         if let Some(outcome) = (&mut write).now_or_never() {
             return Some((context, outcome));
         }
-        if self.tasks.len() >= PENDING_MAX {
+        if self.tasks.len() >= PENDING_MAX.get() {
             return Some((context, write.await));
         }
         let (task, awaited_until) = (tokio::spawn(write), Instant::now() + WAIT_MAX);

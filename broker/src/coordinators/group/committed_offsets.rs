@@ -4,12 +4,12 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use coordinator::{CommittedOffsets, OffsetsPage, PendingOffsets};
-use protocol::{GroupId, TopicPartition, group_record::OffsetCommitValue};
+use protocol::{GroupId, TopicPartition, group_record::OffsetCommitValue, limit, variation::Limit};
 
 use super::{offsets_view::OffsetsView, uncommitted::UncommittedOffsets};
 
 /// The number of offsets in one page, which bounds how long a scan holds the shard's lock.
-const PAGE_SIZE: usize = 500;
+const PAGE_SIZE: Limit = limit!(500, 1..=4);
 
 /// All appended offsets, committed or not. A failed read from the view looks like a missing offset,
 /// so results are valid only if [`AppendedOffsets::finish`] succeeds.
@@ -53,9 +53,9 @@ impl CommittedOffsets for AppendedOffsets<'_> {
     fn group_offsets_page(&self, group: &GroupId, after: Option<&TopicPartition>) -> OffsetsPage {
         let committed =
             self.view.offsets_after(group, after).map_while(|result| self.ok_or_record(result));
-        let mut offsets: Vec<_> = committed.take(PAGE_SIZE).collect();
+        let mut offsets: Vec<_> = committed.take(PAGE_SIZE.get()).collect();
         let last = offsets.last().map(|(partition, _)| partition.clone());
-        let next_after = last.filter(|_| offsets.len() == PAGE_SIZE);
+        let next_after = last.filter(|_| offsets.len() == PAGE_SIZE.get());
         offsets.retain(|(partition, _)| self.uncommitted.get(group, partition).is_none());
         if next_after.is_none() {
             // The overlay's offsets are few, so they are all added to the last page, unsorted.

@@ -9,13 +9,15 @@ use coordinator::{GroupConfig, Groups};
 use protocol::{
     GroupId, TopicPartition, Versioned,
     group_record::{CoordinatorRecord, GroupMetadataKey, OffsetCommitKey, OffsetCommitValue},
+    limit,
+    variation::Limit,
 };
 use store::Error;
 
 use crate::coordinators::runtime::View;
 
 /// How many entries are read from the store at a time.
-pub(super) const SCAN_MAX: usize = 1000;
+pub(super) const SCAN_MAX: Limit = limit!(1000, 1..=4);
 
 /// The group records below a partition's high watermark, except those of open or aborted
 /// transactions. It can be read without the shard's lock.
@@ -75,13 +77,15 @@ impl OffsetsView {
             None => prefix.clone(),
             Some(last) => [&offset_key(group, last)[..], &[0]].concat(),
         };
-        self.records(&from, Some(&prefix_end(prefix)), SCAN_MAX).filter_map(|record| match record {
-            Ok(CoordinatorRecord::OffsetCommit(
-                OffsetCommitKey { topic, partition, .. },
-                value,
-            )) => Some(Ok((TopicPartition { topic, partition }, value?))),
-            Ok(_) => None,
-            Err(error) => Some(Err(error)),
+        self.records(&from, Some(&prefix_end(prefix)), SCAN_MAX.get()).filter_map(|record| {
+            match record {
+                Ok(CoordinatorRecord::OffsetCommit(
+                    OffsetCommitKey { topic, partition, .. },
+                    value,
+                )) => Some(Ok((TopicPartition { topic, partition }, value?))),
+                Ok(_) => None,
+                Err(error) => Some(Err(error)),
+            }
         })
     }
 
@@ -89,7 +93,7 @@ impl OffsetsView {
     pub(super) fn all_offsets(
         &self,
     ) -> impl Iterator<Item = Result<(OffsetCommitKey, OffsetCommitValue), Error>> {
-        self.records(&[], Some(&offsets_end()), SCAN_MAX).filter_map(|record| match record {
+        self.records(&[], Some(&offsets_end()), SCAN_MAX.get()).filter_map(|record| match record {
             Ok(CoordinatorRecord::OffsetCommit(key, value)) => Some(Ok((key, value?))),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
@@ -108,7 +112,7 @@ impl OffsetsView {
             from = prefix_end(offsets_prefix(&key.group));
             groups.replay(&record);
         }
-        for record in self.records(&offsets_end, None, SCAN_MAX) {
+        for record in self.records(&offsets_end, None, SCAN_MAX.get()) {
             groups.replay(&record?);
         }
         Ok(groups)

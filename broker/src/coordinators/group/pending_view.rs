@@ -89,7 +89,7 @@ pub(super) fn materialize(entries: Vec<LogEntry>, view: &mut ViewUpdate<'_>) -> 
 /// skipped.
 pub(super) fn load(view: &View) -> Result<PendingOffsets, Error> {
     let mut pending = PendingOffsets::default();
-    for entry in view.scan_auxiliary(&[BY_PRODUCER], Some(&[BY_PRODUCER + 1]), SCAN_MAX) {
+    for entry in view.scan_auxiliary(&[BY_PRODUCER], Some(&[BY_PRODUCER + 1]), SCAN_MAX.get()) {
         let (entry_key, record) = entry?;
         let (producer_id, key) = entry_key[1..].split_first_chunk().ok_or_else(corruption)?;
         let producer_id = ProducerId(i64::from_be_bytes(*producer_id));

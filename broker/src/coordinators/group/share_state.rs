@@ -8,7 +8,7 @@ use std::sync::Arc;
 use base::cluster::{ClusterView, ReadBarrier};
 use coordinator::{Response, ShareStateChanges, ShareStateStep, StateChange, share::StateRequest};
 use futures_util::{StreamExt as _, stream};
-use protocol::{ErrorCode, GroupId, share_record::ShareSnapshotKey};
+use protocol::{ErrorCode, GroupId, limit, share_record::ShareSnapshotKey, variation::Limit};
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -16,7 +16,7 @@ use super::GroupShard;
 use crate::coordinators::{runtime::Shard, share::ShareCoordinator};
 
 /// The limit on one attempt's requests in flight.
-const REQUESTS_IN_FLIGHT_MAX: usize = 16;
+const REQUESTS_IN_FLIGHT_MAX: Limit = limit!(16, 1..=2);
 
 #[derive(Debug)]
 pub(crate) struct ShareStateSender {
@@ -59,7 +59,7 @@ impl ShareStateSender {
         };
         let sending: Vec<_> = recorded.changes.into_iter().map(&send).collect();
         let results: Vec<_> =
-            stream::iter(sending).buffered(REQUESTS_IN_FLIGHT_MAX).collect().await;
+            stream::iter(sending).buffered(REQUESTS_IN_FLIGHT_MAX.get()).collect().await;
         let complete: Vec<_> = results.into_iter().flatten().collect();
         let is_all = complete.len() == count;
         if !complete.is_empty() {

@@ -14,7 +14,8 @@ use protocol::{
         WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
         WritableTxnMarkerTopicResult,
     },
-    bug,
+    bug, limit,
+    variation::Limit,
 };
 use replica_manager::{
     Partitions,
@@ -29,7 +30,7 @@ use crate::coordinators::{
 };
 
 /// How many partitions of one marker are written at a time.
-const PARTITIONS_IN_FLIGHT_MAX: usize = 1024;
+const PARTITIONS_IN_FLIGHT_MAX: Limit = limit!(1024, 1..=4);
 
 /// How long a request waits for its markers to be committed. It is short, because the coordinator
 /// learns of the other partitions' results only then.
@@ -77,8 +78,11 @@ impl MarkerWriter {
             let written = timeout(left, self.write_partition(request, name, leader_epoch));
             written.await.unwrap_or(Err(ErrorCode::RequestTimedOut)).err().unwrap_or_default()
         };
-        let errors: Vec<_> =
-            stream::iter(targets).map(write).buffered(PARTITIONS_IN_FLIGHT_MAX).collect().await;
+        let errors: Vec<_> = stream::iter(targets)
+            .map(write)
+            .buffered(PARTITIONS_IN_FLIGHT_MAX.get())
+            .collect()
+            .await;
         let mut errors = errors.into_iter();
         Self::result(request, || errors.next().expect("each partition has one result"))
     }

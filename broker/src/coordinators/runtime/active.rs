@@ -10,8 +10,9 @@ use std::{
 use bytes::BytesMut;
 use coordinator::{Now, RequestId};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Sequence, bug,
+    ErrorCode, LeaderEpoch, Offset, Sequence, bug, limit,
     records::{BatchBuilder, BatchOptions},
+    variation::Limit,
 };
 use replica_manager::partition::Partition;
 use tokio::sync::oneshot;
@@ -19,7 +20,7 @@ use tokio::sync::oneshot;
 use super::{BatchKind, Effects, StateMachine};
 
 /// How many background timers fire in a row before requests get the lock again.
-const BACKGROUND_TIMERS_MAX: usize = 16;
+const BACKGROUND_TIMERS_MAX: Limit = limit!(16, 1..=2);
 
 #[derive(Debug)]
 pub(super) struct ActiveCoordinator<M: StateMachine> {
@@ -114,6 +115,10 @@ impl<M: StateMachine> ActiveCoordinator<M> {
 
     /// Completes the writes that are committed, and the readers that the view has caught up with.
     pub(super) fn advance(&mut self, high_watermark: Offset, applied: Offset, now: Now) {
+        debug_assert!(
+            applied >= self.applied_offset,
+            "the view of an active coordinator went back"
+        );
         self.high_watermark = self.high_watermark.max(high_watermark);
         let effects = match std::mem::replace(&mut self.applied_offset, applied) == applied {
             true => Effects::default(),
@@ -160,7 +165,9 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             self.perform(effects, now);
         }
         let mut background_timers = 0;
-        while self.machine.deadline() <= now.elapsed && background_timers < BACKGROUND_TIMERS_MAX {
+        while self.machine.deadline() <= now.elapsed
+            && background_timers < BACKGROUND_TIMERS_MAX.get()
+        {
             background_timers += usize::from(!self.machine.has_urgent_timer(now));
             let effects = self.machine.fire_timer(now)?;
             self.perform(effects, now);
@@ -182,6 +189,26 @@ impl<M: StateMachine> ActiveCoordinator<M> {
             let refused = write.and_then(|write| self.append(write, now));
             next = refused.or_else(|| self.next_committed(now));
         }
+        if cfg!(debug_assertions) {
+            self.assert_invariants();
+        }
+    }
+
+    fn assert_invariants(&self) {
+        let ends = || self.pending.iter().map(|write| write.end_offset);
+        assert!(ends().chain([self.log_end_offset]).is_sorted(), "the writes are out of log order");
+        assert!(self.pending.iter().is_sorted_by_key(|write| write.times_out_at));
+        assert!(ends().all(|end| end > self.committed_end()), "a committed write still waits");
+        let awaited = self.view_waiters.iter().map(|(end, _)| *end);
+        assert!(
+            awaited.chain([self.high_watermark]).is_sorted(),
+            "a reader waits for uncommitted records"
+        );
+    }
+
+    /// The offset up to which writes are complete.
+    fn committed_end(&self) -> Offset {
+        if M::WRITES_WAIT_FOR_VIEW { self.applied_offset } else { self.high_watermark }
     }
 
     /// Appends a write. If the log refuses it, returns the state machine's effects for the refusal.
@@ -250,8 +277,7 @@ impl<M: StateMachine> ActiveCoordinator<M> {
     /// Completes the oldest pending write, if it is committed.
     fn next_committed(&mut self, now: Now) -> Option<Effects<M>> {
         let first = self.pending.front()?;
-        let end = if M::WRITES_WAIT_FOR_VIEW { self.applied_offset } else { self.high_watermark };
-        if first.end_offset > end && !bug!(OffsetCommitAckBeforeReplication) {
+        if first.end_offset > self.committed_end() && !bug!(OffsetCommitAckBeforeReplication) {
             return None;
         }
         let PendingWrite { write, .. } = self.pending.pop_front()?;

@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use protocol::Offset;
+use protocol::{Offset, limit, variation::Limit};
 
 /// How long a committed record may stay out of the view.
 const DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// How many committed records may stay out of the view. With [`DELAY_MAX`], it bounds the part of the
 /// log that a new coordinator applies, and the offsets that the active one keeps in memory.
-const RECORDS_MAX: i64 = 4096;
+const RECORDS_MAX: Limit<i64> = limit!(4096, 1..=16);
 
 /// The next write to a view. Times are on the scale of [`coordinator::Now::elapsed`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl ApplySchedule {
         match self {
             _ if applied >= high_watermark => Self::UpToDate,
             Self::Due(end) if applied < end => self,
-            _ if is_awaited || high_watermark.0 - applied.0 >= RECORDS_MAX => {
+            _ if is_awaited || high_watermark.0 - applied.0 >= RECORDS_MAX.get() => {
                 Self::Due(high_watermark)
             }
             Self::Deferred(until) if until <= now => Self::Due(high_watermark),

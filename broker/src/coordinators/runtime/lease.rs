@@ -25,7 +25,7 @@ use std::{
 
 use base::cluster::ActiveController;
 use controller::failure_detection::LEADERSHIP_LEASE;
-use protocol::bug;
+use protocol::{bug, rarely};
 use replica_manager::partition::Partition;
 use tokio::{
     sync::Mutex,
@@ -115,7 +115,10 @@ impl Lease {
     async fn wait_for_confirmation(&self, arrived_at: Instant, age_max: Duration) -> bool {
         while !self.is_confirmed_within(age_max + arrived_at.elapsed()) {
             // A broker that has been cut off for a whole session sends its clients away at once.
-            if arrived_at.elapsed() >= WAIT_MAX || !self.is_confirmed_within_session() {
+            if arrived_at.elapsed() >= WAIT_MAX
+                || !self.is_confirmed_within_session()
+                || rarely!("a coordinator cannot confirm its leadership")
+            {
                 return false;
             }
             let caught_up = self.active_controller.wait_for_catch_up(arrived_at);

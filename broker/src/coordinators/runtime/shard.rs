@@ -18,7 +18,7 @@ use base::{
 };
 use client::env::Clock;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, Offset, bug, records::BatchError, sometimes};
+use protocol::{ErrorCode, Offset, bug, limit, records::BatchError, sometimes, variation::Limit};
 use replica_manager::partition::{CommitState, FetchWaiter, Partition};
 use storage::FirstBatch;
 use tokio::{
@@ -38,10 +38,10 @@ use super::{
 };
 
 /// How much of the log is read at a time.
-const READ_BYTES_MAX: usize = 1 << 20;
+const READ_BYTES_MAX: Limit = limit!(1 << 20, 128..=4096);
 
 /// A follower that is collecting records for its view wakes early only after this many bytes.
-const COLLECTED_BYTES_MAX: i64 = 1 << 20;
+const COLLECTED_BYTES_MAX: Limit<i64> = limit!(1 << 20, 128..=2048);
 
 /// The pause after a storage error, before the view is reopened. Also the poll interval of a shard
 /// that is not active.
@@ -360,7 +360,7 @@ impl<M: StateMachine> Shard<M> {
             // A leader responds at each move of the high watermark. A follower need not see them.
             let is_collecting =
                 log.leadership.is_none() && matches!(schedule, ApplySchedule::Deferred(_));
-            let wanted = if is_collecting { COLLECTED_BYTES_MAX } else { 1 };
+            let wanted = if is_collecting { COLLECTED_BYTES_MAX.get() } else { 1 };
             let is_waiter_right = std::mem::replace(&mut wake_bytes, wanted) == wanted;
             if is_waiter_right && !schedule.is_due() {
                 tokio::select! {
@@ -390,7 +390,7 @@ impl<M: StateMachine> Shard<M> {
     ) -> Result<Stamp, ShardError> {
         let first = FirstBatch::Whole;
         let reading =
-            self.partition.read_committed(from.offset, high_watermark, READ_BYTES_MAX, first);
+            self.partition.read_committed(from.offset, high_watermark, READ_BYTES_MAX.get(), first);
         let bytes = match reading.await {
             Ok(bytes) => bytes,
             // The records were deleted meanwhile. The next round sees the new log start offset.
@@ -401,6 +401,10 @@ impl<M: StateMachine> Shard<M> {
             let LogChunk { entries, end } = LogChunk::read(&bytes, from.offset)?;
             // Compaction may have left no batch below the high watermark.
             let end = end.unwrap_or(Stamp { offset: high_watermark, ..from });
+            debug_assert!(
+                from.offset <= end.offset && end.offset <= high_watermark,
+                "the view takes uncommitted records, or goes back"
+            );
             let mut update = ViewUpdate::new(view);
             M::materialize(entries, &mut update)?;
             update.write(end)?;

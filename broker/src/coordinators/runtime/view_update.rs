@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use protocol::{limit, variation::Limit};
 use store::{Batch, Error};
 
 use super::view::{Keyspace, Stamp, View};
 
 /// How many entries a scan reads from the store at a time.
-const SCAN_MAX: usize = 1000;
+const SCAN_MAX: Limit = limit!(1000, 1..=4);
 
 /// A view with changes that are not written yet. Reads see those changes.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ impl<'a> ViewUpdate<'a> {
         from: &[u8],
         until: Option<&[u8]>,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let stored = self.view.scan_in(keyspace, from, until, SCAN_MAX);
+        let stored = self.view.scan_in(keyspace, from, until, SCAN_MAX.get());
         let mut entries = stored.collect::<Result<BTreeMap<_, _>, _>>()?;
         let range = self.view.range_in(keyspace, from, until);
         let key_start = range.start.len() - from.len();

@@ -8,6 +8,8 @@ use coordinator::transaction::{StoredTransactions as _, TransactionFilter};
 use protocol::{
     ErrorCode, TransactionalId,
     api::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState},
+    limit,
+    variation::Limit,
 };
 
 use super::{TransactionCoordinator, shard::TransactionShard, view::TransactionsView};
@@ -17,7 +19,7 @@ use crate::coordinators::{internal_topics::TRANSACTIONS_TOPIC, runtime::Shard};
 pub(super) const FULL_SCANS_MAX: usize = 2;
 
 /// How many ids one job of the blocking pool reads.
-const PAGE_IDS_MAX: usize = 4096;
+const PAGE_IDS_MAX: Limit = limit!(4096, 1..=4);
 
 #[derive(Clone, Copy, Debug)]
 enum Scope {
@@ -130,7 +132,7 @@ fn read_page(
         let (id, metadata) = stored?;
         found.producer_ids += usize::from(filter.producer_ids().contains(&metadata.producer.id));
         found.listed.extend(filter.apply(&id, &metadata));
-        if count == PAGE_IDS_MAX {
+        if count == PAGE_IDS_MAX.get() {
             return Ok((found, Some(id)));
         }
     }

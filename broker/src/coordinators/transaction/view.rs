@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coordinator::transaction::{StoredTransactions, TransactionMetadata, TransactionRecord};
-use protocol::{ErrorCode, TransactionalId};
+use protocol::{ErrorCode, TransactionalId, limit, variation::Limit};
 use tracing::warn;
 
 use crate::coordinators::runtime::{Keyspace, LogEntry, View, ViewUpdate};
 
 /// How many records a scan reads from the store at a time.
-const SCAN_MAX: usize = 256;
+const SCAN_MAX: Limit = limit!(256, 1..=4);
 
 type Stored = Result<(TransactionalId, TransactionMetadata), store::Error>;
 
@@ -67,12 +67,12 @@ impl StoredTransactions for TransactionsView {
     }
 
     fn all(&self, after: Option<&TransactionalId>) -> impl Iterator<Item = Stored> {
-        let entries = self.0.scan(&key_after(after), None, SCAN_MAX);
+        let entries = self.0.scan(&key_after(after), None, SCAN_MAX.get());
         entries.filter_map(|entry| entry.map(decode).transpose())
     }
 
     fn open(&self, after: Option<&TransactionalId>) -> impl Iterator<Item = Stored> {
-        let entries = self.0.scan_auxiliary(&key_after(after), None, SCAN_MAX);
+        let entries = self.0.scan_auxiliary(&key_after(after), None, SCAN_MAX.get());
         entries.filter_map(|entry| entry.map(decode).transpose())
     }
 }

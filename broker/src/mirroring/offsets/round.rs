@@ -15,7 +15,7 @@ use futures_util::{StreamExt as _, stream};
 use metadata::ClusterImage;
 use protocol::{
     ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition,
-    api::describe_mirrors::MirrorPartition, bug,
+    api::describe_mirrors::MirrorPartition, bug, limit, variation::Limit,
 };
 use tokio::time::Instant;
 
@@ -32,10 +32,10 @@ use crate::{
 const WAITS_MAX: usize = 20;
 
 /// The offsets in one write, which bounds how long the write holds the shard's lock.
-const WRITE_OFFSETS_MAX: usize = 500;
+const WRITE_OFFSETS_MAX: Limit = limit!(500, 1..=2);
 
 /// The writes that wait for their commits at once.
-const WRITES_MAX: usize = 64;
+const WRITES_MAX: Limit = limit!(64, 1..=2);
 
 /// The remedy for a failure in this cluster.
 const LOCAL_REMEDY: &str =
@@ -250,7 +250,7 @@ impl<'a> Round<'a> {
         let (mirror, mut writes) = (self.mirror, Vec::new());
         for (group, mut offsets) in copies {
             while !offsets.is_empty() {
-                let part = offsets.split_off(offsets.len().saturating_sub(WRITE_OFFSETS_MAX));
+                let part = offsets.split_off(offsets.len().saturating_sub(WRITE_OFFSETS_MAX.get()));
                 let (shard, term) =
                     self.shard_of(&group).expect("a listed group has a shard").clone();
                 let group = group.clone();
@@ -261,7 +261,7 @@ impl<'a> Round<'a> {
                 });
             }
         }
-        let mut results = pin!(stream::iter(writes).buffered(WRITES_MAX));
+        let mut results = pin!(stream::iter(writes).buffered(WRITES_MAX.get()));
         while let Some((group, result)) = results.next().await {
             match result {
                 Ok(()) => {}

@@ -19,6 +19,8 @@ use protocol::{
             OffsetFetchResponseGroup,
         },
     },
+    limit,
+    variation::Limit,
 };
 use tokio::time::timeout;
 
@@ -35,10 +37,10 @@ pub(super) const GROUPS_MAX: usize = 100_000;
 const OFFSET_BYTES_MAX: usize = 256 << 20;
 
 /// The groups in one request.
-const BATCH_GROUPS_MAX: usize = 100;
+const BATCH_GROUPS_MAX: Limit = limit!(100, 1..=2);
 
 /// The requests, or batches of groups, in flight to the source.
-const REQUESTS_MAX: usize = 8;
+const REQUESTS_MAX: Limit = limit!(8, 1..=2);
 
 /// The most partitions that the requests of a final round name, summed over its groups.
 const NAMED_PARTITIONS_MAX: usize = 500_000;
@@ -89,7 +91,7 @@ pub(super) async fn list(
 ) -> Result<(Listing, Option<Problem>), Problem> {
     let brokers = source.metadata(Some(&[])).await?.brokers;
     let requests: Vec<_> = brokers.iter().map(|it| list_at(source, source::endpoint(it))).collect();
-    let mut responses = pin!(stream::iter(requests).buffered(REQUESTS_MAX));
+    let mut responses = pin!(stream::iter(requests).buffered(REQUESTS_MAX.get()));
     let (mut listing, mut failure) = (Listing::new(), None);
     while let Some(response) = responses.next().await {
         for group in response.map_err(|problem| failure = Some(problem)).unwrap_or_default() {
@@ -141,9 +143,10 @@ pub(super) async fn read(
     let reader = Reader { source, listing, topics, is_final, names_partitions };
     let groups: Vec<_> = listing.keys().cloned().collect();
     let (mut results, mut by_coordinator) = (Results::new(), BTreeMap::<_, Vec<_>>::new());
-    let requests: Vec<_> = groups.chunks(BATCH_GROUPS_MAX).map(|it| locate(&any, it)).collect();
-    let mut located = pin!(stream::iter(requests).buffered(REQUESTS_MAX));
-    for batch in groups.chunks(BATCH_GROUPS_MAX) {
+    let requests: Vec<_> =
+        groups.chunks(BATCH_GROUPS_MAX.get()).map(|it| locate(&any, it)).collect();
+    let mut located = pin!(stream::iter(requests).buffered(REQUESTS_MAX.get()));
+    for batch in groups.chunks(BATCH_GROUPS_MAX.get()) {
         for (group, result) in for_each_group(batch, located.next().await) {
             match result {
                 Ok(coordinator) => by_coordinator.entry(coordinator).or_default().push(group),
@@ -153,10 +156,10 @@ pub(super) async fn read(
     }
     let mut batches = Vec::new();
     for (coordinator, groups) in &by_coordinator {
-        batches.extend(groups.chunks(BATCH_GROUPS_MAX).map(|batch| (coordinator, batch)));
+        batches.extend(groups.chunks(BATCH_GROUPS_MAX.get()).map(|batch| (coordinator, batch)));
     }
     let requests: Vec<_> = batches.iter().map(|(at, batch)| reader.read(at, batch)).collect();
-    let (mut responses, mut bytes) = (pin!(stream::iter(requests).buffered(REQUESTS_MAX)), 0);
+    let (mut responses, mut bytes) = (pin!(stream::iter(requests).buffered(REQUESTS_MAX.get())), 0);
     for (_, batch) in &batches {
         let response = match bytes <= OFFSET_BYTES_MAX {
             true => responses.next().await,
@@ -192,7 +195,7 @@ async fn locate(connection: &Connection, groups: &[GroupId]) -> Result<Results<E
     let is_batched =
         connection.version_of::<FindCoordinatorRequest>().is_ok_and(|it| it >= FIND_BATCHED_FROM);
     let mut results = Results::new();
-    for batch in groups.chunks(if is_batched { BATCH_GROUPS_MAX } else { 1 }) {
+    for batch in groups.chunks(if is_batched { BATCH_GROUPS_MAX.get() } else { 1 }) {
         let (key, coordinator_keys) =
             (batch[0].to_string(), batch.iter().map(GroupId::to_string).collect());
         let request = FindCoordinatorRequest { key, coordinator_keys, ..Default::default() };

@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 
-use protocol::{Offset, records::BatchHeader};
+use protocol::{Offset, limit, records::BatchHeader, variation::Limit};
 
 use super::{
     AbortedInChunk, LogToClean, SourceSegment, round::Round, segment_reader::SegmentReader,
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The cleaned segment is synced after this many bytes, which keeps each sync short.
-const UNSYNCED_BYTES_MAX: usize = 32 << 20;
+const UNSYNCED_BYTES_MAX: Limit = limit!(32 << 20, 128..=2048);
 
 /// Source segments and the cleaned segment that they are merged into.
 #[derive(Debug)]
@@ -136,7 +136,7 @@ impl Group {
         }
         self.cleaned.append(&bytes, &headers, self.index_interval_bytes)?;
         self.unsynced_bytes += bytes.len();
-        if self.unsynced_bytes > UNSYNCED_BYTES_MAX {
+        if self.unsynced_bytes > UNSYNCED_BYTES_MAX.get() {
             self.cleaned.log.sync()?;
             self.unsynced_bytes = 0;
         }

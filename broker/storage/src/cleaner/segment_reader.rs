@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::{
-    Offset,
+    Offset, limit,
     records::{BatchError, BatchHeader, Batches, RecordStream, validate},
+    variation::Limit,
 };
 
 use super::SourceSegment;
@@ -17,7 +18,7 @@ use crate::{
 };
 
 /// The size of one read, unless a single batch is larger.
-const CHUNK_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: Limit = limit!(1 << 20, 64..=2048);
 
 /// A batch as stored, with a valid CRC.
 #[derive(Debug)]
@@ -105,7 +106,7 @@ impl SegmentReader {
     /// Reads a chunk that holds at least one whole batch, or nothing at the end of the segment.
     fn read_whole_batches(&self) -> Result<Bytes, Error> {
         let left = usize::try_from(self.segment.size - self.position).unwrap_or(usize::MAX);
-        let mut len = CHUNK_BYTES.min(left);
+        let mut len = CHUNK_BYTES.get().min(left);
         loop {
             let mut bytes = vec![0; len];
             let read = self.log().read(ReadMode::Blocking, &mut bytes, self.position)?;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use protocol::bug;
+use protocol::{bug, limit, variation::Limit};
 
 use super::FILE_NAMES;
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A file grows in steps of this many zeros, so that most small writes are overwrites from the start.
-const GROWTH_BYTES: u64 = 128 << 10;
+const GROWTH_BYTES: Limit<u64> = limit!(128 << 10, 4096..=16_384);
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
@@ -56,7 +56,7 @@ impl Writer {
         let end = open.position + entries.len() as u64;
         if end > open.len {
             let padding =
-                end.next_multiple_of(GROWTH_BYTES).min(file_bytes_max).saturating_sub(end);
+                end.next_multiple_of(GROWTH_BYTES.get()).min(file_bytes_max).saturating_sub(end);
             entries.resize(entries.len() + usize::try_from(padding).expect("less than a step"), 0);
         }
         dir.check(&path, open.file.write_all_at(entries, open.position))?;

@@ -8,8 +8,9 @@
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
 use protocol::{
-    Offset, Timestamp, TopicId,
+    Offset, Timestamp, TopicId, limit,
     records::{BatchHeader, crc32c},
+    variation::Limit,
 };
 
 use super::{Log, write_snapshot_file};
@@ -30,7 +31,7 @@ use crate::{
 };
 
 /// The size of one read, and about the bytes that one step verifies.
-const STEP_BYTES: usize = 256 << 10;
+const STEP_BYTES: Limit = limit!(256 << 10, 64..=2048);
 
 /// A check in progress.
 #[derive(Debug)]
@@ -158,7 +159,7 @@ impl Log {
             segment: Segment::clone(segment),
             end_offset,
             walk: Walk::new(segment, log, end_offset, self.end_gap_of(segment))
-                .with_epochs(&self.epochs, STEP_BYTES),
+                .with_epochs(&self.epochs, STEP_BYTES.get()),
             near,
             is_started: false,
             is_first: base_offset == self.first_base_offset(),
@@ -266,7 +267,7 @@ impl SegmentCheck {
             self.start(replay)?;
         }
         let start = self.walk.position();
-        while self.walk.position() - start < STEP_BYTES as u64 && !self.has_passed_damage() {
+        while self.walk.position() - start < STEP_BYTES.get() as u64 && !self.has_passed_damage() {
             match self.walk.next()? {
                 Found::Batch(position, header) => self.add_batch(position, &header, replay)?,
                 Found::Hole(hole) => {
@@ -284,7 +285,7 @@ impl SegmentCheck {
     /// A batch that a read has reported may be the victim of a damaged neighbour, so one step's worth
     /// of batches after it is checked too.
     fn has_passed_damage(&self) -> bool {
-        self.near.is_some_and(|near| self.walk.position() > near + STEP_BYTES as u64)
+        self.near.is_some_and(|near| self.walk.position() > near + STEP_BYTES.get() as u64)
     }
 
     fn start(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {

@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use protocol::{Offset, TopicId, TopicPartition, bug};
+use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 
 use super::{Changes, Log};
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The size of one read and write.
-const BUFFER_BYTES: u64 = 256 << 10;
+const BUFFER_BYTES: Limit<u64> = limit!(256 << 10, 64..=2048);
 
 /// The most closed segments whose indexes are left to the switch. Each costs several syncs.
 const INCOMPLETE_SEGMENTS_MAX: usize = 2;
@@ -325,7 +325,7 @@ pub(super) fn copy_range(
 ) -> Result<(), Error> {
     let (mut buffer, mut position) = (Vec::new(), start);
     while position < end {
-        let len = (end - position).min(BUFFER_BYTES);
+        let len = (end - position).min(BUFFER_BYTES.get());
         buffer.resize(usize::try_from(len).expect("at most BUFFER_BYTES"), 0);
         if from.read(ReadMode::Blocking, &mut buffer, position)? != Some(buffer.len()) {
             return Err(corrupt(from, position, &"the file is shorter than its segment"));

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, ops::Range, path::PathBuf};
 
-use protocol::Offset;
+use protocol::{Offset, limit, variation::Limit};
 
 use super::Log;
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The most holes that a log remembers. Reads and checks find further ones again after a repair.
-const HOLES_MAX: usize = 64;
+const HOLES_MAX: Limit = limit!(64, 1..=2);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Damage {
@@ -147,7 +147,7 @@ impl Log {
             });
             holes.insert(holes.partition_point(|old| old.offsets.start < new.offsets.start), new);
         }
-        holes.truncate(HOLES_MAX);
+        holes.truncate(HOLES_MAX.get());
     }
 
     /// Forgets the damage of the segments that the log no longer has, or that `is_replaced` selects.

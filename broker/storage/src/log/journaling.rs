@@ -7,7 +7,7 @@
 
 use std::{collections::VecDeque, path::Path};
 
-use protocol::{Offset, bug, records::BatchHeader, sometimes};
+use protocol::{Offset, bug, limit, records::BatchHeader, sometimes, variation::Limit};
 
 use super::Log;
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 
 /// The journaled bytes of one log at which a sync is due. It bounds the sync that the first append
 /// after a roll waits for.
-const UNSYNCED_BYTES_MAX: usize = 16 << 20;
+const UNSYNCED_BYTES_MAX: Limit = limit!(16 << 20, 256..=4096);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journaling {
@@ -100,7 +100,7 @@ impl Log {
     /// Whether a sync is due for the amount of journaled records.
     #[must_use]
     pub fn is_journaled_sync_due(&self) -> bool {
-        self.journaling.as_ref().is_some_and(|it| it.unsynced_bytes >= UNSYNCED_BYTES_MAX)
+        self.journaling.as_ref().is_some_and(|it| it.unsynced_bytes >= UNSYNCED_BYTES_MAX.get())
     }
 
     /// Takes in the journal's finished rounds. The records of a failed one await a sync instead.

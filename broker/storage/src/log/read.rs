@@ -13,8 +13,9 @@ use std::{
 
 use bytes::Bytes;
 use protocol::{
-    LeaderEpoch, Offset, bug,
+    LeaderEpoch, Offset, bug, limit,
     records::{BatchHeader, HEADER_SIZE, validate},
+    variation::Limit,
 };
 
 use super::{Log, TruncationWatch, zero_copy::RangeFinder};
@@ -31,7 +32,7 @@ use crate::{
 
 /// The read size while scanning from an index entry to the requested batch. It often covers a whole
 /// fetch near the log end, and bounds the bytes wasted on a large batch that is skipped.
-const SEEK_READ_BYTES: usize = 16 * 1024;
+const SEEK_READ_BYTES: Limit = limit!(16 * 1024, 64..=1024);
 
 /// How a read treats a first batch that is larger than `max_bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -290,14 +291,14 @@ impl Slice {
             |entry: Option<OffsetEntry>| entry.map_or(0, |entry| u64::from(entry.position));
         let floor = if position(floor) < position(segment.resume) { segment.resume } else { floor };
         let scan = Scan::new(&segment.log, position(floor), segment.size)
-            .with_reads(read_mode, SEEK_READ_BYTES);
+            .with_reads(read_mode, SEEK_READ_BYTES.get());
         match self.seek_and_read(segment, scan, floor)? {
             Some(found) => Ok(found),
             // The index entry is wrong. Until the index is rebuilt, scan from the start of the
             // segment.
             None => {
                 let scan = Scan::new(&segment.log, position(segment.resume), segment.size)
-                    .with_reads(read_mode, SEEK_READ_BYTES);
+                    .with_reads(read_mode, SEEK_READ_BYTES.get());
                 let found = self.seek_and_read(segment, scan, None)?;
                 Ok(found.expect("a scan from the segment start uses no index entry"))
             }

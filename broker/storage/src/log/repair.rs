@@ -10,8 +10,9 @@
 use std::{ops::Range, path::PathBuf, sync::Arc};
 
 use protocol::{
-    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, limit,
     records::{Attributes, BatchHeader, Batches, HEADER_SIZE, Retained, validate},
+    variation::Limit,
 };
 
 use super::{
@@ -27,10 +28,10 @@ use crate::{
 };
 
 /// The bytes of good batches that one step copies.
-const STEP_BYTES: usize = 1 << 20;
+const STEP_BYTES: Limit = limit!(1 << 20, 64..=2048);
 
 /// The new segment is synced after this many bytes, which keeps each sync short.
-const UNSYNCED_BYTES_MAX: usize = 32 << 20;
+const UNSYNCED_BYTES_MAX: Limit = limit!(32 << 20, 128..=2048);
 
 /// The next move towards the repair of a hole.
 #[derive(Debug)]
@@ -126,7 +127,7 @@ impl Log {
         let walk = kept.map(|segment| {
             let log = segment.log.reopened(crate::disk::Mode::Read);
             Walk::new(segment, &log, end, self.end_gap_of(segment))
-                .with_epochs(&self.epochs, STEP_BYTES)
+                .with_epochs(&self.epochs, STEP_BYTES.get())
         });
         Some(RepairPlan::Ready(Box::new(Repair {
             dir: Arc::clone(&self.dir),
@@ -191,7 +192,7 @@ impl Repair {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn step(&mut self) -> Result<RepairStep, Error> {
         let (mut bytes, mut headers) = (Vec::new(), Vec::new());
-        while self.needed.is_empty() && bytes.len() < STEP_BYTES {
+        while self.needed.is_empty() && bytes.len() < STEP_BYTES.get() {
             let Some(walk) = &mut self.walk else { break };
             match walk.next()? {
                 Found::Batch(position, header) => {
@@ -300,7 +301,7 @@ impl Repair {
                 .for_each(|it| self.new_epochs.assign(it.partition_leader_epoch, it.base_offset));
             self.end = run.last().map(BatchHeader::next_offset);
             self.unsynced_bytes += len;
-            if self.unsynced_bytes > UNSYNCED_BYTES_MAX {
+            if self.unsynced_bytes > UNSYNCED_BYTES_MAX.get() {
                 part.log.sync()?;
                 self.unsynced_bytes = 0;
             }

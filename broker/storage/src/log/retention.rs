@@ -5,7 +5,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use protocol::{Offset, ProducerStateEntry, Timestamp, bug};
+use protocol::{Offset, ProducerStateEntry, Timestamp, bug, limit, variation::Limit};
 
 use super::{AgeLookup, Log};
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 
 /// The maximum number of segments per deletion job. Each costs a directory sync, which delays the
 /// log's own syncs.
-const DELETED_AT_ONCE_MAX: usize = 8;
+const DELETED_AT_ONCE_MAX: Limit = limit!(8, 1..=2);
 
 /// The deletion of the oldest segments. No sync, swap, truncation or other deletion of the log may
 /// overlap with it.
@@ -109,7 +109,7 @@ impl Log {
     #[must_use]
     pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
         self.config.retention_ms.filter(|_| self.config.delete)?;
-        let oldest = self.all_segments().take(DELETED_AT_ONCE_MAX);
+        let oldest = self.all_segments().take(DELETED_AT_ONCE_MAX.get());
         let active = self.active_base();
         let candidates = oldest.filter(|segment| {
             (segment.size > 0 || segment.base_offset != active)
@@ -219,7 +219,7 @@ impl Log {
             }
             _ => 0,
         };
-        for segment in self.all_segments().take(DELETED_AT_ONCE_MAX) {
+        for segment in self.all_segments().take(DELETED_AT_ONCE_MAX.get()) {
             let end = self.segment_end_offset(segment.base_offset);
             let is_active = end == self.log_end_offset && segment.base_offset == self.active_base();
             if (end > last_stable_offset && !bug!(RetentionAboveHighWatermark))

@@ -7,8 +7,9 @@
 use std::{ops::Range, sync::Arc};
 
 use protocol::{
-    Offset,
+    Offset, limit,
     records::{BatchHeader, HEADER_SIZE},
+    variation::Limit,
 };
 
 use super::{
@@ -25,7 +26,7 @@ use crate::{
 };
 
 /// The read size while scanning for the last batch. It covers the default index interval.
-const HEADER_READ_BYTES: usize = 4096 + HEADER_SIZE;
+const HEADER_READ_BYTES: Limit = limit!(4096 + HEADER_SIZE, 64..=512);
 
 /// The conditions under which a read may yield a [`FileRange`].
 #[derive(Clone, Copy, Debug)]
@@ -153,7 +154,7 @@ impl Slice {
             let start = expected.map_or(first.end, |entry| u64::from(entry.position));
             let mut last = expected.is_none().then_some((first.end, first_next_offset));
             let mut scan = Scan::new(&segment.log, start, segment.size)
-                .with_reads(read_mode, HEADER_READ_BYTES);
+                .with_reads(read_mode, HEADER_READ_BYTES.get());
             while scan.position() < limit {
                 let Step::Batch(_, header) = scan.next()? else { return Ok(None) };
                 if expected.take().is_some_and(|entry| entry.offset != header.last_offset()) {

@@ -5,7 +5,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use protocol::{Offset, bug};
+use protocol::{Offset, bug, limit, variation::Limit};
 
 use super::{AbortedTxn, ENTRIES_PER_READ, ENTRY_SIZE, Summary, TxnIndex, entry};
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The most reads of a cache-only lookup. A longer search belongs on a thread that may block.
-const CACHED_READS_MAX: usize = 64;
+const CACHED_READS_MAX: Limit = limit!(64, 1..=4);
 
 /// A view of the transaction indexes, taken under the partition lock and searched outside it.
 #[derive(Clone, Debug)]
@@ -157,11 +157,11 @@ impl Reader {
         block: usize,
     ) -> Result<Option<Vec<AbortedTxn>>, Error> {
         self.reads += 1;
-        if self.mode == ReadMode::CacheOnly && self.reads > CACHED_READS_MAX {
+        if self.mode == ReadMode::CacheOnly && self.reads > CACHED_READS_MAX.get() {
             return Ok(None);
         }
-        let start = block as u64 * ENTRIES_PER_READ;
-        let indexes = start..written.count.min(start + ENTRIES_PER_READ);
+        let start = block as u64 * ENTRIES_PER_READ.get();
+        let indexes = start..written.count.min(start + ENTRIES_PER_READ.get());
         let Some(entries) = entry::read(file, self.mode, indexes)? else { return Ok(None) };
         let is_intact = |entries: &Vec<AbortedTxn>| {
             let checksums = entries.iter().zip(start..).map(|(entry, index)| entry.checksum(index));

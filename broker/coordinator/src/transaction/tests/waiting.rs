@@ -52,13 +52,13 @@ fn init_waits_for_the_abort_that_it_started() {
 #[test]
 fn wait_is_bounded_in_time_and_number() {
     let mut coordinator = Coordinator::prepared(V2, COMMIT);
-    for _ in 0..=WAITING_MAX {
+    for _ in 0..=WAITING_MAX.get() {
         coordinator.send(add(V2, producer(1, 1), &[1]));
     }
     coordinator.pass(Duration::from_millis(99));
-    assert_eq!(coordinator.unanswered.len(), WAITING_MAX);
+    assert_eq!(coordinator.unanswered.len(), WAITING_MAX.get());
     coordinator.pass(Duration::from_millis(1));
-    assert_eq!(coordinator.responses.len(), WAITING_MAX + 1);
+    assert_eq!(coordinator.responses.len(), WAITING_MAX.get() + 1);
     assert!(coordinator.responses.values().all(|it| *it == error(ConcurrentTransactions)));
     coordinator.write_markers();
     assert_eq!(coordinator.stored().state, CompleteCommit);

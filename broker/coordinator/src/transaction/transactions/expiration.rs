@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use protocol::{TransactionalId, records::HEADER_SIZE};
+use protocol::{TransactionalId, limit, records::HEADER_SIZE, variation::Limit};
 
 use super::Transactions;
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How many ids are read at a time.
-const PAGE_IDS_MAX: usize = 256;
+const PAGE_IDS_MAX: Limit = limit!(256, 1..=4);
 
 /// The pause between two pages, which leaves the coordinator to its requests.
 const PAGE_INTERVAL: Duration = Duration::from_millis(1);
@@ -56,7 +56,7 @@ impl<S: StoredTransactions> Transactions<S> {
         for (count, stored) in self.stored.all(self.expiration.after.as_ref()).enumerate() {
             let (id, metadata) = stored?;
             bytes += idle_record_bytes(&id);
-            if count == PAGE_IDS_MAX || (count > 0 && bytes > self.settings.batch_bytes_max) {
+            if count == PAGE_IDS_MAX.get() || (count > 0 && bytes > self.settings.batch_bytes_max) {
                 (next.after, next.next_page_at) = (last, now.elapsed + PAGE_INTERVAL);
                 break;
             }

@@ -170,7 +170,7 @@ fn guard_dropped_by_an_election_or_a_limit_gives_a_retriable_error() {
         },
         |replica| replica.expire_producers(Timestamp(VERIFICATION_AGE_MS_MAX), i64::MAX, Offset(0)),
         |replica| {
-            for id in (100..).map(ProducerId).take(VERIFICATIONS_MAX) {
+            for id in (100..).map(ProducerId).take(VERIFICATIONS_MAX.get()) {
                 replica
                     .start_verification(id, ProducerEpoch(0), Sequence(0), Timestamp(0))
                     .unwrap();

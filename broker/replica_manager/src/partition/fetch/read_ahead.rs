@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use base::runtime::blocking;
-use protocol::Offset;
+use protocol::{Offset, limit, variation::Limit};
 use storage::{Fetched, FirstBatch, ZeroCopy};
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use crate::partition::Partition;
 
 /// The largest read that runs ahead. Its buffer counts towards no response's memory.
-const READ_AHEAD_BYTES_MAX: usize = 8 << 20;
+const READ_AHEAD_BYTES_MAX: Limit = limit!(8 << 20, 256..=8192);
 
 /// A partition's latest read-ahead.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl Partition {
     /// Starts to verify the batches that a fetch at `from` would return. That fetch meets any error
     /// again, and reports it.
     pub(super) fn read_ahead(&self, from: Offset, bytes_max: usize, conditions: ZeroCopy) {
-        if from >= conditions.high_watermark || bytes_max > READ_AHEAD_BYTES_MAX {
+        if from >= conditions.high_watermark || bytes_max > READ_AHEAD_BYTES_MAX.get() {
             return;
         }
         let slice = {

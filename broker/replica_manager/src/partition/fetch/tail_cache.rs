@@ -8,19 +8,19 @@ use std::{collections::VecDeque, ops::Range};
 
 use base::network::{MemoryBudget, MemoryPermit, Part};
 use bytes::{Bytes, BytesMut};
-use protocol::Offset;
+use protocol::{Offset, limit, variation::Limit};
 use storage::FirstBatch;
 
 use crate::partition::StoredBatches;
 
 /// A smaller batch is copied, which is cheap, and frees the request's buffer.
-const SHARED_BYTES_MIN: usize = 8 << 10;
+const SHARED_BYTES_MIN: Limit = limit!(8 << 10, 64..=1024);
 
 /// So is a batch whose request is more than this many times as large.
 const REQUEST_PER_SHARED_BATCH_MAX: usize = 4;
 
 /// The queue's capacity that is kept after a burst.
-const IDLE_CAPACITY_MAX: usize = 16;
+const IDLE_CAPACITY_MAX: Limit = limit!(16, 1..=4);
 
 /// Batches of the current leader epoch, by ascending offset. Some may be missing.
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl UnreplicatedBatches {
         request_bytes: usize,
         budget: &MemoryBudget,
     ) {
-        let is_shared = batch.len() >= SHARED_BYTES_MIN
+        let is_shared = batch.len() >= SHARED_BYTES_MIN.get()
             && batch.len() * REQUEST_PER_SHARED_BATCH_MAX >= request_bytes;
         let held_bytes = if is_shared { request_bytes.max(batch.len()) } else { batch.len() };
         if let Some(memory) = budget.try_acquire(held_bytes, &MemoryPermit::default()) {
@@ -57,7 +57,7 @@ impl UnreplicatedBatches {
         let committed = self.0.partition_point(|kept| kept.offsets.end <= high_watermark);
         self.0.drain(..committed);
         if self.0.is_empty() {
-            self.0.shrink_to(IDLE_CAPACITY_MAX);
+            self.0.shrink_to(IDLE_CAPACITY_MAX.get());
         }
     }
 

@@ -3,10 +3,10 @@
 
 use std::collections::VecDeque;
 
-use protocol::{Offset, records::BatchHeader};
+use protocol::{Offset, limit, records::BatchHeader, variation::Limit};
 
 /// The most entries. Further batches are merged into the last entry.
-const BATCHES_MAX: usize = 1024;
+const BATCHES_MAX: Limit = limit!(1024, 1..=8);
 
 /// The sizes of the batches at the end of a log, above its high watermark.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl UncommittedBatches {
             *self = Self { from: header.base_offset, batches: VecDeque::new() };
         }
         let (end, size) = (header.next_offset(), header.size_in_bytes());
-        let is_full = self.batches.len() >= BATCHES_MAX;
+        let is_full = self.batches.len() >= BATCHES_MAX.get();
         match self.batches.back_mut().filter(|_| is_full) {
             Some(last) => *last = (end, last.1 + size),
             None => self.batches.push_back((end, size)),
@@ -86,10 +86,10 @@ mod tests {
     #[test]
     fn batches_beyond_the_limit_are_merged() {
         let mut uncommitted = UncommittedBatches::default();
-        let count = i64::try_from(3 * BATCHES_MAX).unwrap();
+        let count = i64::try_from(3 * BATCHES_MAX.get()).unwrap();
         (0..count).for_each(|offset| uncommitted.appended(&batch(offset, 1)));
-        assert_eq!(uncommitted.batches.len(), BATCHES_MAX);
-        let all = batch(0, 1).size_in_bytes() * 3 * BATCHES_MAX;
+        assert_eq!(uncommitted.batches.len(), BATCHES_MAX.get());
+        let all = batch(0, 1).size_in_bytes() * 3 * BATCHES_MAX.get();
         assert_eq!(uncommitted.advance(Offset(0), Offset(count)), Some(all));
     }
 }

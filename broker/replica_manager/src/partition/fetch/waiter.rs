@@ -12,6 +12,8 @@
 
 use std::sync::{Arc, PoisonError, Weak, atomic::Ordering};
 
+use protocol::{limit, variation::Limit};
+
 use super::session_watch::{PartitionWatch, Watch};
 use crate::sync::{AtomicI64, Mutex, MutexGuard, Notify};
 
@@ -27,7 +29,7 @@ pub struct FetchWaiter {
 
 /// The largest append after which the followers' fetches are woken in turn. A larger response takes
 /// longer to send than another worker takes to wake.
-const RELAY_BYTES_MAX: usize = 64 << 10;
+const RELAY_BYTES_MAX: Limit = limit!(64 << 10, 64..=2048);
 
 /// Whether a fetch can wake another when its own wait ends.
 #[derive(Debug, Default)]
@@ -134,7 +136,7 @@ pub struct FetchWaiters {
     purge_at: usize,
 }
 
-const PURGE_AT_MIN: usize = 16;
+const PURGE_AT_MIN: Limit = limit!(16, 1..=4);
 
 impl FetchWaiters {
     pub fn register(&mut self, waiter: &Arc<FetchWaiter>) {
@@ -146,7 +148,7 @@ impl FetchWaiters {
     }
 
     fn push(&mut self, registration: Registration) {
-        if self.waiters.len() >= self.purge_at.max(PURGE_AT_MIN) {
+        if self.waiters.len() >= self.purge_at.max(PURGE_AT_MIN.get()) {
             self.waiters.retain(|waiter| !waiter.has_ended());
             self.purge_at = self.waiters.len() * 2;
         }
@@ -167,7 +169,7 @@ impl FetchWaiters {
     /// Tokio runs one woken task next on the same worker, and wakes another worker for a second one.
     /// That costs more than a small response, and delays it.
     pub(crate) fn progress_in_turn(&mut self, bytes: usize) {
-        if bytes > RELAY_BYTES_MAX {
+        if bytes > RELAY_BYTES_MAX.get() {
             return self.progress(bytes);
         }
         let bytes = i64::try_from(bytes).expect("a byte count fits in an i64");
@@ -269,7 +271,7 @@ mod tests {
 
     #[test]
     fn no_fetch_waits_for_a_busy_one_or_after_a_large_append() {
-        for (bytes, busy) in [(100, 1), (RELAY_BYTES_MAX + 1, 0)] {
+        for (bytes, busy) in [(100, 1), (RELAY_BYTES_MAX.get() + 1, 0)] {
             let (mut waiters, three) = three_waiters();
             let mut waits: Vec<_> = three[busy..].iter().map(|it| Box::pin(it.woken())).collect();
             assert!(!waits.iter_mut().any(is_ready));
@@ -286,7 +288,7 @@ mod tests {
         for _ in 0..1000 {
             waiters.register(&FetchWaiter::new(10));
         }
-        assert!(waiters.waiters.len() <= 2 * PURGE_AT_MIN);
+        assert!(waiters.waiters.len() <= 2 * PURGE_AT_MIN.get());
         waiters.progress(1);
         assert_eq!(waiters.waiters.len(), 1);
     }

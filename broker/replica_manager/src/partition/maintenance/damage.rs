@@ -11,7 +11,7 @@ use metadata::{
     DAMAGED_RANGES_MAX, Partition as PartitionRegistration,
     record::{DamageKind, ReplicaDamage},
 };
-use protocol::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, bug};
+use protocol::{BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset, bug, sometimes};
 use storage::Hole;
 
 use crate::partition::{ActiveBrokers, Partition, PartitionState};
@@ -88,6 +88,7 @@ impl Partition {
                 );
                 self.metrics.damage_found.increment();
             }
+            sometimes!("a log opens without its end");
             self.log_dir.signals().set_unreported(self.key(), true);
             self.log_dir.signals().report_damage(self.key());
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use base::runtime::log::error;
-use protocol::Offset;
+use protocol::{Offset, rarely, sometimes};
 use storage::{CopySource, LogCopy, SwitchFailure};
 use tokio::time::Instant;
 
@@ -69,12 +69,15 @@ impl Partition {
             if !state.is_writable() {
                 return Switch::Offline;
             }
-            if !copy.progress(&state.log.copy_source()).is_within(bytes_max) {
+            if !copy.progress(&state.log.copy_source()).is_within(bytes_max)
+                || rarely!("a moving log falls behind before its switch")
+            {
                 return Switch::Behind(copy);
             }
             state.is_switching = true;
             (state.log.begin_switch(), state.replica.high_watermark())
         };
+        sometimes!("a log switches to another directory");
         let Some(result) = self.on_pool(move || copy.switch(&frozen, high_watermark)).await else {
             return Switch::Offline;
         };

@@ -7,6 +7,7 @@ use protocol::{
     ErrorCode, Offset, Timestamp,
     api::read_replica::{BYTES_MAX, ReadReplicaResponse},
     records::Batches,
+    sometimes,
 };
 use storage::{FirstBatch, Hole, Repair, RepairPlan};
 use tokio::sync::OwnedMutexGuard;
@@ -192,6 +193,7 @@ impl Partition {
                 let is_due = state.log.has_incomplete_producer_state() && !state.log.needs_repair();
                 (is_due && state.is_writable()).then(|| state.log.begin_truncation())?
             };
+            sometimes!("a repair replays the producer state");
             let replay = move || {
                 let mut producers = ProducerStateReplay::new(log.config());
                 (log.replay_producers(&mut producers).map(|()| producers.states), log)

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use protocol::ErrorCode;
+use protocol::{ErrorCode, limit, variation::Limit};
 use replica::{Acks, ProduceWait};
 use tokio::sync::oneshot;
 
@@ -25,7 +25,7 @@ pub(crate) struct AckQueue {
     purge_at: usize,
 }
 
-const PURGE_AT_MIN: usize = 1024;
+const PURGE_AT_MIN: Limit = limit!(1024, 1..=8);
 
 #[derive(Debug)]
 struct Waiter {
@@ -36,7 +36,7 @@ struct Waiter {
 impl AckQueue {
     /// Adds a waiter, and returns the receiver of its outcome.
     pub(crate) fn push(&mut self, wait: ProduceWait) -> PendingAck {
-        if self.acks_leader.len() + self.acks_all.len() >= self.purge_at.max(PURGE_AT_MIN) {
+        if self.acks_leader.len() + self.acks_all.len() >= self.purge_at.max(PURGE_AT_MIN.get()) {
             for queue in [&mut self.acks_leader, &mut self.acks_all] {
                 queue.retain(|waiting| !waiting.sender.is_closed());
             }
@@ -64,6 +64,11 @@ impl AckQueue {
                 let _ = sender.send(result.err().unwrap_or(ErrorCode::None));
             }
         }
+    }
+
+    /// The waits that complete first.
+    pub(crate) fn first_waits(&self) -> impl Iterator<Item = &ProduceWait> {
+        self.acks_leader.front().into_iter().chain(self.acks_all.front()).map(|it| &it.wait)
     }
 
     /// Fails all waiters with `error`.
@@ -122,10 +127,10 @@ mod tests {
     fn abandoned_waiters_are_purged() {
         let mut queue = AckQueue::default();
         let mut live = queue.push(wait(0, Acks::All));
-        for end in 1..i64::try_from(10 * PURGE_AT_MIN).unwrap() {
+        for end in 1..i64::try_from(10 * PURGE_AT_MIN.get()).unwrap() {
             drop(queue.push(wait(end, Acks::All)));
         }
-        assert!(queue.acks_all.len() <= PURGE_AT_MIN);
+        assert!(queue.acks_all.len() <= PURGE_AT_MIN.get());
         queue.progress(reached(0));
         assert_eq!(live.try_recv(), Ok(ErrorCode::None));
     }

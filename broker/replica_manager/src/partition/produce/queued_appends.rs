@@ -6,7 +6,9 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use protocol::{ErrorCode, Offset, Timestamp, records::BatchHeader};
+use protocol::{
+    ErrorCode, Offset, Timestamp, limit, rarely, records::BatchHeader, variation::Limit,
+};
 use replica::AppendOrigin;
 use tokio::time::sleep;
 
@@ -14,7 +16,7 @@ use super::append::Append;
 use crate::partition::{Acks, Partition, PartitionState, ProducedBatch};
 
 /// With this many bytes queued, further appends are refused.
-const QUEUED_BYTES_MAX: usize = 8 << 20;
+const QUEUED_BYTES_MAX: Limit = limit!(8 << 20, 256..=16_384);
 
 /// The pause before a write that found the disk full is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,6 +43,16 @@ impl QueuedAppends {
         log_end_offset.plus(self.records)
     }
 
+    pub(crate) fn assert_invariants(&self) {
+        let batches = || self.batches.iter().map(|(batch, _)| batch);
+        assert_eq!(self.bytes, batches().map(|it| it.bytes.len()).sum::<usize>());
+        assert_eq!(
+            self.records,
+            batches().map(|it| i64::from(it.header.record_count)).sum::<i64>()
+        );
+        assert!(self.has_writer || self.is_empty(), "no task writes the queued appends");
+    }
+
     pub(crate) fn clear(&mut self) {
         *self = Self { has_writer: self.has_writer, ..Self::default() };
     }
@@ -63,7 +75,7 @@ impl Partition {
         if queued.is_failing {
             return Err(ErrorCode::KafkaStorageError);
         }
-        if queued.bytes >= QUEUED_BYTES_MAX {
+        if queued.bytes >= QUEUED_BYTES_MAX.get() || rarely!("an append during a roll is refused") {
             return Err(ErrorCode::RequestTimedOut);
         }
         queued.bytes += batch.bytes.len();

@@ -84,7 +84,7 @@ fn group_ids_with_a_common_prefix_stay_separate() {
 #[test]
 fn group_loads_from_its_metadata_or_any_offset() {
     let view = view();
-    let many = (0..i32::try_from(2 * SCAN_MAX).unwrap() + 1)
+    let many = (0..i32::try_from(2 * SCAN_MAX.get()).unwrap() + 1)
         .map(|i| commit("a", &topic_partition("t", i), Some(1)));
     let metadata = CoordinatorRecord::GroupMetadata(
         GroupMetadataKey { group: GroupId::from("c") },
@@ -93,7 +93,7 @@ fn group_loads_from_its_metadata_or_any_offset() {
     let records: Vec<_> =
         many.chain([commit("b", &topic_partition("t", 0), Some(1)), metadata]).collect();
     apply(&view, 5, &records);
-    assert_eq!(offsets(&view, "a").len(), 2 * SCAN_MAX + 1);
+    assert_eq!(offsets(&view, "a").len(), 2 * SCAN_MAX.get() + 1);
     assert_eq!(names(&view.groups(GroupConfig::default()).unwrap()), ["a", "b", "c"]);
 }
 

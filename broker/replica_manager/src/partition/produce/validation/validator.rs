@@ -8,16 +8,16 @@ use std::sync::Arc;
 use base::runtime::blocking;
 use bytes::BytesMut;
 use metadata::config::TopicConfig;
-use protocol::{ErrorCode, Timestamp, records::Compression};
+use protocol::{ErrorCode, Timestamp, limit, records::Compression, variation::Limit};
 use tokio::sync::Semaphore;
 
 use super::{ProducedBatch, ReceivedBatch, RefusedBatch};
 
 /// The largest compressed batch that is tried on an async worker.
-const INLINE_COMPRESSED_BYTES_MAX: usize = 64 << 10;
+const INLINE_COMPRESSED_BYTES_MAX: Limit = limit!(64 << 10, 64..=512);
 
 /// How much is decompressed on an async worker before the batch moves to the blocking pool.
-const INLINE_DECOMPRESSED_BYTES_MAX: usize = 256 << 10;
+const INLINE_DECOMPRESSED_BYTES_MAX: Limit = limit!(256 << 10, 64..=2048);
 
 /// The memory of all validations on the blocking pool, in MiB. Each reserves the worst case of its
 /// codecs; one that needs more than this runs alone.
@@ -54,9 +54,9 @@ impl BatchValidator {
             return batch.finish(max_timestamp, &config, now);
         }
         let is_cheap = batch.compression == Compression::None
-            || batch.bytes.len() <= INLINE_COMPRESSED_BYTES_MAX;
+            || batch.bytes.len() <= INLINE_COMPRESSED_BYTES_MAX.get();
         if is_cheap && batch.target.is_none() {
-            match batch.check_records(&config, now, INLINE_DECOMPRESSED_BYTES_MAX) {
+            match batch.check_records(&config, now, INLINE_DECOMPRESSED_BYTES_MAX.get()) {
                 Err(refused) if refused.error == ErrorCode::MessageTooLarge => {}
                 checked => return batch.finish(checked?, &config, now),
             }

@@ -1,0 +1,66 @@
+//! The relations between a partition's replica, its log and its waiting requests. They hold whenever
+//! the state lock is free. Retries and repairs would otherwise hide a broken one.
+
+use super::PartitionState;
+
+impl PartitionState {
+    /// # Panics
+    /// If the state is inconsistent. That takes the replica offline.
+    pub(in crate::partition) fn assert_invariants(&self) {
+        if self.is_offline() {
+            // Only recovery can tell how much of a failed change the log has.
+            debug_assert!(
+                self.acks.first_waits().next().is_none(),
+                "a produce waits while offline"
+            );
+            return;
+        }
+        assert_eq!(
+            self.replica.log().log_end_offset,
+            self.log.log_end_offset(),
+            "the replica and its log end at different offsets"
+        );
+        if cfg!(debug_assertions) {
+            self.log.assert_invariants();
+            self.assert_offsets();
+            self.assert_role();
+            self.assert_tier();
+        }
+    }
+
+    fn assert_offsets(&self) {
+        let (replica, log) = (&self.replica, &self.log);
+        assert_eq!(replica.log().log_start_offset, log.log_start_offset());
+        assert!(replica.log().synced_end >= log.recovery_point(), "the replica has missed a sync");
+        assert_eq!(
+            (self.observed_high_watermark, self.observed_last_stable_offset),
+            (replica.high_watermark(), replica.last_stable_offset()),
+            "the waiting fetches have missed an advance"
+        );
+        for wait in self.acks.first_waits() {
+            assert_eq!(replica.completion(wait), None, "a produce waits although it is complete");
+        }
+    }
+
+    fn assert_role(&self) {
+        assert!(self.is_in_use(), "a closed or deleted log has a role");
+        assert!(
+            self.queued.is_empty() || self.replica.leader().is_ok(),
+            "a follower has queued appends"
+        );
+        self.queued.assert_invariants();
+        assert!(
+            self.deferred_assignment.is_none() || self.log.is_truncating(),
+            "an assignment is deferred without a truncation"
+        );
+        assert_eq!(
+            self.assignment.as_ref().map(|it| it.partition_epoch),
+            self.replica.partition_epoch(),
+            "the replica follows another assignment"
+        );
+        assert!(
+            !self.damage.is_unreported() || self.assignment.is_none(),
+            "a log takes a role before the controller knows of its loss"
+        );
+    }
+}
