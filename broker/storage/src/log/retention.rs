@@ -27,6 +27,8 @@ pub struct DeletionJob {
     segments: Vec<Segment>,
     snapshots: Vec<Arc<SegmentFile>>,
     checksums: Checksums,
+    /// False if the disk had no space for the checksums.
+    has_written_checksums: bool,
     /// The number of segments whose `.log` file is already renamed.
     deleted: usize,
     is_complete: bool,
@@ -46,7 +48,7 @@ impl DeletionJob {
             snapshot.sync()?;
         }
         // With the former log start offset, the deleted segments would count as lost after a crash.
-        self.checksums.write(&self.dir, &self.path)?;
+        self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
         for (index, segment) in self.segments.iter().enumerate() {
             // Sync before each deletion, so that a newer segment is never lost while an older one
             // survives. A power loss could otherwise leave a hole in the log, or lose its end
@@ -155,6 +157,7 @@ impl Log {
             segments,
             snapshots: self.snapshots_unsynced.clone(),
             checksums: self.known_checksums(),
+            has_written_checksums: false,
             deleted: 0,
             is_complete: false,
             files: DeletedFiles::new(&self.dir),
@@ -169,6 +172,7 @@ impl Log {
             self.forget_snapshot(segment.base_offset);
         }
         self.forget_damage(|_| false);
+        self.checksum_changes.changed += u64::from(!job.has_written_checksums);
         if job.is_complete {
             let synced =
                 |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));

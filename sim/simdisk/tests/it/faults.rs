@@ -207,6 +207,27 @@ fn deletion_works_on_a_full_disk() {
 }
 
 #[test]
+fn checksums_are_written_again_after_a_deletion_on_a_full_disk() {
+    let disk = SimDisk::new(1);
+    let (mut log, mut model, mut rng) = populated_log(&disk);
+    for _ in 0..60 {
+        append(&mut log, &mut model, &mut rng).unwrap();
+    }
+    let end = log.log_end_offset();
+    log.advance_log_start_offset(end).unwrap();
+    let job = log.begin_sync().unwrap();
+    job.run().unwrap();
+    log.finish_sync(job);
+    assert!(log.begin_checksums().is_none());
+
+    disk.limit_free_space(0);
+    let mut job = log.begin_deletion(Timestamp(1), end).unwrap().unwrap();
+    job.run().unwrap();
+    assert!(log.finish_deletion(&job) > 0);
+    assert!(log.begin_checksums().is_some());
+}
+
+#[test]
 fn power_loss_never_removes_the_start_of_a_new_log() {
     for seed in 0..100 {
         let disk = SimDisk::new(seed);
