@@ -32,6 +32,11 @@ const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 /// sends full fetch requests.
 const PARTITIONS_MAX: Limit = limit!(1_000_000, 2..=64);
 
+/// Followers may exceed the cache's limits by these. Only a session proves that a fetch is recent: without one, a
+/// mirror's leader ignores a follower for two minutes after its truncation.
+const FOLLOWER_SLOTS_RESERVED: usize = 256;
+const FOLLOWER_PARTITIONS_RESERVED: usize = 250_000;
+
 /// The most partitions in a consumer's session. A small request may have to read all of them. A
 /// follower has no such limit: without a session, each record would cost it a fetch of all partitions.
 const SESSION_PARTITIONS_MAX: Limit = limit!(20_000, 1..=16);
@@ -292,7 +297,7 @@ impl FetchSessionCache {
         self.cached_partitions = self.cached_partitions + size - size_before;
         let is_oversized = size > SESSION_PARTITIONS_MAX.get() && !request.is_follower;
         if is_oversized
-            || self.cached_partitions > PARTITIONS_MAX.get()
+            || self.cached_partitions > Self::partitions_max(request.is_follower)
             || rarely!("a fetch session is evicted")
         {
             self.remove(request.session_id);
@@ -355,13 +360,17 @@ impl FetchSessionCache {
         let cached = self.cached_partitions + partitions;
         if partitions > SESSION_PARTITIONS_MAX.get() && !is_follower {
             Err(SessionLimit::SessionPartitions(partitions))
-        } else if cached > PARTITIONS_MAX.get() {
+        } else if cached > Self::partitions_max(is_follower) {
             Err(SessionLimit::CachedPartitions(cached))
         } else if self.try_free_slot(is_follower, now) {
             Ok(())
         } else {
             Err(SessionLimit::Slots(self.slots_max))
         }
+    }
+
+    fn partitions_max(for_follower: bool) -> usize {
+        PARTITIONS_MAX.get() + if for_follower { FOLLOWER_PARTITIONS_RESERVED } else { 0 }
     }
 
     fn try_free_slot(&mut self, for_follower: bool, now: Instant) -> bool {
@@ -380,6 +389,7 @@ impl FetchSessionCache {
         let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
         let oldest = evictable.min_by_key(|(_, session)| session.last_used).map(|(id, _)| *id);
         oldest.is_some_and(|id| self.remove(id))
+            || for_follower && self.sessions.len() < self.slots_max + FOLLOWER_SLOTS_RESERVED
     }
 
     /// The number of sessions, and the number of partitions in each.

@@ -243,6 +243,16 @@ fn follower_evicts_consumer_but_not_vice_versa() {
 }
 
 #[test]
+fn followers_have_reserved_slots() {
+    let (now, mut sessions) = (Instant::now(), FetchSessionCache::new(0));
+    let gets_session = |id: &i32| {
+        let request = SessionRequest { is_follower: true, ..request(0, 0, vec![partition(0, 0)]) };
+        sessions.new_context(request, now, || *id).unwrap().session_id == *id
+    };
+    assert_eq!((1..1000).filter(gets_session).count(), FOLLOWER_SLOTS_RESERVED);
+}
+
+#[test]
 fn final_epoch_closes_the_session() {
     let now = Instant::now();
     let mut sessions = FetchSessionCache::new(10);

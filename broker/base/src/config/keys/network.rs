@@ -64,7 +64,7 @@ metadata::config_keys! {
     /// The size limit of a Fetch response, in bytes. The first batch is returned even if it is
     /// larger.
     "fetch.max.bytes": Int = "57671680", at_least(1024);
-    /// The capacity of the incremental fetch session cache.
+    /// The capacity of the incremental fetch session cache. Followers have 256 further slots.
     "max.incremental.fetch.session.cache.slots": Int = "1000", at_least(0);
     /// The maximum number of partitions in a DescribeTopicPartitions response.
     "max.request.partition.size.limit": Int = "2000", at_least(1);
