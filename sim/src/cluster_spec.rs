@@ -1,6 +1,7 @@
 //! The specification of a cluster: its nodes, their roles and their settings.
 
 mod security;
+pub(crate) mod settings;
 mod tiered_storage;
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -14,7 +14,6 @@ use std::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Admin, Cluster, Isolation, OffsetSpec};
-use metadata::config::{Overrides, TopicConfig};
 use protocol::{
     BrokerId, Offset, ProducerId, TopicId, TopicPartition,
     records::{Batch, BatchHeader, Batches, ControlRecord, Record, validate},
@@ -219,12 +218,10 @@ fn topic_id(machine: &Machine, log: &Path) -> Option<TopicId> {
 }
 
 fn check_logs_equal(world: &World) -> Result<(), Violation> {
-    let (image, static_overrides) = (world.cast.image(), Overrides::default());
     for (at, partition) in world.cast.partitions() {
-        let layers = image.configs().layers(at.topic.as_str(), &static_overrides);
         // Replicas compact independently, so compacted logs are compared in a normal form.
-        let config = TopicConfig::resolve(&layers);
-        let is_compacted = config.cleanup_policy.compact;
+        let config = world.topic_config(&at.topic);
+        let is_compacted = world.observer.was_compacted(&at);
         let read = |id: &BrokerId| {
             let log = read_log(world.machine(*id), &at);
             (*id, if is_compacted { log.and_then(|log| compacted(&log)) } else { log })

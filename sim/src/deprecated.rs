@@ -2,6 +2,7 @@
 
 #![allow(deprecated)]
 
+pub(crate) mod fault_kind;
 mod methods;
 mod scenario_names;
 

@@ -11,7 +11,7 @@ use futures_util::FutureExt;
 pub use self::test_cluster::TestCluster;
 use crate::{
     cluster_spec::ClusterSpec,
-    nemesis::{CLUSTER_FAULTS, FaultKind},
+    nemesis::Fault,
     report,
     run::Setup,
     schedule::{Schedule, Scheduler},
@@ -37,19 +37,21 @@ const SETTINGS: [&str; 4] = [
 #[must_use]
 pub struct Simulation {
     spec: ClusterSpec,
-    faults: Vec<FaultKind>,
+    faults: Vec<Fault>,
     seeds: RangeInclusive<u64>,
 }
 
 impl Simulation {
-    /// Seeds 1 to 10, with all faults, on a cluster of at least three brokers.
+    /// Seeds 1 to 10, with all faults but operators' slips, on a cluster of at least three brokers.
     pub fn new(mut spec: ClusterSpec) -> Self {
         spec.settings.splice(..0, SETTINGS.map(str::to_owned));
-        Self { spec, faults: CLUSTER_FAULTS.to_vec(), seeds: 1..=10 }
+        let slips = [Fault::StopAll, Fault::UnregisterLiveBroker, Fault::MistypedRequest];
+        let faults = Fault::ALL.iter().copied().filter(|it| !slips.contains(it)).collect();
+        Self { spec, faults, seeds: 1..=10 }
     }
 
     /// Sets the faults of the cluster. Applications crash in any case.
-    pub fn faults(self, faults: &[FaultKind]) -> Self {
+    pub fn with_faults(self, faults: &[Fault]) -> Self {
         Self { faults: faults.to_vec(), ..self }
     }
 

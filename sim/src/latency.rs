@@ -9,13 +9,17 @@ mod wrappers;
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use controller::blocking::{self, DeviceModel};
 use futures_util::future::BoxFuture;
 use madsim::{runtime::Handle, task::NodeId};
+use protocol::rarely;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -44,6 +48,7 @@ pub(crate) struct Latency {
     stream: Mutex<Stream>,
     worker_blocked: Notify,
     healed: Notify,
+    syncs: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +77,7 @@ impl Latency {
             state: Mutex::default(),
             worker_blocked: Notify::new(),
             healed: Notify::new(),
+            syncs: AtomicU64::default(),
         });
         MACHINES.with_borrow_mut(|machines| machines.insert(node, Arc::clone(&latency)));
         blocking::install(Arc::new(Pool));
@@ -132,7 +138,18 @@ impl Latency {
         self.state().slow_lookup
     }
 
+    /// The number of syncs so far.
+    pub(crate) fn syncs(&self) -> u64 {
+        self.syncs.load(Ordering::Relaxed)
+    }
+
+    /// A read that misses the page cache.
+    fn read(&self) {
+        self.wait(self.healthy_sync / 2);
+    }
+
     fn sync(&self) {
+        self.syncs.fetch_add(1, Ordering::Relaxed);
         let State { slow_sync, slow_sync_until, .. } = *self.state();
         let start = Instant::now() + JOB_TIME.get().unwrap_or_default();
         let is_slow = slow_sync_until.is_none_or(|end| start < end);
@@ -154,6 +171,11 @@ impl Latency {
         state.blocked_until = from.map(|from| from + time);
         Handle::current().pause(self.node);
         self.worker_blocked.notify_one();
+    }
+
+    /// Long enough for a request, and sometimes an election, to come between two steps of a job.
+    fn pause(&self) -> Duration {
+        Duration::from_millis(1 << self.stream().gen_range(0..8))
     }
 
     fn stall_left(&self) -> Duration {
@@ -193,9 +215,15 @@ impl Pool {
 impl DeviceModel for Pool {
     fn queue(&self) -> BoxFuture<'static, ()> {
         // Either order occurs: the job takes effect and its result is late, or it takes effect late.
-        Self::wait(|machine| match machine.stream().gen_bool(0.5) {
-            true => Duration::ZERO,
-            false => machine.stall_left() + machine.healthy_sync,
+        Self::wait(|machine| {
+            let is_late = machine.stream().gen_bool(0.5);
+            match is_late {
+                false => Duration::ZERO,
+                true if rarely!("a prepared job starts late") => {
+                    machine.stall_left() + machine.pause()
+                }
+                true => machine.stall_left() + machine.healthy_sync,
+            }
         })
     }
 
@@ -203,11 +231,14 @@ impl DeviceModel for Pool {
         JOB_TIME.set(Some(Duration::ZERO));
         job();
         let time = JOB_TIME.take().unwrap_or_default();
-        Self::wait(|_| time)
+        Self::wait(
+            |machine| if rarely!("a job is finished late") { time + machine.pause() } else { time },
+        )
     }
 
     fn preemption(&self) -> BoxFuture<'static, ()> {
         Self::wait(|machine| match machine.state().preemption_max {
+            Duration::ZERO if rarely!("a thread is preempted") => machine.pause(),
             Duration::ZERO => Duration::ZERO,
             at_most => at_most.mul_f64(machine.stream().gen_range(0.25..1.0)),
         })

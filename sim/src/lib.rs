@@ -6,6 +6,7 @@
 )]
 
 pub mod checker;
+mod choices;
 pub mod cluster_spec;
 pub mod cluster_view;
 pub mod convergence;

@@ -223,7 +223,9 @@ impl Machine {
     /// The equivalent of `main`. Returns the error message with which the process exits.
     async fn run(self, process: Arc<Process>, env: Env) -> Result<(), String> {
         let config = self.shared.config.clone();
-        if self.shared.needs_format && !self.state().is_formatted {
+        // The observer finds a bucket's objects by the cluster id, which a single node would otherwise draw.
+        if (self.shared.needs_format || self.shared.bucket.is_some()) && !self.state().is_formatted
+        {
             let node_spec = &self.shared.spec;
             let replaced = InitialControllers::Replaced(node_spec.controllers_directory());
             let initial = if self.state().is_replaced { &replaced } else { &self.shared.initial };
@@ -595,6 +597,10 @@ impl Machine {
     #[must_use]
     pub fn stores(&self) -> &SimStores {
         &self.shared.stores
+    }
+
+    pub(crate) fn config(&self) -> &BrokerConfig {
+        &self.shared.config
     }
 
     /// The latency model, for fault injection.

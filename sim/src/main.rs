@@ -4,8 +4,8 @@
 //!
 //! `--history` writes the client history in the format of Jepsen's `history.edn`, or as JSON lines
 //! if the file name ends in `.json`. `--blind` checks only that history, and prints the anomalies
-//! in it. `--coverage` prints the markers that the run reached, and `sim markers` those that the
-//! observer detects.
+//! in it. `--coverage` prints the run's choices and the markers that it reached. `sim markers` lists
+//! those that the observer detects, and `sim pairs` the choices that may run together.
 //!
 //! A failure writes its schedule and its timeline into the directory `OTTLA_SIM_REPORTS`, if that
 //! is set. `sim replay FILE` runs a schedule, and `sim shrink FILE` reduces it.
@@ -29,7 +29,8 @@ const USAGE: &str =
        sim shrink FILE [--seconds N]
        sim list
        sim bugs
-       sim markers";
+       sim markers
+       sim pairs";
 
 /// How long `sim shrink` searches by default.
 #[cfg(madsim)]
@@ -63,6 +64,12 @@ fn main() -> ExitCode {
             for bug in sim::planted_bugs::ALL {
                 print_bug(bug, &bug.id(), bug.properties);
             }
+            ExitCode::SUCCESS
+        }
+        ["pairs"] => {
+            sim::scenario::allowed_pairs()
+                .iter()
+                .for_each(|[one, other]| println!("{one} {other}"));
             ExitCode::SUCCESS
         }
         ["markers"] => {
@@ -127,6 +134,7 @@ fn shrink(file: &Path, seconds: &str) -> anyhow::Result<ExitCode> {
         let when = event.when.as_ref().map(|when| format!(", when {when}")).unwrap_or_default();
         println!("{:9.3} s  {}{node}{when}", f64::from(event.at_ms) / 1e3, event.action);
     }
+    println!("choices: {}", shrunk.schedule.choices.join(", "));
     let stem = file.with_extension("shrunk");
     let command = format!("cargo xtask sim replay {}.json", stem.display());
     let report = sim::report::write(&recording, &stem, &command)?;
@@ -242,6 +250,9 @@ impl Options {
         print_result(&recording);
         for marker in recording.reached.keys().filter(|_| self.prints_coverage) {
             println!("seed {} reached {marker}", self.plan.seed);
+        }
+        for choice in recording.schedule.choices.iter().filter(|_| self.prints_coverage) {
+            println!("seed {} chose {choice}", self.plan.seed);
         }
         let result = &recording.result;
         let report = match result {

@@ -5,10 +5,18 @@ use std::{cell::RefCell, collections::BTreeMap};
 use madsim::task::NodeId;
 use tokio::sync::oneshot;
 
+use crate::entity::{Rng, Stream, draw_seed};
+
+/// Stands for every marker. The less often the run has reached one, the likelier it is taken.
+pub(crate) const ANY_RARE: &str = "any rare marker";
+
+type Hit = (NodeId, &'static str);
+type Waiter = (Box<dyn FnMut(&str) -> bool>, oneshot::Sender<Hit>);
+
 // Each run has its own thread.
 thread_local! {
     static COUNTS: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();
-    static WAITERS: RefCell<Vec<(String, oneshot::Sender<NodeId>)>> = RefCell::default();
+    static WAITERS: RefCell<Vec<Waiter>> = RefCell::default();
 }
 
 /// Starts counting on this thread.
@@ -22,22 +30,33 @@ pub(crate) fn end_run() -> BTreeMap<&'static str, u64> {
     COUNTS.take()
 }
 
+/// How often the run has reached a marker so far.
+pub(crate) fn count(marker: &str) -> u64 {
+    COUNTS.with_borrow(|counts| counts.get(marker).copied().unwrap_or(0))
+}
+
 fn on_reached(marker: &'static str) {
     COUNTS.with_borrow_mut(|counts| *counts.entry(marker).or_default() += 1);
-    let woken: Vec<_> =
-        WAITERS.with_borrow_mut(|all| all.extract_if(.., |(wanted, _)| wanted == marker).collect());
+    let woken: Vec<_> = WAITERS
+        .with_borrow_mut(|all| all.extract_if(.., |(is_wanted, _)| is_wanted(marker)).collect());
     for (_, waiter) in woken {
-        let _timed_out = waiter.send(madsim::plugin::node());
+        let _timed_out = waiter.send((madsim::plugin::node(), marker));
     }
 }
 
-/// Waits until a node reaches the marker, and returns that node. No simulated time passes between
-/// the two, but the node runs on until its task yields.
-pub(crate) async fn next(marker: &str) -> Option<NodeId> {
-    let (sender, receiver) = oneshot::channel();
+/// Waits until a node reaches a marker, or [`ANY_RARE`] one, and returns both. No simulated time passes
+/// between the two, but the node runs on until its task yields.
+pub(crate) async fn next(wanted: &str) -> Option<Hit> {
+    let (wanted, (sender, receiver)) = (wanted.to_owned(), oneshot::channel());
+    let mut stream = (wanted == ANY_RARE).then(|| Stream::new(draw_seed()));
+    let is_wanted = move |marker: &str| match &mut stream {
+        // A chance of one in n for the nth hit would give each marker the same share.
+        Some(stream) => stream.gen_range(0..2 * count(marker) * count(marker).isqrt().isqrt()) == 0,
+        None => marker == wanted,
+    };
     WAITERS.with_borrow_mut(|all| {
         all.retain(|(_, waiter)| !waiter.is_closed());
-        all.push((marker.to_owned(), sender));
+        all.push((Box::new(is_wanted), sender));
     });
     receiver.await.ok()
 }

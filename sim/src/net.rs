@@ -86,6 +86,8 @@ struct State {
     responses_lost: u64,
     /// The bytes delivered in both directions, by the client's address and the server's port.
     bytes: BTreeMap<(IpAddr, u16), u64>,
+    /// The connections that each address has opened.
+    opened: BTreeMap<IpAddr, u64>,
     /// Every EndTxn request of protocol 1, in the order of delivery.
     end_txns: Vec<EndTxnDelivery>,
     /// The number of calls to [`Network::heal`].
@@ -291,6 +293,7 @@ impl Network {
             .try_send((far_end, near, Some(file_sender)))
             .map_err(|_| io::ErrorKind::ConnectionRefused)?;
         state.connections.retain(|connection| connection.strong_count() > 0);
+        *state.opened.entry(from).or_default() += 1;
         state.connections.push(Arc::downgrade(&connection.shared));
         self.carrier.spawn(connection.carry(self.clone(), first_sent_at));
         Ok(near_end)
@@ -303,6 +306,10 @@ impl Network {
     /// The bytes of all requests and responses between a client and one port of any machine.
     pub(crate) fn bytes_to(&self, from: IpAddr, port: u16) -> u64 {
         self.state().bytes.get(&(from, port)).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn connections_from(&self, from: IpAddr) -> u64 {
+        self.state().opened.get(&from).copied().unwrap_or_default()
     }
 
     fn count_bytes(&self, (from, to): Service, bytes: usize) {

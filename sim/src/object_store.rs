@@ -140,6 +140,7 @@ struct State {
     /// The usual time in each direction.
     latency: Duration,
     last_request: (Duration, String),
+    requests: u64,
     /// Gets a message when a change lands.
     watcher: Option<mpsc::Sender<()>>,
 }
@@ -193,6 +194,10 @@ impl SimBucket {
     /// The time and a description of the latest request.
     pub(crate) fn last_request(&self) -> (Duration, String) {
         self.state().last_request.clone()
+    }
+
+    pub(crate) fn requests(&self) -> u64 {
+        self.state().requests
     }
 
     /// Returns when `count` more changes have landed, before the last one's response arrives.
@@ -254,6 +259,7 @@ impl Client {
     /// Applies the faults that are the same for all requests, and returns any other that hits this one.
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
         let Self { bucket, broker } = self;
+        bucket.state().requests += 1;
         let hit = {
             let State { faults, stream, last_request, .. } = &mut *bucket.state();
             *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));

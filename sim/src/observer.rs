@@ -234,6 +234,12 @@ impl Observer {
         replicas.map(|replica| replica.log.start()).min().unwrap_or(Offset(0))
     }
 
+    /// Whether a partition's topic has ever been compacted.
+    pub(crate) fn was_compacted(&self, name: &TopicPartition) -> bool {
+        let model = self.model();
+        model.id_of(name).is_some_and(|id| model.is_compacted(id))
+    }
+
     /// Looks at the committed state of the transactions.
     pub(crate) fn transactions<T>(&self, look: impl FnOnce(&Transactions) -> T) -> T {
         look(&self.model().transactions)

@@ -218,6 +218,13 @@ properties! {
     TIMELY_RESPONSE: "timely-response" = "timely-response",
     /// Without clients, a healed cluster stops changing its logs, and sends little but heartbeats.
     CLUSTER_SETTLES: "cluster-settles" = "cluster-settles",
+    /// Without faults, a unit of work takes a bounded number of connections, syncs, segments, store requests
+    /// and bytes between the nodes.
+    BOUNDED_COSTS: "bounded-costs" = "bounded-costs",
+    /// A cluster in which a partition has long refused writes or reads is not reported as healthy.
+    NO_FALSE_HEALTH: "no-false-health" = "no-false-health",
+    /// In a quiet cluster every node is ready, and the descriptions of its replicas and transactions are true.
+    REPORTS_MATCH: "reports-match" = "reports-match",
     /// A broker that responds, on a disk as fast as its peers', keeps its leaderships.
     NO_FALSE_FAILOVER: "no-false-failover" = "no-false-failover",
 

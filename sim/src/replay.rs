@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    nemesis::{FaultKind, mirror, moments::MOMENTS, object_store, operations::is_operation},
+    nemesis::{Fault, mirror, object_store, operations::is_operation},
     planted_bugs,
     run::{Recording, record_scenario},
     scenario,
@@ -24,7 +24,7 @@ pub fn load(file: &Path) -> Result<Schedule> {
 /// Runs a schedule. That of a recorded run gives the same run again.
 ///
 /// # Errors
-/// The schedule names a scenario, bug, action or marker that this build lacks.
+/// The schedule names a scenario, bug or action that this build lacks.
 pub fn replay(schedule: &Schedule) -> Result<Recording> {
     let scenario = scenario::pick(Some(&schedule.scenario), schedule.seed)?;
     let find =
@@ -33,18 +33,12 @@ pub fn replay(schedule: &Schedule) -> Result<Recording> {
     for event in schedule.periods.iter().flat_map(|period| &period.events) {
         let action = &event.action;
         ensure!(
-            FaultKind::named(action).is_some()
+            Fault::named(action).is_some()
                 || is_operation(action)
                 || mirror::Action::named(action).is_some()
                 || object_store::named(action).is_some(),
             "unknown action {action}"
         );
-        if let Some(marker) = &event.when {
-            ensure!(
-                MOMENTS.contains(&marker.as_str()),
-                "no fault can wait for {marker:?}; the markers are {MOMENTS:?}"
-            );
-        }
     }
     Ok(record_scenario(scenario, bug, Scheduler::replaying(schedule)))
 }

@@ -18,6 +18,7 @@ use tokio::select;
 pub use self::scenario::Scenario;
 use crate::{
     checker::HistoryReport,
+    choices,
     cluster_spec::ClusterSpec,
     entity::{self, Entity},
     history::History,
@@ -168,6 +169,7 @@ impl Setup<'_> {
         Bug::arm(self.bug);
         entity::begin_run(header.seed);
         markers::begin_run();
+        choices::begin_run(&self.scheduler);
         let state = RunState::default();
         let result = catch_unwind(AssertUnwindSafe(|| self.simulate(&header, &state)));
         let result = result.unwrap_or_else(|panic| Err(state.cause_of(&*panic)));

@@ -3,8 +3,7 @@
 mod acks_one;
 mod acls;
 mod balancing;
-mod client_library;
-mod cluster;
+mod checks;
 mod compaction;
 mod conformance;
 mod coordinators;
@@ -12,17 +11,14 @@ mod credentials;
 mod damage;
 mod damaged_store;
 mod deleted_records;
-mod divergence;
 mod elections;
 mod epochs;
 mod failover;
 mod failure_detection;
-mod final_checks;
 mod follower_reads;
 mod full_disk;
 mod group_fixture;
 mod group_members;
-mod groups;
 mod idle_followers;
 mod interim_leader;
 mod journal;
@@ -31,11 +27,9 @@ mod log_dir_moves;
 mod min_isr;
 mod mirror_checks;
 mod mirror_sources;
-mod mirror_swarms;
 mod mirror_transactions;
 mod new_topics;
 mod offsets_log;
-mod operations;
 mod owners;
 mod partition_fixture;
 mod power_loss;
@@ -49,35 +43,31 @@ mod recreation;
 mod replaced_disk;
 mod sasl;
 mod scale;
-mod secured;
 mod share_fixture;
 mod share_groups;
-mod share_swarms;
 mod silence;
 mod single_node_faults;
 mod slow_disk;
 mod slow_quorum;
 mod strangers;
-mod streams_swarm;
 mod swarm;
 mod throttles;
 mod tiered_storage;
-mod tiered_swarms;
 mod transaction_failover;
 mod transaction_fixture;
-mod transaction_swarms;
 mod unclean;
 mod upgrade;
 mod voter_changes;
 mod zero_copy;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
 use self::conformance::{
     classic_groups, consumer_groups, controller, group_migration, group_offsets, leader, log,
     log_reports, repair, retention, share_partition, topic_settings, transaction_coordinator,
     waiting_requests,
 };
+pub use self::swarm::{plan::allowed_pairs, presets::*};
 #[allow(deprecated)]
 pub use crate::deprecated::scenario::*;
 pub use crate::run::Scenario;
@@ -89,7 +79,7 @@ macro_rules! scenarios {
             /// A group of scenarios that run on the same cluster shape.
             pub const $group: &[Scenario] = &[$(
                 Scenario::new(stringify!($name), $shape, |world| {
-                    final_checks::after(stringify!($name), world.clone(), Box::pin($module::$name(world)))
+                    checks::without_false_damage(Box::pin($module::$name(world)))
                 }),
             )+];
         )+
@@ -99,14 +89,6 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    CLUSTER_SWARMS on (ClusterSpec::random) {
-        cluster::cluster_swarm_all_faults,
-        cluster::cluster_swarm_no_faults,
-    }
-    GROUP_SWARMS on (groups::with_groups) {
-        groups::group_swarm_all_faults,
-        groups::group_swarm_no_faults,
-    }
     COMBINED_NODES on (three_nodes) {
         failover::acked_records_survive_leader_crash,
         failover::acked_records_survive_leader_isolation,
@@ -149,15 +131,10 @@ scenarios! {
         damage::only_replica_leads_without_its_damaged_end,
         damage::hung_file_system_costs_its_isr_places_within_10_s,
     }
-    DAMAGE_SWARMS on (ClusterSpec::random) {
-        damage::damage_swarm,
-    }
     STRANGERS on (strangers::three_controllers) {
         strangers::stranger_at_a_controllers_address_stops_no_node,
         strangers::nodes_recover_from_swapped_addresses,
-    }
-    ADDRESS_SWARMS on (|| strangers::with_any_bootstrap(ClusterSpec::random())) {
-        strangers::address_swarm,
+        strangers::brokers_leave_a_standby_at_the_active_controllers_address,
     }
     FULL_FOLLOWER on (full_disk::three_brokers_with_endless_lag) {
         full_disk::full_follower_leaves_the_isr_until_it_has_space,
@@ -289,6 +266,9 @@ scenarios! {
         voter_changes::removed_leader_hands_over,
         voter_changes::leader_cut_off_during_its_removal_loses_its_lease,
     }
+    PROBED_CONTROLLERS on (|| swarm::monitoring::with_probes(voter_changes::one_voter_and_one_spare())) {
+        voter_changes::added_voter_becomes_ready_without_a_restart,
+    }
     TWO_SPARE_CONTROLLERS on (voter_changes::one_voter_and_two_spares) {
         voter_changes::wiped_first_voter_does_not_lead_from_its_old_log,
     }
@@ -298,24 +278,11 @@ scenarios! {
         recovery::old_backup_is_restored_and_loses_no_log,
         recovery::recovery_follows_a_lost_reassignment,
     }
-    RECOVERY_SWARMS on (recovery::several_voters) {
-        recovery::recovery_swarm,
-    }
-    DIVERGENCE_SWARMS on (divergence::three_brokers) {
-        divergence::divergence_swarm,
-    }
     JOURNAL on (journal::three_brokers) {
         journal::journal_revives_no_truncated_record,
         journal::journal_revives_no_record_of_a_deleted_topic,
         journal::acked_records_survive_a_damaged_journal,
         journal::downgrade_drains_and_removes_the_journal,
-    }
-    JOURNAL_SWARMS on (ClusterSpec::random) {
-        journal::journal_swarm,
-        journal::journal_damage_swarm,
-    }
-    JOURNAL_DIVERGENCE_SWARMS on (divergence::three_brokers) {
-        journal::journal_divergence_swarm,
     }
     SNAPSHOTS on (quorum::with_frequent_snapshots) {
         quorum::lagging_node_catches_up_from_snapshot,
@@ -332,47 +299,8 @@ scenarios! {
     ACLS_ON_COMBINED_NODES on (acls::combined_nodes) {
         acls::node_serves_only_super_users_until_acls_are_loaded,
     }
-    TRANSACTION_SWARMS on (transaction_swarms::with_transactions) {
-        transaction_swarms::transaction_swarm_all_faults,
-    }
-    PIPELINE_SWARMS on (transaction_swarms::with_expiring_ids) {
-        transaction_swarms::pipeline_swarm_all_faults,
-    }
-    CLUSTER_OPERATIONS on (|| operations::with_spare_nodes(ClusterSpec::random())) {
-        operations::cluster_swarm_with_operations,
-    }
-    GROUP_OPERATIONS on (|| operations::with_spare_nodes(groups::with_groups())) {
-        operations::group_swarm_with_operations,
-    }
-    TRANSACTION_OPERATIONS on (|| operations::with_spare_nodes(transaction_swarms::with_transactions())) {
-        operations::transaction_swarm_with_operations,
-    }
-    CLUSTER_ELECTIONS on (ClusterSpec::random) {
-        elections::cluster_swarm_with_elections,
-    }
-    GROUP_ELECTIONS on (groups::with_groups) {
-        elections::group_swarm_with_elections,
-    }
-    TRANSACTION_ELECTIONS on (transaction_swarms::with_transactions) {
-        elections::transaction_swarm_with_elections,
-    }
-    SHARE_ELECTIONS on (share_swarms::with_queue) {
-        elections::share_swarm_with_elections,
-    }
-    TIERED_ELECTIONS on (|| transaction_swarms::with_transactions().with_tiering()) {
-        elections::tiered_swarm_with_elections,
-    }
-    CLUSTER_SECURITY on (|| ClusterSpec::random().with_security()) {
-        secured::cluster_swarm_with_security,
-    }
-    GROUP_SECURITY on (|| groups::with_groups().with_security()) {
-        secured::group_swarm_with_security,
-    }
-    TRANSACTION_SECURITY on (|| transaction_swarms::with_transactions().with_security()) {
-        secured::transaction_swarm_with_security,
-    }
     SECURED_FAILURE_DETECTION on (|| failure_detection::combined_nodes().with_security()) {
-        secured::unresponsive_secured_broker_is_replaced_within_3_s,
+        failure_detection::unresponsive_secured_broker_is_replaced_within_3_s,
     }
     CONFORMANCE on (conformance::single_node) {
         classic_groups::classic_groups_conform,
@@ -422,16 +350,6 @@ scenarios! {
         transaction_failover::pending_offset_waits_for_its_marker,
         damage::damaged_transaction_index_reveals_no_aborted_record,
     }
-    SHARE_SWARMS on (share_swarms::with_queue) {
-        share_swarms::share_swarm_all_faults,
-        share_swarms::share_swarm_with_transactions,
-    }
-    SHARE_OPERATIONS on (|| operations::with_spare_nodes(share_swarms::with_queue())) {
-        operations::share_swarm_with_operations,
-    }
-    SHARE_SECURITY on (|| share_swarms::with_queue().with_security()) {
-        secured::share_swarm_with_security,
-    }
     SHARE_GROUPS on (share_fixture::three_brokers_with_shares) {
         share_groups::held_records_are_delivered_after_leader_crash,
         share_groups::unstored_accept_is_not_confirmed,
@@ -446,30 +364,6 @@ scenarios! {
         share_groups::altered_share_offset_replaces_the_loaded_state,
         share_groups::rejected_record_waits_for_its_dead_letter_topic,
     }
-    STREAMS_SWARMS on (streams_swarm::with_streams) {
-        streams_swarm::streams_swarm_all_faults,
-    }
-    TIERED_DELETION_SWARMS on (|| tiered_swarms::with_bucket_and_spares(ClusterSpec::random())) {
-        tiered_swarms::tiered_deletion_swarm,
-    }
-    TIERED_SWARMS on (tiered_swarms::with_larger_chunks) {
-        tiered_swarms::tiered_swarm_all_faults,
-    }
-    TIERED_TRANSACTION_SWARMS on (|| tiered_swarms::with_bucket_and_spares(transaction_swarms::with_transactions())) {
-        tiered_swarms::tiered_transaction_swarm,
-    }
-    TIERED_RESTORE_SWARMS on (|| transaction_swarms::with_transactions().with_tiering()) {
-        tiered_swarms::tiered_restore_swarm,
-    }
-    TIERED_SHARE_SWARMS on (|| share_swarms::with_queue().with_tiering()) {
-        tiered_swarms::tiered_share_swarm,
-    }
-    TIERED_DIVERGENCE_SWARMS on (|| divergence::three_brokers().with_tiering()) {
-        tiered_swarms::tiered_divergence_swarm,
-    }
-    TIERED_RECOVERY_SWARMS on (|| recovery::several_voters().with_tiering()) {
-        tiered_swarms::tiered_recovery_swarm,
-    }
     TIERED_STORAGE on (tiered_storage::three_brokers_with_bucket) {
         tiered_storage::produce_and_tail_reads_outlast_a_store_outage,
         tiered_storage::tiered_log_answers_like_an_untiered_one,
@@ -483,10 +377,6 @@ scenarios! {
     }
     FAST_TIERING on (|| tiered_storage::three_brokers_with_bucket().with("remote.log.manager.task.interval.ms=200")) {
         tiered_storage::new_replica_overtakes_the_leaders_local_retention,
-    }
-    MIRROR_SWARMS on (mirror_swarms::with_any_features) {
-        mirror_swarms::mirror_promotion_swarm,
-        mirror_swarms::mirror_failover_swarm,
     }
     MIRRORS on (mirror_sources::three_brokers) {
         mirror_sources::mirror_stops_where_its_source_diverged,
@@ -518,12 +408,6 @@ scenarios! {
     HUNDRED_BROKERS on (|| scale::with_brokers(100)) {
         scale::failover_with_100_brokers,
     }
-    SINGLE_SWARMS on (ClusterSpec::single) {
-        swarm::single_node_swarm_synced,
-        swarm::single_node_swarm_unsynced_kills,
-        swarm::single_node_swarm_unsynced_power_loss,
-        client_library::client_survives_kills_and_power_loss,
-    }
     SINGLE_NODE_FAULTS on (single_node_faults::with_or_without_journal) {
         single_node_faults::crash_during_recovery_loses_nothing,
         slow_disk::created_topic_is_visible_at_once_on_a_slow_disk,
@@ -539,43 +423,6 @@ scenarios! {
         zero_copy::read_ahead_does_not_bypass_verification,
     }
 }
-
-/// The directed scenarios that a seed ending in 8 picks from.
-const DIRECTED_ON_CLUSTERS: &[&[Scenario]] = &[
-    COMBINED_NODES,
-    SEPARATE_CONTROLLERS,
-    FULL_FOLLOWER,
-    IDLE_FOLLOWERS,
-    LOG_DIR_MOVES,
-    FAILURE_DETECTION_ON_COMBINED_NODES,
-    FAILURE_DETECTION,
-    SECURED_FAILURE_DETECTION,
-    GROUPS_ON_COMBINED_NODES,
-    GROUPS_WITH_SEPARATE_CONTROLLERS,
-    OFFSETS_LOG,
-    OFFSET_EXPIRY,
-    LOST_RESPONSES,
-    QUOTAS,
-    THROTTLES,
-    RACKS,
-    FIVE_BROKERS,
-    REASSIGNMENTS,
-    BALANCING,
-    FIVE_CONTROLLERS,
-    INITIAL_CONTROLLERS,
-    SNAPSHOTS,
-    SASL_SESSIONS,
-    CREDENTIALS,
-    ACLS,
-    ACLS_ON_COMBINED_NODES,
-    QUORUM_FAULTS,
-    SPARE_CONTROLLERS,
-    ONE_SPARE_CONTROLLER,
-    TWO_SPARE_CONTROLLERS,
-    RECOVERY,
-    DAMAGE,
-    STRANGERS,
-];
 
 /// Three combined nodes that shrink the ISR quickly.
 fn three_nodes() -> ClusterSpec {
@@ -597,126 +444,52 @@ fn three_brokers_and_controllers(controllers: i32) -> ClusterSpec {
 
 /// All scenarios.
 pub fn all() -> impl Iterator<Item = &'static Scenario> {
-    GROUPS.iter().copied().flatten()
+    PRESETS.iter().chain(GROUPS).copied().flatten()
 }
 
-/// The name that lets the seed pick among the scenarios of transactions.
-const TRANSACTION_CAMPAIGN: &str = "transactions";
-
-/// The name that lets the seed pick among the scenarios of share groups.
-const SHARE_CAMPAIGN: &str = "shares";
-
-/// The name that lets the seed pick among the scenarios of tiered storage.
-const TIERING_CAMPAIGN: &str = "tiering";
-
-/// Its swarms, for the seeds that end in 0 to 6.
-const TIERING_SWARMS: &[&[Scenario]] = &[
-    TIERED_DELETION_SWARMS,
-    TIERED_SWARMS,
-    TIERED_TRANSACTION_SWARMS,
-    TIERED_RESTORE_SWARMS,
-    TIERED_SHARE_SWARMS,
-    TIERED_DIVERGENCE_SWARMS,
-    TIERED_RECOVERY_SWARMS,
+/// The names under which seeds rotate through groups of scenarios, and then within each group.
+#[rustfmt::skip]
+const CAMPAIGNS: &[(&str, &[&[Scenario]])] = &[
+    ("transactions", &[TRANSACTION_SWARMS, PIPELINE_SWARMS, TRANSACTIONS]),
+    ("shares", &[SHARE_SWARMS, SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY, SHARE_GROUPS]),
+    ("mirroring", &[MIRROR_SWARMS, MIRRORS]),
+    ("journal", &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS]),
+    ("operations", &[CLUSTER_OPERATIONS, GROUP_OPERATIONS, TRANSACTION_OPERATIONS, RECOVERY_SWARMS]),
+    ("security", &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY]),
+    ("elections", &[
+        CLUSTER_ELECTIONS, GROUP_ELECTIONS, TRANSACTION_ELECTIONS, SHARE_ELECTIONS, TIERED_ELECTIONS,
+    ]),
+    ("tiering", &[
+        TIERED_DELETION_SWARMS, TIERED_SWARMS, TIERED_TRANSACTION_SWARMS, TIERED_RESTORE_SWARMS,
+        TIERED_SHARE_SWARMS, TIERED_DIVERGENCE_SWARMS, TIERED_RECOVERY_SWARMS, TIERED_STORAGE,
+        FAST_TIERING,
+    ]),
+    ("conformance", &[
+        CONFORMANCE, OFFSET_EXPIRY_CONFORMANCE, TRANSACTION_CONFORMANCE, SCRIPTED_BROKERS,
+        RECOVERY_CONFORMANCE, REPAIR_CONFORMANCE, SHARE_CONFORMANCE, TOPIC_SETTINGS, WAITING_REQUESTS,
+    ]),
 ];
 
-/// The name that lets the seed pick among the scenarios of mirrors.
-const MIRRORING_CAMPAIGN: &str = "mirroring";
-
-/// The name that lets the seed pick among the scenarios of the journal.
-const JOURNAL_CAMPAIGN: &str = "journal";
-
-const JOURNAL_SCENARIOS: &[&[Scenario]] = &[JOURNAL, JOURNAL_SWARMS, JOURNAL_DIVERGENCE_SWARMS];
-
-/// The name that lets the seed pick among the swarms with operations.
-const OPERATIONS_CAMPAIGN: &str = "operations";
-
-/// Those swarms. One that is listed twice runs twice as often.
-const OPERATION_SWARMS: &[&[Scenario]] = &[
-    CLUSTER_OPERATIONS,
-    GROUP_OPERATIONS,
-    CLUSTER_OPERATIONS,
-    TRANSACTION_OPERATIONS,
-    RECOVERY_SWARMS,
-];
-
-/// The name that lets the seed pick among the swarms with frequent elections.
-const ELECTIONS_CAMPAIGN: &str = "elections";
-
-const ELECTION_SWARMS: &[&[Scenario]] =
-    &[CLUSTER_ELECTIONS, GROUP_ELECTIONS, TRANSACTION_ELECTIONS, SHARE_ELECTIONS, TIERED_ELECTIONS];
-
-/// The name that lets the seed pick among the swarms on secured clusters.
-const SECURITY_CAMPAIGN: &str = "security";
-
-const SECURITY_SWARMS: &[&[Scenario]] = &[CLUSTER_SECURITY, GROUP_SECURITY, TRANSACTION_SECURITY];
-
-/// The name that lets the seed pick among the conformance scenarios.
-const CONFORMANCE_CAMPAIGN: &str = "conformance";
-
-const CONFORMANCE_SCENARIOS: &[&[Scenario]] = &[
-    CONFORMANCE,
-    OFFSET_EXPIRY_CONFORMANCE,
-    TRANSACTION_CONFORMANCE,
-    SCRIPTED_BROKERS,
-    RECOVERY_CONFORMANCE,
-    REPAIR_CONFORMANCE,
-    SHARE_CONFORMANCE,
-    TOPIC_SETTINGS,
-    WAITING_REQUESTS,
-];
-
-/// Returns the named scenario. Without a name the seed picks one, and a quarter of the seeds pick
-/// `cluster_swarm_all_faults`. With the name `transactions` it picks a scenario of transactions,
-/// with `shares` one of share groups, with `tiering` one of tiered storage, with `mirroring` one of mirrors,
-/// with `journal` one of the journal, with `operations` a swarm with operations, with `security` one
-/// on a secured cluster, with `elections` one with frequent elections, and with `conformance` a conformance scenario.
+/// Returns the named scenario, or the swarm. With the name of a campaign the seed picks one of its scenarios:
+/// `transactions`, `shares`, `tiering`, `mirroring`, `journal`, `operations`, `security`, `elections`,
+/// `conformance`, or `directed` for all but the swarms and the large clusters.
 ///
 /// # Errors
 /// No scenario has that name.
 pub fn pick(name: Option<&str>, seed: u64) -> Result<&'static Scenario> {
-    let (round, slot) = (seed / 10, seed % 10);
-    let name = match (name, slot) {
-        (None, 1) if round % 2 == 1 => return Ok(&STREAMS_SWARMS[0]),
-        (None, 2) if round % 2 == 1 => return Ok(&SHARE_SWARMS[0]),
-        (None, 3) if round % 2 == 1 => return Ok(&ADDRESS_SWARMS[0]),
-        (None, 4) => return Ok(&DAMAGE_SWARMS[0]),
-        (None, 5) => return in_rotation(OPERATION_SWARMS, round),
-        (None, 6) => return Ok(&GROUP_SWARMS[0]),
-        (None, 7) => return in_rotation(&[SINGLE_SWARMS], round),
-        (None, 8) => return in_rotation(DIRECTED_ON_CLUSTERS, round),
-        (None, 9) => return in_rotation(&[SINGLE_NODE_FAULTS], round),
-        (None, _) => return Ok(&CLUSTER_SWARMS[0]),
-        (Some(TRANSACTION_CAMPAIGN), 9) => return in_rotation(&[TRANSACTIONS], round),
-        (Some(TRANSACTION_CAMPAIGN), _) => {
-            return in_rotation(&[TRANSACTION_SWARMS, PIPELINE_SWARMS], slot);
-        }
-        (Some(SHARE_CAMPAIGN), 0..=4) => return Ok(&SHARE_SWARMS[0]),
-        (Some(SHARE_CAMPAIGN), 9) => return in_rotation(&[SHARE_GROUPS], round),
-        (Some(SHARE_CAMPAIGN), _) => {
-            return in_rotation(&[SHARE_SWARMS, SHARE_OPERATIONS, SHARE_SECURITY], slot);
-        }
-        (Some(TIERING_CAMPAIGN), 9) => return in_rotation(&[TIERED_STORAGE, FAST_TIERING], round),
-        (Some(TIERING_CAMPAIGN), 7 | 8) => return Ok(&TIERED_DELETION_SWARMS[0]),
-        (Some(TIERING_CAMPAIGN), _) => return in_rotation(TIERING_SWARMS, slot),
-        (Some(MIRRORING_CAMPAIGN), 8 | 9) => return in_rotation(&[MIRRORS], 2 * round + slot % 2),
-        (Some(MIRRORING_CAMPAIGN), _) => return in_rotation(&[MIRROR_SWARMS], slot),
-        (Some(JOURNAL_CAMPAIGN), _) => return in_rotation(JOURNAL_SCENARIOS, seed),
-        (Some(OPERATIONS_CAMPAIGN), _) => return in_rotation(OPERATION_SWARMS, seed),
-        (Some(ELECTIONS_CAMPAIGN), _) => return in_rotation(ELECTION_SWARMS, seed),
-        (Some(SECURITY_CAMPAIGN), _) => return in_rotation(SECURITY_SWARMS, seed),
-        (Some(CONFORMANCE_CAMPAIGN), _) => return in_rotation(CONFORMANCE_SCENARIOS, seed),
-        (Some(name), _) => name,
-    };
-    let name = deprecated::current_scenario_name(name);
-    match all().find(|scenario| scenario.name == name) {
-        Some(scenario) => Ok(scenario),
-        None => bail!("unknown scenario {name}; `sim list` prints the scenarios"),
+    let name = deprecated::current_scenario_name(name.unwrap_or(SWARM[0].name));
+    let seed = usize::try_from(seed).unwrap_or(usize::MAX);
+    if let Some((_, groups)) = CAMPAIGNS.iter().find(|(campaign, _)| *campaign == name) {
+        let group = groups[seed % groups.len()];
+        return Ok(&group[seed / groups.len() % group.len()]);
     }
-}
-
-fn in_rotation(groups: &[&'static [Scenario]], round: u64) -> Result<&'static Scenario> {
-    let round = usize::try_from(round).unwrap_or(usize::MAX);
-    let count: usize = groups.iter().map(|group| group.len()).sum();
-    groups.iter().copied().flatten().nth(round % count).context("empty scenario group")
+    if name == "directed" {
+        let large = [THIRTY_BROKERS[0].name, HUNDRED_BROKERS[0].name];
+        let small: Vec<_> =
+            GROUPS.iter().copied().flatten().filter(|it| !large.contains(&it.name)).collect();
+        return Ok(small[seed % small.len()]);
+    }
+    all()
+        .find(|scenario| scenario.name == name)
+        .with_context(|| format!("unknown scenario {name}; `sim list` prints the scenarios"))
 }

@@ -1,4 +1,4 @@
-//! A run's schedule: its faults, operations and optional clients, as data.
+//! A run's schedule: its faults, operations, optional clients and choices, as data.
 //!
 //! A run of a seed draws its schedule and then follows it. A replay follows a stored one, which may
 //! have been shrunk or edited. All else, such as the cluster and its latencies, comes from the seed.
@@ -33,6 +33,9 @@ pub struct Schedule {
     pub blind: bool,
     /// The optional clients that run.
     pub clients: Vec<String>,
+    /// A swarm's drawn features, settings, limits and rare paths.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<String>,
     /// The scenario's periods of random faults, in order. A directed scenario has none.
     pub periods: Vec<Period>,
 }
@@ -108,12 +111,21 @@ impl Scheduler {
 
     /// Follows a stored schedule.
     pub(crate) fn replaying(stored: &Schedule) -> Self {
-        let recorded = Schedule { clients: Vec::new(), periods: Vec::new(), ..stored.clone() };
+        let recorded = Schedule {
+            clients: Vec::new(),
+            choices: Vec::new(),
+            periods: Vec::new(),
+            ..stored.clone()
+        };
         Self(Arc::new(Mutex::new(State { stored: Some(stored.clone()), recorded })))
     }
 
     pub(crate) fn recorded(&self) -> Schedule {
         self.state().recorded.clone()
+    }
+
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&Schedule) -> T) -> T {
+        look(&self.state().recorded)
     }
 
     /// Whether an optional client runs. `is_drawn` is the seed's choice, which a replay overrides.
@@ -123,6 +135,16 @@ impl Scheduler {
         let runs = state.stored.as_ref().map_or(is_drawn, is_listed);
         state.recorded.clients.extend(runs.then(|| name.to_owned()));
         runs
+    }
+
+    /// Like [`Self::has_client`], for a choice. It may be asked for again.
+    pub(crate) fn has_choice(&self, name: String, is_drawn: bool) -> bool {
+        let State { stored, recorded } = &mut *self.state();
+        let is_on = stored.as_ref().map_or(is_drawn, |stored| stored.choices.contains(&name));
+        if is_on && !recorded.choices.contains(&name) {
+            recorded.choices.push(name);
+        }
+        is_on
     }
 
     /// Starts the next period now. Unless this is a replay, `draw` gives its events.

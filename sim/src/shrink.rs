@@ -65,9 +65,9 @@ pub fn shrink(
     Shrunk { schedule: search.best, runs: search.runs, is_minimal }
 }
 
-/// The numbers of started events and of clients. No accepted candidate raises either.
+/// The numbers of started events, and of clients and choices. No accepted candidate raises either.
 fn size(schedule: &Schedule) -> (usize, usize) {
-    (schedule.started().count(), schedule.clients.len())
+    (schedule.started().count(), schedule.clients.len() + schedule.choices.len())
 }
 
 struct Search<'a> {
@@ -81,20 +81,21 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn round(&mut self) {
-        let mut chunk = size(&self.best).0;
+        self.remove_chunks(|schedule| size(schedule).0, without_events);
+        self.remove_chunks(|schedule| size(schedule).1, without_clients_and_choices);
+    }
+
+    /// Tries to remove a whole list, then its halves, and so on.
+    fn remove_chunks(
+        &mut self,
+        length: fn(&Schedule) -> usize,
+        without: fn(&Schedule, Range<usize>) -> Schedule,
+    ) {
+        let mut chunk = length(&self.best);
         while chunk > 0 {
-            self.remove(chunk, |schedule| size(schedule).0, without_events);
+            self.remove(chunk, length, without);
             chunk = if chunk == 1 { 0 } else { chunk.div_ceil(2) };
         }
-        self.remove(
-            1,
-            |schedule| schedule.clients.len(),
-            |schedule, removed| {
-                let mut smaller = without_events(schedule, 0..0);
-                smaller.clients.drain(removed);
-                smaller
-            },
-        );
     }
 
     /// Tries to remove each chunk of a list once.
@@ -151,6 +152,14 @@ fn without_events(schedule: &Schedule, removed: Range<usize>) -> Schedule {
     smaller
 }
 
+fn without_clients_and_choices(schedule: &Schedule, removed: Range<usize>) -> Schedule {
+    let (mut smaller, mut indexes) = (without_events(schedule, 0..0), 0..);
+    for list in [&mut smaller.clients, &mut smaller.choices] {
+        list.retain(|_| indexes.next().is_some_and(|at| !removed.contains(&at)));
+    }
+    smaller
+}
+
 /// The schedule without the idle time around its events, and without only that after them.
 fn shorter_periods(schedule: &Schedule) -> [Schedule; 2] {
     [true, false].map(|moves_events| {
@@ -183,6 +192,7 @@ mod tests {
         };
         Schedule {
             clients: vec!["idle".to_owned(), "writer".to_owned()],
+            choices: ["Security", "Tiering", "Journal"].map(String::from).into(),
             periods: vec![Period { duration_ms: 60_000, events: (0..40).map(event).collect() }],
             ..Schedule::default()
         }
@@ -195,6 +205,7 @@ mod tests {
     fn has_the_cause(schedule: &Schedule) -> bool {
         ["7", "22", "23"].iter().all(|action| actions(schedule).contains(action))
             && schedule.clients.iter().any(|client| client == "writer")
+            && schedule.choices.iter().any(|choice| choice == "Tiering")
     }
 
     #[test]
@@ -204,6 +215,7 @@ mod tests {
             assert_eq!(actions(&shrunk.schedule), ["7", "22", "23"]);
             assert_eq!(shrunk.schedule.clients, ["writer"]);
             assert_eq!(shrunk.schedule.periods[0].duration_ms, LEAD_IN_MS + 16_000 + LEAD_OUT_MS);
+            assert_eq!(shrunk.schedule.choices, ["Tiering"]);
             assert!(shrunk.is_minimal);
         }
     }

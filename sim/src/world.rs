@@ -16,8 +16,8 @@ use std::{
 use anyhow::{Context, Result};
 use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
 use madsim::runtime::Handle;
-use metadata::config::Overrides;
-use protocol::{BrokerId, TopicPartition};
+use metadata::config::{Overrides, TopicConfig};
+use protocol::{BrokerId, TopicName, TopicPartition};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -256,6 +256,12 @@ impl World {
             [only] => only.power_losses_of_sender(),
             _ => None,
         }
+    }
+
+    /// A topic's settings, with the cluster's defaults.
+    pub(crate) fn topic_config(&self, topic: &TopicName) -> TopicConfig {
+        let defaults = &self.machines[0].config().static_overrides;
+        TopicConfig::resolve(&self.cast.image().configs().layers(topic.as_str(), defaults))
     }
 
     /// The object store, which the cluster must have.

@@ -45,7 +45,7 @@ const CRATES: &[Layering] = &[
         layers: &[
             &["entity"],
             &["journal", "markers", "schedule"],
-            &["trace"],
+            &["choices", "trace"],
             &["cpu"],
             &["logs"],
             &["format"],

@@ -32,6 +32,9 @@ const CLIENT_LIBRARY: &str = "client_survives_kills_and_power_loss";
 /// The name that lets each seed select a scenario of transactions.
 const TRANSACTIONS: &str = "transactions";
 
+/// The name that lets each seed select a directed or conformance scenario.
+const DIRECTED: &str = "directed";
+
 /// The variable that tells the simulator where to write the reports of failures.
 const REPORTS_VARIABLE: &str = "OTTLA_SIM_REPORTS";
 
@@ -74,7 +77,7 @@ enum Subcommand {
         #[arg(long, value_name = "N")]
         seconds: Option<u64>,
     },
-    /// List the markers and the lines of the state machines that a campaign never reaches.
+    /// List the markers, the pairs of features and the lines that a campaign never reaches.
     Coverage(coverage::Options),
     /// Report which of 100 mutants the simulator and the unit tests kill.
     Mutants(mutants::Options),
@@ -165,9 +168,8 @@ fn print_report(campaign: &Campaign, report: &Report) {
     }
 }
 
-/// A step of `cargo xtask test`: each seed runs the scenario that it selects.
+/// A step of `cargo xtask test`: runs the swarm.
 pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
-    // Seven seeds in ten select a cluster swarm, which takes several seconds.
     let seeds = match stage.level {
         Level::Quick => 1..=5,
         Level::Standard => 1..=60,

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use client::cluster::Pool;
-use metadata::config::{Overrides, TopicConfig};
 use protocol::{
     ErrorCode, Offset, TopicPartition,
     api::describe_producers::{DescribeProducersRequest, TopicRequest},
@@ -57,9 +56,7 @@ pub(crate) async fn wait_for_tiering(world: &World) -> Result<()> {
 
 /// Checks that the current leader has written a manifest with all its closed segments.
 fn check_copied(world: &World, at: &TopicPartition) -> Result<(), Violation> {
-    let (image, static_overrides) = (world.cast.image(), Overrides::default());
-    let config =
-        TopicConfig::resolve(&image.configs().layers(at.topic.as_str(), &static_overrides));
+    let config = world.topic_config(&at.topic);
     let active = active_segment(world, at).filter(|_| !config.remote.is_copy_disabled);
     let found = world.observer.highest_manifest(at).map(|it| (it.id.leader_epoch, it.end_offset));
     let epoch = world.cast.leader_epoch_of(at);

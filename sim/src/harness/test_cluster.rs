@@ -18,8 +18,8 @@ use crate::{
     entity::{self, Entity, seq::SliceRandom, task_rng},
     journal::{self, Completion},
     nemesis::{
-        self, FaultKind, event_times,
-        schedule::{FaultSchedule, exponential},
+        self, Fault, event_times,
+        schedule::{FaultPlan, exponential},
     },
     schedule::{CurrentPeriod, Event},
     workload::{self, Flush},
@@ -41,15 +41,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct TestCluster {
     world: World,
-    faults: FaultSchedule,
+    faults: FaultPlan,
     /// For each application, the signal that crashes its process.
     applications: RefCell<Vec<Arc<Notify>>>,
 }
 
 impl TestCluster {
-    pub(super) fn new(world: World, faults: &[FaultKind]) -> Self {
-        let faults = FaultSchedule {
-            repertoire: faults.to_vec(),
+    pub(super) fn new(world: World, faults: &[Fault]) -> Self {
+        let faults = FaultPlan {
+            faults: faults.to_vec(),
             gap_mean: FAULT_GAP_MEAN,
             at_once_max: FAULTS_AT_ONCE_MAX,
             flush: Flush::Sometime,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     property::{COMPACTION_KEEPS_LATEST, Verdict, Violation, demand},
-    workload::latest::{Latest, Values},
+    workload::latest::{DELETED, Latest, Values},
 };
 
 /// Checks the remaining values of each key, given in log order.
@@ -27,8 +27,9 @@ pub fn check(written: &Values, remaining: &BTreeMap<u32, Vec<u64>>) -> Result<()
 }
 
 fn check_key(key: u32, Latest { acknowledged, in_doubt }: &Latest, last: Option<u64>) -> Verdict {
+    let found = last.unwrap_or(DELETED);
     demand!(
-        last == *acknowledged || last.is_some_and(|last| in_doubt.contains(&last)),
+        found == acknowledged.unwrap_or(DELETED) || in_doubt.contains(&found),
         COMPACTION_KEEPS_LATEST,
         "key {key}: the last acknowledged value is {acknowledged:?}, but the log ends with \
          {last:?}"

@@ -96,6 +96,10 @@ impl File for Delayed<dyn File> {
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let end = (position + buffer.len() as u64).min(self.inner.len().unwrap_or(0));
+        if position < end && self.inner.is_cached(&(position..end)) == Some(false) {
+            self.latency.read();
+        }
         self.inner.read_at(buffer, position)
     }
 

@@ -9,7 +9,7 @@
 
 use protocol::BrokerId;
 
-use super::FaultKind;
+use super::{Fault, Impact};
 use crate::{
     machine::{Machine, Reservation},
     workload::Flush,
@@ -20,19 +20,21 @@ use crate::{
 /// budget. `reservation` is the caller's reservation of the machine.
 pub(super) fn allows(
     world: &World,
-    fault: FaultKind,
+    fault: Fault,
     target: &Machine,
     hold: Option<&Reservation>,
     flush: Flush,
 ) -> bool {
-    let is_wide = fault == FaultKind::WidePowerLoss;
+    let is_wide = fault == Fault::WidePowerLoss;
     if !is_wide && !target.spec().is_broker {
         // A dedicated controller holds no records, but must not lose synced data.
-        return !fault.loses_synced();
+        return fault.impact() < Impact::SyncedLoss;
     }
     let is_free = flush == Flush::BeforeAcknowledging;
-    let costs = fault.loses_synced() || fault.loses_unsynced() && !is_free;
-    if !costs {
+    let costs =
+        fault.impact() == Impact::SyncedLoss || fault.impact() == Impact::UnsyncedLoss && !is_free;
+    // A swarm gives a single node only the faults that its checks allow for.
+    if !costs || target.is_alone() {
         return true;
     }
     // No other fault can target the machine that the caller has reserved.

@@ -41,7 +41,8 @@ pub(crate) enum Damage {
     RolledBack(Vec<u8>),
 }
 
-/// Damages one file while the broker runs or is down. The fault lasts until a scrub finds no damage.
+/// Damages a file, and often others of its log, while the broker runs or is down. The fault lasts
+/// until a scrub finds no damage.
 pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
     let Some(path) = pick_file(target) else { return Ok(()) };
     let damage = match task_rng().gen_range(0..5) {
@@ -61,6 +62,12 @@ pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
         _ => {}
     }
     apply(world, target, &path, &damage)?;
+    let neighbours = files_in(target, path.parent().unwrap_or(&path), |name| name.starts_with('0'));
+    while task_rng().gen_bool(0.4)
+        && let Some(path) = neighbours.choose(&mut task_rng())
+    {
+        apply(world, target, path, &Damage::Flipped)?;
+    }
     // The broker may find the damage by itself, and may crash during the repair.
     sleep(TEARDOWN_DELAY + random_duration()).await;
     if target.is_running() && task_rng().gen_bool(0.3) {

@@ -1,11 +1,13 @@
 //! A disk is full for a while.
 
+use simdisk::Call;
 use tokio::time::sleep;
 
 use super::{kill::start_later, random_duration};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
+    markers,
 };
 
 /// Leaves so little free space that the node rejects produce requests or a write fails, and
@@ -15,11 +17,18 @@ pub(super) async fn inject(target: &Machine) {
     if !target.is_running() {
         return;
     }
-    disk.limit_free_space(1 << task_rng().gen_range(0..21));
-    sleep(random_duration()).await;
+    let offline_replicas = || markers::count("a failed truncation takes a replica offline");
+    let offline_before = offline_replicas();
+    match [Call::Write, Call::Name].get(task_rng().gen_range(0..4)) {
+        // The space runs out within any step of a longer change.
+        Some(&call) => disk.lack_space_after(call, task_rng().gen_range(0..20)),
+        _ => disk.limit_free_space(1 << task_rng().gen_range(0..21)),
+    }
+    // Some last so long that the health must show them.
+    sleep(random_duration() * if task_rng().gen_bool(0.2) { 60 } else { 1 }).await;
     disk.clear_faults();
-    // A failed write takes its log directory offline until the next start.
-    if !target.is_running() || task_rng().gen_bool(0.5) {
+    // Such a replica is reported as lost, and needs the recovery of the next start.
+    if !target.is_running() || offline_replicas() > offline_before || task_rng().gen_bool(0.5) {
         target.kill();
         start_later(target).await;
     }

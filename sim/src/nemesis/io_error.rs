@@ -1,9 +1,11 @@
 //! A disk operation fails with an I/O error.
 
+use std::time::Duration;
+
 use simdisk::Call;
 use tokio::time::sleep;
 
-use super::{kill::start_later, random_duration};
+use super::{fault_time, kill::start_later};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
@@ -19,7 +21,8 @@ pub(super) async fn inject(target: &Machine) {
         Call::Sync => target.fail_a_sync_after(calls),
         _ => target.disk().fail_after(call, calls),
     }
-    sleep(random_duration()).await;
+    // With several log directories, the broker serves on.
+    sleep(fault_time(Duration::from_millis(10), Duration::from_secs(30))).await;
     target.disk().clear_faults();
     // The log directory stays offline until the next start.
     target.kill();

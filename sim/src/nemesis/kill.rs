@@ -8,7 +8,7 @@ use futures_util::future::join;
 use simdisk::Crash;
 use tokio::time::sleep;
 
-use super::{log_uniform, poll_until, random_duration};
+use super::{fault_time, log_uniform, poll_until, random_duration};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
@@ -91,7 +91,7 @@ pub(super) async fn start_later(target: &Machine) {
     sleep(if target.is_alone() {
         random_duration()
     } else {
-        log_uniform(DOWNTIME_MIN, DOWNTIME_MAX)
+        fault_time(DOWNTIME_MIN, DOWNTIME_MAX)
     })
     .await;
     if !target.is_running() {

@@ -1,5 +1,5 @@
 //! An operator who changes the cluster while faults are injected: reassignments, throttles, moves
-//! between log directories, decommissions, voter changes, elections, and changes of addresses.
+//! between log directories, decommissions, voter changes, elections, and changes of addresses and settings.
 //!
 //! Any request may be refused or lost, so no check depends on its result. The observer and the
 //! convergence checks judge the state that the requests leave.
@@ -21,11 +21,12 @@ use tokio::{
     time::{sleep, sleep_until, timeout},
 };
 
-use super::{event_times, log_uniform, schedule::FaultSchedule};
+use super::{event_times, log_uniform, schedule::FaultPlan};
 use crate::{
-    entity::{Rng, task_rng},
+    cluster_spec::settings,
+    entity::{Rng, seq::SliceRandom, task_rng},
     schedule::{CurrentPeriod, Event},
-    workload::Flush,
+    workload::{Flush, topics},
     world::World,
 };
 
@@ -40,7 +41,7 @@ const THROTTLES: [&str; 2] = [
 
 /// A kind of change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Operation {
+pub(crate) enum Operation {
     /// Starts, redirects or cancels reassignments.
     Reassign,
     /// Changes a throttle, so that moves overlap with faults.
@@ -57,18 +58,28 @@ enum Operation {
     Elect,
     /// Changes the speed of a broker's disk and threads.
     SlowDown,
+    /// Sets or deletes a dynamic key of a broker, of all brokers or of a topic.
+    Reconfigure,
 }
 
 impl Operation {
-    /// The changes that are made through the admin API.
-    const REQUESTS: [Self; 5] =
-        [Self::Reassign, Self::Throttle, Self::MoveLogDir, Self::Decommission, Self::ChangeVoters];
-
-    fn all() -> impl Iterator<Item = Self> {
-        Self::REQUESTS.into_iter().chain([Self::Misdirect, Self::Elect, Self::SlowDown])
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let requests = [
+            Self::Reassign,
+            Self::Throttle,
+            Self::MoveLogDir,
+            Self::Decommission,
+            Self::ChangeVoters,
+        ];
+        requests.into_iter().chain([
+            Self::Misdirect,
+            Self::Elect,
+            Self::SlowDown,
+            Self::Reconfigure,
+        ])
     }
 
-    fn name(self) -> String {
+    pub(crate) fn name(self) -> String {
         format!("{self:?}")
     }
 
@@ -78,7 +89,7 @@ impl Operation {
             Self::Reassign | Self::MoveLogDir => Duration::from_secs(8),
             Self::Throttle | Self::ChangeVoters | Self::Misdirect => Duration::from_secs(15),
             Self::Decommission => Duration::from_secs(40),
-            Self::Elect => Duration::from_secs(2),
+            Self::Elect | Self::Reconfigure => Duration::from_secs(2),
             Self::SlowDown => Duration::from_secs(5),
         };
         let times = event_times(duration, || log_uniform(pause_max / 30, pause_max));
@@ -103,6 +114,7 @@ impl Operation {
             Self::Decommission => decommission::run(operator).await?,
             Self::ChangeVoters => voters::change(operator.world).await?,
             Self::Misdirect => addresses::misdirect(operator.world).await,
+            Self::Reconfigure => operator.reconfigure().await,
             Self::Elect => elections::elect(operator).await,
             Self::SlowDown => elections::slow_down(operator.world),
         }
@@ -117,33 +129,15 @@ pub(crate) fn is_operation(name: &str) -> bool {
 
 /// The kinds of changes that a swarm makes.
 #[derive(Clone, Debug)]
-pub(crate) struct Operations(Vec<Operation>);
+pub(crate) struct Operations(pub(crate) Vec<Operation>);
 
 impl Operations {
-    /// No changes.
-    pub(crate) const NONE: Self = Self(Vec::new());
-
-    /// Only changes of addresses.
-    pub(crate) fn addresses() -> Self {
-        Self(vec![Operation::Misdirect])
-    }
-
-    /// Only elections, on slow brokers.
-    pub(crate) fn elections() -> Self {
-        Self(vec![Operation::Elect, Operation::SlowDown])
-    }
-
-    /// A subset of the admin requests, chosen by the seed.
-    pub(crate) fn random() -> Self {
-        Self(Operation::REQUESTS.into_iter().filter(|_| task_rng().gen_bool(0.7)).collect())
-    }
-
     /// Injects faults and makes changes for `duration`, and heals the faults. Then it removes the
-    /// throttles and cordons, and leaves the moves in progress to finish.
+    /// throttles and single brokers' settings, and leaves the moves in progress to finish.
     pub(crate) async fn run_with_faults(
         &self,
         world: &World,
-        faults: &FaultSchedule,
+        faults: &FaultPlan,
         duration: Duration,
     ) -> Result<()> {
         if self.0.is_empty() {
@@ -204,10 +198,31 @@ impl Operator<'_> {
         self.configure(ConfigResource::EveryBroker, key, Some(&bytes_per_second.to_string())).await;
     }
 
+    async fn reconfigure(&self) {
+        let (key, value) = settings::draw_dynamic();
+        let mut partitions = self.world.cast.partitions();
+        // The topic admin checks the settings of its topics, and the fault budget relies on `flush.messages`.
+        partitions.retain(|(at, _)| !at.topic.as_str().starts_with(topics::PREFIX));
+        let topic_key = settings::topic_key_of(key)
+            .filter(|it| *it != "flush.messages" || self.flush == Flush::Sometime);
+        let (resource, key) =
+            match (task_rng().gen_range(0..4), topic_key, partitions.choose(&mut task_rng())) {
+                (0 | 1, Some(key), Some((at, _))) => (ConfigResource::Topic(at.topic.clone()), key),
+                (2, ..) => (ConfigResource::Broker(self.world.any_broker().id()), key),
+                _ => (ConfigResource::EveryBroker, key),
+            };
+        self.configure(resource, key, task_rng().gen_bool(0.8).then_some(&value)).await;
+    }
+
     async fn remove_limits(&self) -> Result<()> {
         let throttles = THROTTLES.map(|key| (ConfigResource::EveryBroker, key));
-        let brokers = self.world.brokers().map(|broker| ConfigResource::Broker(broker.id()));
-        for (resource, key) in brokers.map(|broker| (broker, CORDONED_LOG_DIRS)).chain(throttles) {
+        let image = self.world.cast.image();
+        let own = self.world.brokers().flat_map(|broker| {
+            let keys = image.configs().of(&metadata::ConfigResource::broker(broker.id())).iter();
+            let keys = keys.map(|(key, _)| &key[..]).chain([CORDONED_LOG_DIRS]);
+            keys.map(|key| (ConfigResource::Broker(broker.id()), key))
+        });
+        for (resource, key) in own.chain(throttles) {
             let mut attempts_left = 10;
             while !self.configure(resource.clone(), key, None).await {
                 attempts_left -= 1;

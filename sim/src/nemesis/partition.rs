@@ -4,7 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use tokio::time::sleep;
 
-use super::{log_uniform, random_duration};
+use super::{fault_time, random_duration};
 #[allow(deprecated)]
 pub use crate::deprecated::nemesis_partition::*;
 use crate::{
@@ -55,7 +55,7 @@ pub(super) async fn inject(world: &World, target: &Machine) {
         NetworkPartition::of_links(network, some_links(world, own))
     };
     world.trace.note(format_args!("cut: {:?} {:?}", partition.links, partition.ports));
-    sleep(if is_alone { random_duration() } else { log_uniform(DURATION_MIN, DURATION_MAX) }).await;
+    sleep(if is_alone { random_duration() } else { fault_time(DURATION_MIN, DURATION_MAX) }).await;
     drop(partition);
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn isolate_active_controller(world: &World) {
     let ports = vec![(world.machine(active).address(), CONTROLLER_PORT)];
     let partition = NetworkPartition::of_ports(&world.network, ports);
     world.trace.note(format_args!("cut: {:?}", partition.ports));
-    sleep(log_uniform(DURATION_MIN, DURATION_MAX)).await;
+    sleep(fault_time(DURATION_MIN, DURATION_MAX)).await;
     drop(partition);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::log_uniform;
+use super::fault_time;
 use crate::machine::Machine;
 
 const DURATION_MIN: Duration = Duration::from_millis(50);
@@ -14,6 +14,6 @@ const DURATION_MAX: Duration = Duration::from_secs(60);
 /// Pauses the process, and resumes it later.
 pub(super) async fn inject(target: &Machine) {
     target.pause();
-    sleep(log_uniform(DURATION_MIN, DURATION_MAX)).await;
+    sleep(fault_time(DURATION_MIN, DURATION_MAX)).await;
     target.resume();
 }

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{FaultKind, budget, event_times, log_uniform, moments, object_store};
+use super::{Fault, Impact, budget, event_times, log_uniform, object_store};
 use crate::{
     entity::{Entity, Rng, seq::SliceRandom, task_rng},
     machine::Machine,
@@ -19,6 +19,9 @@ use crate::{
     workload::Flush,
     world::World,
 };
+
+#[allow(deprecated)]
+pub use crate::deprecated::fault_kind::FaultSchedule;
 
 /// In half of the periods, this share of the faults that can wait for a marker does so.
 const WAITING_SHARE: f64 = 0.6;
@@ -38,41 +41,28 @@ const PHASE_MEAN: Duration = Duration::from_secs(20);
 
 /// The kinds, the rate and the concurrency of the faults to inject.
 #[derive(Clone, Debug)]
-pub struct FaultSchedule {
-    /// The enabled kinds of faults.
-    pub repertoire: Vec<FaultKind>,
-    /// The mean time between two faults.
-    pub gap_mean: Duration,
-    /// The most faults in progress at once.
-    pub at_once_max: usize,
+pub(crate) struct FaultPlan {
+    /// A fault that is listed twice occurs twice as often.
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) gap_mean: Duration,
+    pub(crate) at_once_max: usize,
     /// The flush policy, which determines the fault budget.
-    pub flush: Flush,
+    pub(crate) flush: Flush,
 }
 
-impl FaultSchedule {
-    /// Chooses a schedule by the seed: a random subset of `candidates`, a single kind, or no
-    /// faults.
-    #[must_use]
-    pub fn random(candidates: &[FaultKind], flush: Flush) -> Self {
-        let mut rng = task_rng();
-        let repertoire = match rng.gen_range(0..100) {
-            0..8 => Vec::new(),
-            8..16 => vec![candidates[rng.gen_range(0..candidates.len())]],
-            _ => candidates.iter().copied().filter(|_| rng.gen_bool(0.5)).collect(),
-        };
-        Self {
-            repertoire,
-            gap_mean: log_uniform(Duration::from_millis(300), Duration::from_secs(6)),
-            at_once_max: rng.gen_range(1..5),
-            flush,
-        }
+impl FaultPlan {
+    /// These faults, at a rate that suits a period of this length.
+    pub(crate) fn new(faults: Vec<Fault>, period: Duration, flush: Flush) -> Self {
+        let gap_mean =
+            log_uniform(Duration::from_millis(300), (period / 10).max(Duration::from_secs(1)));
+        Self { faults, gap_mean, at_once_max: task_rng().gen_range(1..5), flush }
     }
 
     /// Injects faults for `duration`, then aborts those still in progress.
     ///
     /// # Errors
     /// A fault's injection failed, or a node exited unexpectedly.
-    pub async fn run(&self, world: &World, duration: Duration) -> Result<()> {
+    pub(crate) async fn run(&self, world: &World, duration: Duration) -> Result<()> {
         let period = world.scheduler.begin_period(duration, || self.draw(world, duration));
         self.inject(world, &period).await
     }
@@ -87,9 +77,9 @@ impl FaultSchedule {
                 phase = Phase::start(self, at);
             }
             let fault = *phase.faults.choose(&mut rng)?;
-            let waits = moments::can_wait(fault) && rng.gen_bool(waiting_share);
-            let when = moments::MOMENTS.choose(&mut rng).filter(|_| waits);
-            Some(Event { when: when.map(ToString::to_string), ..Event::new(at, fault.name()) })
+            let waits = fault.is_immediate() && rng.gen_bool(waiting_share);
+            let when = waits.then(|| markers::ANY_RARE.to_owned());
+            Some(Event { when, ..Event::new(at, fault.name()) })
         };
         let times = event_times(duration, || exponential(self.gap_mean));
         let mut events: Vec<_> = times.into_iter().filter_map(event).collect();
@@ -106,7 +96,7 @@ impl FaultSchedule {
             in_progress: Semaphore::new(self.at_once_max),
             deferred: Semaphore::new(1),
         });
-        let mut faults = period.events(FaultKind::named).into_iter().peekable();
+        let mut faults = period.events(Fault::named).into_iter().peekable();
         let mut tasks = object_store::spawn(world, period);
         let mut supervise_at = Instant::now() + SUPERVISION_INTERVAL;
         loop {
@@ -144,13 +134,13 @@ struct Injector {
 impl Injector {
     /// Injects a fault, unless too many are in progress, its machine stays reserved, or the budget
     /// keeps refusing it.
-    async fn inject(&self, fault: FaultKind, due: &DueEvent) -> Result<()> {
+    async fn inject(&self, fault: Fault, due: &DueEvent) -> Result<()> {
         let (world, target) = (&self.world, self.target(fault, &due.event).await?);
         let mut deferred = None;
         for _ in 0..ATTEMPTS_MAX {
             supervise(world)?;
             let Ok(in_progress) = self.in_progress.try_acquire() else { break };
-            let needs_one = fault.needs_the_process() && fault != FaultKind::WidePowerLoss;
+            let needs_one = fault.impact() >= Impact::Process && fault != Fault::WidePowerLoss;
             let hold = needs_one.then(|| target.try_reserve()).flatten();
             if hold.is_some() == needs_one
                 && budget::allows(world, fault, target, hold.as_ref(), self.flush)
@@ -171,15 +161,18 @@ impl Injector {
     }
 
     /// The machine that reaches the event's marker, or else the event's node.
-    async fn target(&self, fault: FaultKind, event: &Event) -> Result<&Machine> {
+    async fn target(&self, fault: Fault, event: &Event) -> Result<&Machine> {
         let mut machines = self.world.machines().iter();
         // Always drawn, so that the event's later draws are the same when its node is stored.
         let picked = Entity::child().enter(|| fault.pick_target(&self.world));
         if let Some(marker) = &event.when
-            && let Ok(Some(node)) = timeout(MARKER_WAIT_MAX, markers::next(marker)).await
+            && let Ok(Some((node, marker))) = timeout(MARKER_WAIT_MAX, markers::next(marker)).await
             && let Some(machine) = machines.clone().find(|machine| machine.is_node(node))
         {
             sometimes!("a fault hits the node that reaches its marker");
+            self.world
+                .trace
+                .note(format_args!("{fault:?} is due on node {}: {marker}", machine.id()));
             return Ok(machine);
         }
         let Some(id) = event.node else { return Ok(picked) };
@@ -191,15 +184,15 @@ impl Injector {
 /// A time with a fixed set of enabled faults.
 #[derive(Debug)]
 struct Phase {
-    faults: Vec<FaultKind>,
+    faults: Vec<Fault>,
     end: Duration,
 }
 
 impl Phase {
-    fn start(schedule: &FaultSchedule, at: Duration) -> Self {
+    fn start(schedule: &FaultPlan, at: Duration) -> Self {
         let mut rng = task_rng();
         let is_quiet = rng.gen_bool(0.25);
-        let some = schedule.repertoire.iter().copied().filter(|_| !is_quiet && rng.gen_bool(0.7));
+        let some = schedule.faults.iter().copied().filter(|_| !is_quiet && rng.gen_bool(0.7));
         Self { faults: some.collect(), end: at + exponential(PHASE_MEAN) }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::log_uniform;
+use super::{fault_time, log_uniform};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
@@ -17,7 +17,7 @@ const SLOW_SYNC_MAX: Duration = Duration::from_secs(2);
 
 /// Slows down the device under the logs and the stores.
 pub(super) async fn inject(target: &Machine) {
-    let time = log_uniform(FAULT_TIME_MIN, FAULT_TIME_MAX);
+    let time = fault_time(FAULT_TIME_MIN, FAULT_TIME_MAX);
     match task_rng().gen_bool(0.5) {
         true => target.latency().stall(time),
         false => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{log_uniform, random_duration};
+use super::{fault_time, random_duration};
 use crate::{
     entity::{Rng, task_rng},
     machine::Machine,
@@ -30,7 +30,7 @@ pub(super) async fn inject(world: &World, target: &Machine) {
         world.network.slow_down(*other, own, slowness());
     }
     let is_alone = world.spec().is_single();
-    sleep(if is_alone { random_duration() } else { log_uniform(DURATION_MIN, DURATION_MAX) }).await;
+    sleep(if is_alone { random_duration() } else { fault_time(DURATION_MIN, DURATION_MAX) }).await;
     for other in &others {
         world.network.speed_up(own, *other);
         world.network.speed_up(*other, own);

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{
-    ClusterImage, MetadataRecord, MetadataVersion, Partition as Decided,
+    ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Partition as Decided,
     config::{Overrides, TopicConfig},
     record::{LeaderRecoveryState, LogComparison, MirrorTopicRecord, QuorumGeneration},
 };
@@ -677,7 +677,13 @@ impl Model {
             });
             known.mirror = image.mirrors().topic(topic.id).cloned();
             known.min_insync_replicas = known.min_insync_replicas.min(config.min_insync_replicas);
-            known.is_synced &= config.flush_messages == Some(1);
+            let is_overridden = |it: &ConfigResource| {
+                image.configs().of(it).get("log.flush.interval.messages").is_some()
+            };
+            // A broker may have a default of its own.
+            known.is_synced &= config.flush_messages == Some(1)
+                && (layers.topic.get("flush.messages").is_some()
+                    || !image.configs().resources().any(is_overridden));
             known.is_compacted |= config.cleanup_policy.compact;
             known.has_size_retention |= config.retention_bytes.is_some();
             known.retention = Retention {

@@ -7,7 +7,7 @@ use client::Admin;
 use protocol::{BrokerId, TopicPartition};
 use tokio::time::{Instant, sleep};
 
-use super::{cluster::as_violation, partition_fixture::PartitionFixture};
+use super::{checks::as_violation, partition_fixture::PartitionFixture};
 use crate::{
     cluster_spec::ClusterSpec,
     entity::{Rng, task_rng},

@@ -8,7 +8,7 @@ use protocol::{Offset, TopicPartition, TransactionProtocol::V2};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    cluster::{as_violation, swarm},
+    checks::as_violation,
     group_fixture::require,
     partition_fixture::{self, PartitionFixture, sleep_up_to},
     raw_producer::RawProducer,
@@ -21,12 +21,7 @@ use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     history::DurabilityGuarantee,
     machine::Machine,
-    nemesis::{
-        FaultKind,
-        file_damage::{self, Damage},
-        operations::Operations,
-        schedule::FaultSchedule,
-    },
+    nemesis::file_damage::{self, Damage},
     property::{DAMAGE_REPAIRED, TIMELY_FAILOVER, TRANSACTION_ATOMICITY},
     workload::{Flush, consume::read_log, create, small_topic},
     world::World,
@@ -43,24 +38,6 @@ pub(super) fn three_brokers_with_long_lag() -> ClusterSpec {
     three_brokers()
         .with("replica.lag.time.max.ms=600000")
         .with("ottla.unclean.recovery.timeout.ms=20000")
-}
-
-/// The cluster swarm with many faults that lose or damage data, and few others.
-pub(super) async fn damage_swarm(world: World) -> Result<()> {
-    swarm_with(world, Flush::Sometime).await
-}
-
-pub(super) async fn swarm_with(world: World, flush: Flush) -> Result<()> {
-    use FaultKind::{BitRot, Cut, Election, Kill, PowerLoss, Restart, Slowness, Wipe};
-    let mut repertoire = vec![BitRot; 4];
-    repertoire.extend(
-        [Kill, PowerLoss, Wipe, Restart, Election, Cut, Slowness]
-            .into_iter()
-            .filter(|_| task_rng().gen_bool(0.5)),
-    );
-    let faults =
-        FaultSchedule { repertoire, gap_mean: Duration::from_secs(1), at_once_max: 3, flush };
-    swarm(world, &faults, &Operations::NONE).await
 }
 
 /// A replica's files with this extension, in order.

@@ -319,3 +319,8 @@ pub(super) async fn set_level(cluster: &Cluster, level: NewLevel) -> Result<()> 
     let admin = Admin::new(cluster.clone());
     admin.update_features(&levels, false).await.context("updating metadata.version")
 }
+
+/// The controller and the witnesses probe through the secured inter-broker listener.
+pub(super) async fn unresponsive_secured_broker_is_replaced_within_3_s(world: World) -> Result<()> {
+    unresponsive_broker_is_replaced_within_3_s(world).await
+}

@@ -8,7 +8,6 @@ use metadata::MetadataVersion;
 use storage::formats::JOURNAL_FILES;
 
 use super::{
-    cluster, damage, divergence,
     partition_fixture::{PartitionFixture, number_of, sleep_up_to, topic},
     upgrade,
 };
@@ -17,10 +16,8 @@ use crate::{
     entity::{seq::SliceRandom, task_rng},
     machine::Machine,
     nemesis::{
-        CLUSTER_FAULTS, FaultKind, TEARDOWN_DELAY,
+        TEARDOWN_DELAY,
         file_damage::{self, Damage},
-        operations::Operations,
-        schedule::FaultSchedule,
     },
     workload::Flush,
     world::World,
@@ -33,22 +30,6 @@ pub(super) fn three_brokers() -> ClusterSpec {
     super::three_brokers()
         .with("ottla.log.journal.bytes=200000")
         .with("log.flush.offset.checkpoint.interval.ms=600000")
-}
-
-/// The cluster swarm with synced topics, and always with power losses of one and of many machines.
-pub(super) async fn journal_swarm(world: World) -> Result<()> {
-    use FaultKind::{PowerLossWithinChange, WidePowerLoss};
-    let mut faults = FaultSchedule::random(CLUSTER_FAULTS, FLUSH);
-    faults.repertoire.extend([PowerLossWithinChange, WidePowerLoss]);
-    cluster::swarm(world, &faults, &Operations::NONE).await
-}
-
-pub(super) async fn journal_damage_swarm(world: World) -> Result<()> {
-    damage::swarm_with(world, FLUSH).await
-}
-
-pub(super) async fn journal_divergence_swarm(world: World) -> Result<()> {
-    divergence::swarm_with(world, FLUSH).await
 }
 
 /// A deposed leader truncates journaled records, and fetches others in their place.

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Cluster, Isolation, OffsetSpec};
-use metadata::config::{Overrides, TopicConfig};
+use metadata::config::TopicConfig;
 use protocol::{
     ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, TopicName, TopicPartition,
     api::describe_mirrors::MirrorTopic, records::BatchOptions,
@@ -16,7 +16,7 @@ use protocol::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    cluster::eventually,
+    checks::eventually,
     group_fixture::require,
     raw_producer::{call_leader, produce_error, produce_request},
 };
@@ -74,12 +74,6 @@ async fn starts(cluster: &Cluster, partitions: Vec<TopicPartition>) -> Result<Of
     Ok(found.into_iter().filter_map(|(at, found)| Some((at, found.offset?))).collect())
 }
 
-fn config_of(world: &World, topic: &TopicName) -> TopicConfig {
-    TopicConfig::resolve(
-        &world.cast.image().configs().layers(topic.as_str(), &Overrides::default()),
-    )
-}
-
 /// Whether the source has deleted the topic that a mirror topic copies.
 fn is_orphaned(mirror: &Mirror, name: &TopicName) -> bool {
     let image = mirror.target.cast.image();
@@ -107,7 +101,7 @@ async fn check_converged(mirror: &Mirror, source_starts: &Offsets, ends: &Offset
         let found = partitions.iter().find(|it| it.partition_index == at.partition);
         let found =
             found.filter(|it| it.leader_id.0 >= 0).with_context(|| format!("{at}: {topic:?}"))?;
-        let (original, copy) = (config_of(source, &at.topic), config_of(target, &at.topic));
+        let (original, copy) = (source.topic_config(&at.topic), target.topic_config(&at.topic));
         let is_compacted = original.cleanup_policy.compact;
         if is_orphaned(mirror, &at.topic) || target.observer.has_diverged_from_source(at) {
             ensure!(found.problem.is_some(), "{at} has left its source silently: {found:?}");
@@ -239,7 +233,7 @@ pub(super) async fn check_visible_records(mirror: &Mirror) -> Result<()> {
         let visible = log.batches().filter(is_visible).flat_map(|batch| batch.base.0..batch.end.0);
         let visible: BTreeSet<_> = visible.map(Offset).collect();
         let start = world.observer.log_start_max(&at);
-        let is_compacted = config_of(world, &at.topic).cleanup_policy.compact;
+        let is_compacted = world.topic_config(&at.topic).cleanup_policy.compact;
         let missing = visible.range(start..).find(|offset| !is_compacted && !read.contains(offset));
         let aborted = read.difference(&visible).next();
         let details =
@@ -252,7 +246,7 @@ pub(super) async fn check_visible_records(mirror: &Mirror) -> Result<()> {
 /// Writes the first batch of a new producer with the id of each copied one. It must be appended at the end. Returns
 /// how many there were. No other producer may write any more.
 pub(super) async fn check_colliding_producers(mirror: &Mirror) -> Result<usize> {
-    let (world, mut count) = (&mirror.target, 0);
+    let (world, cluster, mut count) = (&mirror.target, &mirror.target.client().await?, 0);
     for at in mirror.partitions() {
         for producer_id in copied_producers(world, &at) {
             let (producer_epoch, base_sequence) = (ProducerEpoch(0), Sequence(0));
@@ -260,9 +254,9 @@ pub(super) async fn check_colliding_producers(mirror: &Mirror) -> Result<usize> 
                 BatchOptions { producer_id, producer_epoch, base_sequence, ..Default::default() };
             let request = produce_request(&at, true_time(), Some(b"key"), "colliding", &options);
             let end = world.observer.committed_end(&at);
-            let target = (world, &mirror.target_cluster);
             let (code, response) =
-                call_leader(target, &at, &request, PRODUCE_VERSION, produce_error).await?;
+                call_leader((world, cluster), &at, &request, PRODUCE_VERSION, produce_error)
+                    .await?;
             let offset = response.responses[0].partition_responses[0].base_offset;
             let details = format!(
                 "a new producer {producer_id} gets {code:?} and offset {offset} in {at}, which ends at {end}"

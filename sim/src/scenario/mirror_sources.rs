@@ -16,7 +16,7 @@ use storage::disk::{Disk, Mode};
 use tokio::time::sleep;
 
 use super::{
-    cluster::eventually,
+    checks::eventually,
     compaction,
     group_fixture::require,
     mirror_checks::{check_visible_records, wait_for_mirror},

@@ -17,28 +17,17 @@ use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    cluster::as_violation,
     failure_detection::set_level,
     group_fixture::require,
     partition_fixture::{PartitionFixture, reliable_options, send, sleep_up_to, topic},
 };
 use crate::{
-    cluster_spec::ClusterSpec,
     convergence,
     entity::{Rng, seq::SliceRandom, task_rng},
-    invariant::{self, AckGuarantee},
     machine::Machine,
-    nemesis::{self, CLUSTER_FAULTS, FaultKind, schedule::FaultSchedule},
-    property::{ACKED_RECORDS_PRESENT, UNIQUE_PRODUCER_IDS},
-    workload::{
-        Flush, StopSignal,
-        consume::{read_everything, read_log},
-        create,
-        produce::{ProducerWorkload, Writer},
-        producer_ids::ProducerIdWorkload,
-        small_topic,
-        tiered_topics::tiered_if_possible,
-    },
+    nemesis::{self, Fault, Impact, schedule::FaultPlan},
+    property::ACKED_RECORDS_PRESENT,
+    workload::{Flush, consume::read_log, create, small_topic},
     world::World,
 };
 
@@ -196,56 +185,34 @@ pub(super) async fn recovery_follows_a_lost_reassignment(world: World) -> Result
     fixture.expect_acked_records().await
 }
 
-/// A random shape with several voters.
-pub(super) fn several_voters() -> ClusterSpec {
-    let has_several =
-        |spec: &ClusterSpec| spec.nodes.iter().filter(|it| it.is_controller).count() > 1;
-    std::iter::repeat_with(ClusterSpec::random).find(has_several).expect("the iterator is endless")
-}
-
-/// Acknowledged records survive the recovery from a stale store, with random faults before it,
-/// while the survivor is down, during the rewrite, and while the brokers report their logs.
-pub(super) async fn recovery_swarm(world: World) -> Result<()> {
-    let flush = if task_rng().gen_bool(0.3) { Flush::BeforeAcknowledging } else { Flush::Sometime };
+/// Loses the quorum and recovers it, with faults during the rewrite and while the brokers report their logs.
+/// A stale survivor misses a period of faults, and with it any change that an admin makes.
+pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: bool) -> Result<()> {
     // With corrupt or unreadable logs the operator has to decide which brokers to give up on.
-    let needs_operator = [FaultKind::BitRot, FaultKind::IoError, FaultKind::FullDisk];
-    let kinds = CLUSTER_FAULTS.iter().copied().filter(|kind| !needs_operator.contains(kind));
-    let faults = FaultSchedule::random(&kinds.collect::<Vec<_>>(), flush);
-    world.start().await?;
-    let (cluster, stop) = (world.client().await?, StopSignal::default());
-    let topic = small_topic("orders", task_rng().gen_range(1..5), flush);
-    let partitions = create(&cluster, tiered_if_possible(&world, topic)).await?;
-    let writers = [Writer::SAFE.with_delivery_timeout(Duration::from_secs(600))];
-    let producers = ProducerWorkload::start(&world, &partitions, &writers, &stop);
-    let id_requester = ProducerIdWorkload::start(&world, &stop);
-
-    for _ in 0..task_rng().gen_range(1..=2) {
-        faults.run(&world, FAULT_TIME).await?;
-        nemesis::heal(&world).await?;
-        convergence::wait_for_convergence(&world).await?;
-        lose_quorum_and_recover(&world, &faults).await?;
-        faults.run(&world, FAULT_TIME).await?;
-        nemesis::heal(&world).await?;
-        wait_for_reports(&world).await?;
-        grow_quorum(&world).await?;
-    }
-    manage(&world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await?;
-    convergence::wait_for_convergence(&world).await?;
-    stop.stop();
-    let (sends, ids) = (producers.finish().await?, id_requester.finish().await?);
-    convergence::wait_for_quiescence(&world).await?;
-    let logs = read_everything(&world.history, &cluster, &partitions).await?;
-    let records = invariant::records::check(&sends, &logs, &AckGuarantee::Kept);
-    as_violation(ACKED_RECORDS_PRESENT, records)?;
-    as_violation(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids))
+    let mut faults = faults.clone();
+    faults.faults.retain(|it| {
+        *it == Fault::Wipe || it.impact() < Impact::SyncedLoss && *it != Fault::FullDisk
+    });
+    convergence::wait_for_replication(world.clone()).await?;
+    lose_quorum_and_recover(world, is_stale.then_some(&faults)).await?;
+    faults.run(world, FAULT_TIME).await?;
+    nemesis::heal(world).await?;
+    wait_for_reports(world).await?;
+    grow_quorum(world).await?;
+    manage(world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await.map(drop)
 }
 
 /// Leaves the survivor running, and the other controllers ready to join it.
-async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Result<()> {
-    let (survivor, lost) = up_to_date_survivor_and_others(world).await?;
+async fn lose_quorum_and_recover(world: &World, missed: Option<&FaultPlan>) -> Result<()> {
+    let (survivor, lost) = survivor_and_others(world);
+    world
+        .wait_for("the survivor", || world.cast.applied_by(survivor.id()) == world.cast.applied())
+        .await?;
     survivor.kill();
     let reservation = survivor.try_reserve();
-    faults.run(world, FAULT_TIME).await?;
+    if let Some(faults) = missed {
+        faults.run(world, FAULT_TIME).await?;
+    }
     world.network.heal();
     world.machines().iter().for_each(Machine::recover);
     lost.iter().chain([&survivor]).for_each(Machine::kill);
@@ -270,10 +237,11 @@ async fn lose_quorum_and_recover(world: &World, faults: &FaultSchedule) -> Resul
     Ok(())
 }
 
-/// A random controller, and the others.
+/// A random one of the controllers that every node's configuration names, and the others.
 fn survivor_and_others(world: &World) -> (Machine, Vec<Machine>) {
     let mut controllers: Vec<_> = world.controllers().cloned().collect();
     controllers.shuffle(&mut task_rng());
+    controllers.sort_by_key(|it| it.spec().is_spare());
     (controllers.remove(0), controllers)
 }
 

@@ -9,14 +9,15 @@ use metadata::RecordBatch;
 use protocol::Stored;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::as_violation;
+use super::checks::as_violation;
 use crate::{
     cluster_spec::{CONTROLLER_PORT, ClusterSpec},
     convergence,
     cpu::{self, REPORT_TARGET},
+    entity::{Rng, task_rng},
     invariant::{self, AckGuarantee},
     machine::Machine,
-    nemesis::{self, CLUSTER_FAULTS, schedule::FaultSchedule},
+    nemesis::{self, Fault, schedule::FaultPlan},
     property::ACKED_RECORDS_PRESENT,
     workload::{
         Flush, StopSignal,
@@ -105,7 +106,8 @@ async fn measure_and_inject_faults(world: World) -> Result<()> {
     controller.start();
     report_snapshot(&world);
 
-    FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime).run(&world, FAULT_TIME).await?;
+    let faults = Fault::ALL.iter().copied().filter(|_| task_rng().gen_bool(0.5)).collect();
+    FaultPlan::new(faults, FAULT_TIME, Flush::Sometime).run(&world, FAULT_TIME).await?;
     nemesis::heal(&world).await?;
     stop.stop();
     convergence::wait_for_convergence(&world).await?;

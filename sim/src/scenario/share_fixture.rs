@@ -12,7 +12,7 @@ use protocol::{
 use tokio::time::sleep;
 
 use super::{
-    cluster::eventually,
+    checks::eventually,
     group_fixture::{require, three_brokers_with_groups},
     partition_fixture::{reliable_options, send},
     transaction_fixture::{CoordinatorTopic, OFFSETS, create_coordinator_topics},

@@ -18,7 +18,7 @@ use protocol::{
 use tokio::time::sleep;
 
 use super::{
-    cluster::{as_violation, eventually},
+    checks::{as_violation, eventually},
     group_fixture::require,
     share_fixture::{STEP_TIME_MAX, ShareFixture, settle},
     transaction_fixture::OFFSETS,

@@ -3,19 +3,18 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use tokio::time::sleep;
+use client::{Admin, ConfigResource};
+use tokio::time::{sleep, timeout};
 
 use super::{
-    cluster::swarm,
     partition_fixture::{PartitionFixture, sleep_up_to},
     three_brokers,
 };
 use crate::{
     cluster_spec::ClusterSpec,
     convergence::wait_for_convergence,
-    entity::{Rng, seq::SliceRandom, task_rng},
+    entity::{Rng, task_rng},
     machine::Machine,
-    nemesis::{CLUSTER_FAULTS, FaultKind, operations::Operations, schedule::FaultSchedule},
     stranger::Stranger,
     workload::Flush,
     world::World,
@@ -31,28 +30,6 @@ pub(super) fn with_any_bootstrap(spec: ClusterSpec) -> ClusterSpec {
 
 pub(super) fn three_controllers() -> ClusterSpec {
     with_any_bootstrap(three_brokers())
-}
-
-/// The cluster swarm, while addresses lead to other nodes and to two other clusters.
-pub(super) async fn address_swarm(world: World) -> Result<()> {
-    let mut faults = FaultSchedule::random(CLUSTER_FAULTS, Flush::Sometime);
-    // A broker with an empty disk, or a controller with an empty store, cannot tell two quorums of one
-    // cluster id apart. So a run has either such faults or the second quorum.
-    let keeps_disks = task_rng().gen_bool(0.5);
-    let emptying = [FaultKind::Wipe, FaultKind::BitRot, FaultKind::IoError, FaultKind::StoreError];
-    faults.repertoire.retain(|fault| !keeps_disks || !emptying.contains(fault));
-    let mut strangers = Vec::new();
-    for stranger in Stranger::ALL {
-        let id = world.machines().choose(&mut task_rng()).context("no node")?.id();
-        if keeps_disks || matches!(stranger, Stranger::OtherCluster) {
-            strangers.push(stranger.start(&world, id).await?);
-        }
-    }
-    swarm(world.clone(), &faults, &Operations::addresses()).await?;
-    for stranger in strangers {
-        stranger.check_runs_alone(&world).await?;
-    }
-    Ok(())
 }
 
 /// The active controller's machine is replaced by a node that is its own quorum. The other nodes
@@ -112,4 +89,27 @@ pub(super) async fn nodes_recover_from_swapped_addresses(world: World) -> Result
     wait_for_convergence(&world).await?;
     fixture.write(20).await?;
     fixture.expect_acked_records().await
+}
+
+/// The active controller's address leads the brokers to a standby for a moment. Its connections stay open, and it
+/// serves polls, but no read barrier passes through it.
+pub(super) async fn brokers_leave_a_standby_at_the_active_controllers_address(
+    world: World,
+) -> Result<()> {
+    let fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let active = world.active_controller()?.address();
+    let standby = world.controllers().find(|it| it.address() != active).context("no standby")?;
+    for broker in world.brokers() {
+        world.network.misdirect(broker.address(), active, &[standby.address()]);
+        world.network.reset(broker.address(), active);
+    }
+    // DescribeConfigs waits for a read barrier.
+    let (admin, topic) =
+        (Admin::new(fixture.cluster), ConfigResource::Topic(fixture.partition.topic));
+    let describe =
+        async || timeout(Duration::from_millis(800), admin.describe_configs(&topic)).await;
+    ensure!(describe().await.is_err(), "a standby has confirmed a read");
+    world.network.heal();
+    sleep(MISDIRECTED_TIME).await;
+    Ok(describe().await.context("the read barrier still waits")?.map(drop)?)
 }

@@ -1,108 +1,164 @@
-//! Swarm tests of a single node: all workloads run under random faults, and their results are
-//! checked at the end.
+//! The swarm. A seed draws a few features, workloads, operations and faults, and runs them together. Each
+//! workload brings its own checks. Afterwards the healed cluster must converge, become idle, and waste nothing.
 
-use std::time::Duration;
+mod costs;
+mod divergence;
+mod groups;
+mod health;
+mod invalid_requests;
+mod mirror;
+pub(super) mod monitoring;
+pub(super) mod plan;
+pub(super) mod presets;
+mod records;
+mod restore;
+mod security;
+mod site;
+mod transactions;
 
-use anyhow::{Result, ensure};
-use client::{Acks, ConsumerOptions};
-use tokio::time::sleep;
+use std::{cell::Cell, ops::Deref, time::Duration};
 
+use anyhow::Result;
+use futures_util::future::{LocalBoxFuture, try_join_all};
+use tokio::{
+    sync::Barrier,
+    time::{sleep, timeout},
+};
+
+use self::{
+    mirror::Migration,
+    plan::{Feature, Plan},
+    site::Site,
+    transactions::Applications,
+};
+use super::checks::probed;
 use crate::{
-    history::DurabilityGuarantee,
-    invariant::{self, AckGuarantee},
-    nemesis::{self, FaultKind, SINGLE_NODE_FAULTS, WITHOUT_POWER_LOSS},
-    workload::{
-        Flush, StopSignal,
-        consume::{ConsumerWorkload, ReadPattern, read_everything},
-        create_topic,
-        produce::{ProducerWorkload, Writer},
-        producer_ids::ProducerIdWorkload,
-        topics::{TopicAdminWorkload, describe_all},
-    },
+    choices, convergence, entity::Entity, nemesis::file_damage::scrub, workload::StopSignal,
     world::World,
 };
 
-/// How long faults are injected.
-const FAULT_TIME: Duration = Duration::from_secs(30);
+/// How long the workloads keep running in the healed cluster.
+const COOLDOWN_TIME: Duration = Duration::from_secs(1);
 
-/// How long workloads keep running after the faults end.
-const COOLDOWN_TIME: Duration = Duration::from_secs(2);
+const SCRUB_TIME_MAX: Duration = Duration::from_secs(120);
 
-const WRITERS: &[Writer] = &[
-    Writer { number: 1, ..Writer::SAFE },
-    Writer { number: 2, ..Writer::SAFE },
-    Writer { number: 3, acks: Acks::Leader, is_idempotent: false, ..Writer::SAFE },
-    Writer { number: 4, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
+type Workload = for<'a> fn(&'a Part<'a>) -> LocalBoxFuture<'a, Result<()>>;
+
+/// Each workload, which runs if any of its choices was drawn.
+const WORKLOADS: &[(&str, Workload)] = &[
+    ("Records", |part| Box::pin(records::produce_and_consume(part))),
+    ("Compaction", |part| Box::pin(records::overwrite_keys(part))),
+    ("Retention", |part| Box::pin(records::delete_records(part))),
+    ("UncleanTopic", |part| Box::pin(records::write_unsafely(part))),
+    ("TopicChurn", |part| Box::pin(records::recreate_topic(part))),
+    ("TopicAdmin", |part| Box::pin(records::change_topics(part))),
+    ("Transactions Pipeline", |part| Box::pin(transactions::run(part))),
+    ("ClassicGroup ConsumerGroup", |part| Box::pin(groups::consume(part))),
+    ("Offsets", |part| Box::pin(groups::commit_offsets(part))),
+    ("ShareGroup", |part| Box::pin(groups::share(part))),
+    ("StreamsGroup", |part| Box::pin(groups::stream(part))),
+    ("Security", |part| Box::pin(security::change_access(part))),
+    ("Misdirect", |part| Box::pin(security::run_strangers(part))),
+    ("Monitoring", |part| Box::pin(monitoring::run(part))),
+    ("InvalidRequests", |part| Box::pin(invalid_requests::run(part))),
+    ("HealthProbe", |part| Box::pin(health::watch(part))),
 ];
 
-/// With `flush.messages=1`, an acknowledged record is on disk.
-pub(super) async fn single_node_swarm_synced(world: World) -> Result<()> {
-    swarm(world, SINGLE_NODE_FAULTS, Flush::BeforeAcknowledging).await
+/// The stages of a run. One begins when every part waits for it or for a later one.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    Faults = 1,
+    /// Every partition has a full ISR again, and the stop is signalled.
+    Healed,
+    WritesEnded,
+    ClientsEnded,
+    /// The replicas are equal, and no transaction is open.
+    Quiet,
 }
 
-/// Written data survives a process kill in the page cache, even if unsynced.
-pub(super) async fn single_node_swarm_unsynced_kills(world: World) -> Result<()> {
-    swarm(world, WITHOUT_POWER_LOSS, Flush::Sometime).await
+/// The view of a run that one workload has, or the faults.
+struct Part<'a> {
+    site: &'a Site,
+    applications: Option<&'a Applications>,
+    stop: &'a StopSignal,
+    barrier: &'a Barrier,
+    stage: Cell<u8>,
 }
 
-/// Without replicas or syncs, a power loss may lose the tail of a log but leaves no gaps.
-pub(super) async fn single_node_swarm_unsynced_power_loss(world: World) -> Result<()> {
-    swarm(world, SINGLE_NODE_FAULTS, Flush::Sometime).await
-}
-
-async fn swarm(world: World, fault_kinds: &[FaultKind], flush: Flush) -> Result<()> {
-    world.start().await?;
-    let partitions = create_topic(&world.client().await?, "orders", 3, flush).await?;
-    let may_lose_power = fault_kinds.contains(&FaultKind::PowerLoss) && flush == Flush::Sometime;
-    let guarantee = if may_lose_power {
-        DurabilityGuarantee::Nothing
-    } else {
-        DurabilityGuarantee::OfTheLeader
-    };
-    world.history.set_guarantee(&partitions[0].topic, guarantee);
-    let stop = StopSignal::default();
-    let producers = ProducerWorkload::start(&world, &partitions, WRITERS, &stop);
-    let options = ConsumerOptions::default();
-    let consumer =
-        ConsumerWorkload::start(&world, &partitions, ReadPattern::Wandering, options, &stop);
-    let topic_admin = TopicAdminWorkload::start(&world, &stop);
-    let id_requester = ProducerIdWorkload::start(&world, &stop);
-
-    nemesis::inject_sequentially(&world, fault_kinds, FAULT_TIME).await?;
-    nemesis::heal(&world).await?;
-    sleep(COOLDOWN_TIME).await;
-    stop.stop();
-
-    let sends = producers.finish().await?;
-    let reads = consumer.finish().await?;
-    let topic_states = topic_admin.finish().await?;
-    let ids = id_requester.finish().await?;
-    let cluster = world.client().await?;
-    let logs = read_everything(&world.history, &cluster, &partitions).await?;
-    let topics = describe_all(&cluster).await?;
-    let clean_stops = world.single_machine().clean_stops();
-    world.single_machine().stop().await?;
-
-    let acknowledged = sends.values().filter(|sent| sent.acknowledged.is_some()).count();
-    let present: usize = logs.values().map(Vec::len).sum();
-    world.trace.note(format_args!(
-        "{acknowledged} of {} records acknowledged, {present} in the logs",
-        sends.len()
-    ));
-    if may_lose_power {
-        let durability = AckGuarantee::KeptWhilePowered(clean_stops);
-        invariant::records::check(&sends, &logs, &durability)?;
-    } else {
-        invariant::records::check(&sends, &logs, &AckGuarantee::Kept)?;
-        invariant::reads::check(&reads, &logs)?;
+impl Part<'_> {
+    async fn wait_for(&self, stage: Stage) {
+        while self.stage.get() < stage as u8 {
+            self.barrier.wait().await;
+            self.stage.update(|stage| stage + 1);
+        }
     }
-    invariant::topics::check(&topic_states, &topics)?;
-    invariant::producer_ids::check(&ids)?;
-    // A run in which the workloads made no progress proves nothing.
-    ensure!(acknowledged > 100, "only {acknowledged} records were acknowledged");
-    ensure!(
-        !reads.records.is_empty() && !ids.is_empty() && !topic_states.is_empty(),
-        "a workload made no progress"
-    );
+}
+
+impl Deref for Part<'_> {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        self.site
+    }
+}
+
+async fn run(world: World, plan: Plan) -> Result<()> {
+    choices::vary_product();
+    let site = &Site::start(world.clone(), plan).await?;
+    probed(&world, run_workloads(site)).await?;
+    if world.is_blind {
+        return Ok(());
+    }
+    for broker in world.brokers() {
+        // The broker logs its findings.
+        let _result = timeout(SCRUB_TIME_MAX, scrub(&world, broker)).await;
+    }
+    Entity::named("costs").run(costs::check(site)).await?;
+    if site.plan.has(Feature::Restore) {
+        Entity::named("restore").run(restore::run(site)).await?;
+    }
     Ok(())
+}
+
+async fn run_workloads(site: &Site) -> Result<()> {
+    let (mut migration, mut applications) = (None, None);
+    if site.plan.has_mirror() {
+        let started = Entity::named("mirror").run(Migration::start(site)).await?;
+        (applications, migration) = (Some(started.0.applications.clone()), Some(started));
+    } else if site.plan.has_any("Transactions Pipeline") {
+        applications = Some(Applications::create(site, &site.plan, "500").await?);
+    }
+    let workloads: Vec<_> =
+        WORKLOADS.iter().filter(|(names, _)| site.plan.has_any(names)).collect();
+    let (stop, barrier) = (&StopSignal::default(), &Barrier::new(workloads.len() + 1));
+    let part =
+        || Part { site, applications: applications.as_ref(), stop, barrier, stage: Cell::new(0) };
+    let workloads = workloads.into_iter().map(|(name, workload)| {
+        let part = part();
+        Entity::named(name).run(async move {
+            workload(&part).await?;
+            part.wait_for(Stage::Quiet).await;
+            Ok(())
+        })
+    });
+    let faults = Entity::named("faults").run(async {
+        let part = part();
+        part.wait_for(Stage::Faults).await;
+        let mut stopped = None;
+        match migration {
+            Some((migration, clients)) => Box::pin(stopped.insert(migration).run(clients)).await?,
+            None => site.run_main_period().await?,
+        }
+        convergence::wait_for_replication(site.world.clone()).await?;
+        sleep(COOLDOWN_TIME).await;
+        stop.stop();
+        part.wait_for(Stage::ClientsEnded).await;
+        convergence::wait_for_transactions(&site.world, &site.world.client().await?).await?;
+        part.wait_for(Stage::Quiet).await;
+        anyhow::Ok(stopped)
+    });
+    match futures_util::future::try_join(faults, try_join_all(workloads)).await? {
+        (Some(migration), _) => Box::pin(migration.check()).await,
+        (None, _) => Ok(()),
+    }
 }

@@ -9,11 +9,11 @@ use tiering::Kind;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    cluster::as_violation,
+    checks::as_violation,
+    checks::probed,
     group_fixture::require,
     partition_fixture::{PartitionFixture, SHORT_TIMEOUT, sleep_up_to, topic},
     three_brokers_and_controllers,
-    tiered_swarms::probed,
     unclean::request_unclean_election,
 };
 use crate::{

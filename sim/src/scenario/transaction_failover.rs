@@ -12,7 +12,7 @@ use protocol::{
 use tokio::time::sleep;
 
 use super::{
-    cluster::as_violation,
+    checks::as_violation,
     elections::move_leader,
     group_fixture::require,
     raw_producer::{RawProducer, call},

@@ -16,7 +16,7 @@ use protocol::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    cluster::as_violation,
+    checks::as_violation,
     group_fixture::{require, three_brokers_with_groups},
 };
 use crate::{

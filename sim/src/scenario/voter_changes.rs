@@ -8,14 +8,17 @@ use protocol::{BrokerId, TopicName, api::add_raft_voter::AddRaftVoterListener};
 use tokio::time::sleep;
 
 use super::{
+    checks::eventually,
     group_fixture::require,
     partition_fixture::{PartitionFixture, sleep_up_to},
     quorum::create_topic,
+    swarm::monitoring::check_ready,
 };
 use crate::{
     cluster_spec::{CONTROLLER_PORT, ClusterSpec},
     entity::{Rng, seq::SliceRandom, task_rng},
     machine::Machine,
+    property::REPORTS_MATCH,
     property::{ACKED_CHANGE_DURABLE, CONTROLLER_ELECTED},
     workload::Flush,
     world::World,
@@ -207,4 +210,15 @@ async fn set_voter(world: &World, id: BrokerId, is_voter: bool) -> Result<()> {
         sleep(Duration::from_millis(500)).await;
     }
     bail!("controller {id} was not added or removed in {ATTEMPTS_MAX} attempts")
+}
+
+/// Kubernetes waits for a new controller's readiness before it goes on with a rollout.
+pub(super) async fn added_voter_becomes_ready_without_a_restart(world: World) -> Result<()> {
+    world.start().await?;
+    let spare = world.observers().next().context("no spare controller")?;
+    sleep(Duration::from_secs(5)).await;
+    ensure!(check_ready(&world, spare).await.is_err(), "an observer is ready");
+    ensure!(world.add_voter(spare.id()).await?, "the voter was not added");
+    eventually(REPORTS_MATCH, Duration::from_secs(5), async || check_ready(&world, spare).await)
+        .await
 }

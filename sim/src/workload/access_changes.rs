@@ -12,8 +12,9 @@ use protocol::{
     acl::{Acl, Operation, ResourceType},
     quota::{EntityName, QuotaEntity, QuotaKey},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
+use super::StopSignal;
 use crate::{
     entity::{Rng, task_rng},
     world::World,
@@ -34,11 +35,11 @@ pub(crate) fn user_of(round: u32) -> String {
     format!("user-{round}")
 }
 
-/// Makes changes for `time`.
-pub(crate) async fn run(world: &World, time: Duration) -> Result<Rounds> {
+/// Makes changes until `stop` is signalled.
+pub(crate) async fn run(world: &World, stop: &StopSignal) -> Result<Rounds> {
     let cluster = world.client_without_retries().await?;
-    let (started_at, mut rounds) = (Instant::now(), Rounds::new());
-    for round in (0..).take_while(|_| started_at.elapsed() < time) {
+    let mut rounds = Rounds::new();
+    for round in (0..).take_while(|_| !stop.is_stopped()) {
         let remains = task_rng().gen_bool(0.5);
         if Box::pin(play(&cluster, round, remains)).await.is_ok() {
             world.trace.note(format_args!("the rights of round {round} remain: {remains}"));

@@ -172,6 +172,9 @@ impl Reader {
     ) -> Result<Self> {
         let options = ConsumerOptions { offset_reset: OffsetReset::Earliest, ..options };
         let mut consumer = Consumer::new(world.client().await?, options);
+        if let Some(rack) = world.any_broker().spec().rack {
+            consumer = consumer.with_rack(rack);
+        }
         consumer.assign(partitions.iter().cloned());
         let beginning = |at: &TopicPartition| (at.clone(), Expected::Exactly(Offset(0)));
         let expected = partitions.iter().map(beginning).collect();

@@ -21,10 +21,13 @@ use crate::entity::{self, Rng, task_rng};
 #[allow(deprecated)]
 pub use crate::deprecated::workload_latest::*;
 
-const NAME: &str = "prices";
+pub(crate) const NAME: &str = "prices";
 
 /// Enough keys that a lost value is rarely overwritten before the final check.
 const KEYS: u32 = 500;
+
+/// The value that stands for a tombstone. The others count from 1.
+pub(crate) const DELETED: u64 = 0;
 
 /// The delivery timeout. A value that times out is in doubt, and the workload moves on.
 const DELIVERY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -58,7 +61,8 @@ impl CompactedTopicWriter {
         let topic = small_topic(NAME, 1, flush)
             .config("cleanup.policy", "compact")
             .config("internal.segment.bytes", "2000")
-            .config("min.cleanable.dirty.ratio", "0.01");
+            .config("min.cleanable.dirty.ratio", "0.01")
+            .config("delete.retention.ms", ["500", "86400000"][task_rng().gen_range(0..2)]);
         create(cluster, topic).await?;
         Ok(Self(entity::spawn_as("compacted writer", write(cluster.clone(), stop.clone()))))
     }
@@ -80,7 +84,8 @@ impl CompactedTopicWriter {
             let number = |bytes: Option<Bytes>| {
                 std::str::from_utf8(&bytes.unwrap_or_default()).ok()?.parse::<u64>().ok()
             };
-            let (key, value) = (number(record.key), number(record.value));
+            let (key, value) =
+                (number(record.key), record.value.map_or(Some(DELETED), |it| number(Some(it))));
             let key = key.and_then(|key| u32::try_from(key).ok()).context("malformed key")?;
             present.entry(key).or_default().push(value.context("malformed value")?);
         }
@@ -103,13 +108,16 @@ async fn write(cluster: Cluster, stop: StopSignal) -> Values {
     };
     let (acks_all, acks_1) = (producer(Acks::All), producer(Acks::Leader));
     let mut values = Values::new();
-    let mut number = 0_u64;
-    while !stop.is_stopped() {
-        number += 1;
+    let (mut count, mut number) = (0, DELETED);
+    // The final read ends at the last record, which must not expire.
+    while !stop.is_stopped() || number == DELETED {
+        count += 1;
+        number = if task_rng().gen_bool(0.1) { DELETED } else { count };
         let key = task_rng().gen_range(0..KEYS);
         let latest = values.entry(key).or_default();
         let record = ProducerRecord::new(NAME, Bytes::from(number.to_string()));
-        let record = record.with_key(key.to_string());
+        let mut record = record.with_key(key.to_string());
+        record.value.take_if(|_| number == DELETED);
         if task_rng().gen_bool(0.2) && acks_all.send(record.clone()).await.is_ok() {
             latest.acknowledged = Some(number);
         } else {

@@ -1,4 +1,4 @@
-//! Tiered topics that lose records on purpose: one expires and is cut by DeleteRecords, one has its tiering
+//! Topics that lose records on purpose: one expires and is cut by DeleteRecords, one has its tiering
 //! disabled and enabled, and one is deleted and created again. No result of a request is checked here. The
 //! observer checks the bucket, and the probes read the topics.
 
@@ -73,15 +73,17 @@ impl TieredTopics {
             ("switched", Change::SwitchTiering),
             ("recreated", Change::Recreate),
         ] {
-            if !world
-                .scheduler
-                .has_client(name, change == Change::DeleteRecords || rng.gen_bool(0.6))
+            if change == Change::SwitchTiering && world.bucket.is_none()
+                || !world
+                    .scheduler
+                    .has_client(name, change == Change::DeleteRecords || rng.gen_bool(0.6))
             {
                 continue;
             }
             let mut topic =
                 tiered_if_possible(world, small_topic(name, rng.gen_range(1..=2), flush))
                     .config("internal.segment.bytes", rng.gen_range(1_000..4_000).to_string())
+                    .config("retention.bytes", "1000000000")
                     .config("remote.log.delete.on.disable", "true");
             if rng.gen_bool(0.5) {
                 topic = topic.config("retention.bytes", rng.gen_range(8_000..40_000).to_string());
@@ -91,7 +93,10 @@ impl TieredTopics {
             }
             if change == Change::SwitchTiering && rng.gen_bool(0.5) {
                 topic = topic.config("remote.storage.enable", "false");
-            } else if change != Change::SwitchTiering && rng.gen_bool(0.5) {
+            } else if change != Change::SwitchTiering
+                && !world.spec().is_single()
+                && rng.gen_bool(0.5)
+            {
                 topic = topic
                     .replication_factor(rng.gen_range(2..=3))
                     .config("unclean.leader.election.enable", "true")

@@ -30,6 +30,9 @@ use crate::{
 #[allow(deprecated)]
 pub use crate::deprecated::workload_topics::*;
 
+/// The start of the topics' names.
+pub(crate) const PREFIX: &str = "side-";
+
 /// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);
 
@@ -165,7 +168,7 @@ async fn run(world: World, stop: StopSignal) -> Result<TopicStates> {
         });
         let existing: Vec<(TopicName, ExpectedTopic)> = existing.collect();
         let (name, state) = if existing.is_empty() || task_rng().gen_bool(0.4) {
-            let name = TopicName::from(format!("side-{}", topic_states.len()).as_str());
+            let name = TopicName::from(format!("{PREFIX}{}", topic_states.len()).as_str());
             let state = administrator.create(&name).await?;
             (name, state)
         } else {

@@ -16,7 +16,7 @@ use tokio::{
 use super::{Flush, StopSignal, create, small_topic};
 use crate::entity::{self, Rng, task_rng};
 
-pub(crate) const NAME: &str = "roulette";
+const NAME: &str = "roulette";
 
 /// The delivery timeout, which is short because failed sends are acceptable.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,10 +34,18 @@ impl UncleanTopicWriter {
     /// # Errors
     /// The topic could not be created.
     pub async fn start(cluster: &Cluster, stop: &StopSignal) -> Result<Self> {
+        Self::start_named(NAME, cluster, stop).await
+    }
+
+    pub(crate) async fn start_named(
+        name: &'static str,
+        cluster: &Cluster,
+        stop: &StopSignal,
+    ) -> Result<Self> {
         let partitions = task_rng().gen_range(1..4);
         let replicas: i16 = if task_rng().gen_bool(0.7) { 2 } else { 3 };
         let min_isr = task_rng().gen_range(1..=replicas).to_string();
-        let topic = small_topic(NAME, partitions, Flush::Sometime)
+        let topic = small_topic(name, partitions, Flush::Sometime)
             .replication_factor(replicas)
             .config("unclean.leader.election.enable", "true")
             .config("min.insync.replicas", min_isr)
@@ -46,7 +54,7 @@ impl UncleanTopicWriter {
         create(cluster, topic).await?;
         Ok(Self(entity::spawn_as(
             "unclean writer",
-            write(cluster.clone(), partitions, stop.clone()),
+            write(cluster.clone(), name, partitions, stop.clone()),
         )))
     }
 
@@ -63,7 +71,7 @@ impl UncleanTopicWriter {
     }
 }
 
-async fn write(cluster: Cluster, partitions: i32, stop: StopSignal) {
+async fn write(cluster: Cluster, name: &'static str, partitions: i32, stop: StopSignal) {
     let options = ProducerOptions {
         acks: Acks::Leader,
         idempotence: false,
@@ -79,7 +87,7 @@ async fn write(cluster: Cluster, partitions: i32, stop: StopSignal) {
         let value = Bytes::from(number.to_string());
         // No check depends on the result.
         let _sent =
-            producer.queue(ProducerRecord::new(NAME, value).with_partition(partition)).await;
+            producer.queue(ProducerRecord::new(name, value).with_partition(partition)).await;
         number += 1;
         sleep(Duration::from_millis(task_rng().gen_range(1..60))).await;
     }

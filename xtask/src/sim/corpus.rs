@@ -4,8 +4,11 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
 
-/// The number of seeds of a directed scenario. Its seed varies only the timing.
-const DIRECTED_SEEDS: u64 = 2;
+/// The seeds of a scenario that compares random steps with a model.
+const MODEL_SEEDS: u64 = 10;
+
+/// The seeds of a directed scenario, which vary only its timing, and of a preset of the swarm.
+const OTHER_SEEDS: u64 = 2;
 
 /// Scenarios that measure costs, and reach no further state.
 const EXCLUDED: [&str; 2] = ["failover_with_30_brokers", "failover_with_100_brokers"];
@@ -47,17 +50,16 @@ impl std::fmt::Display for Run {
     }
 }
 
-/// Every scenario, from seed 1 on. A swarm with all faults gets `swarm_seeds` seeds, and another
-/// swarm or a scenario with a model a quarter of that.
+/// Every scenario, from seed 1 on. The swarm gets `swarm_seeds` seeds.
 pub(crate) fn runs(program: &Path, swarm_seeds: u64) -> Result<Vec<Run>> {
     let mut runs = Vec::new();
     for scenario in
         lines_of(program, "list")?.into_iter().filter(|name| !EXCLUDED.contains(&name.as_str()))
     {
-        let seeds = match scenario.contains("swarm") || scenario.ends_with("_model") {
-            true if scenario.ends_with("all_faults") => swarm_seeds,
-            true => swarm_seeds.div_ceil(4),
-            false => DIRECTED_SEEDS,
+        let seeds = match scenario.as_str() {
+            "swarm" => swarm_seeds,
+            name if name.ends_with("_model") => MODEL_SEEDS,
+            _ => OTHER_SEEDS,
         };
         runs.extend((1..=seeds).map(|seed| Run { scenario: scenario.clone(), seed }));
     }

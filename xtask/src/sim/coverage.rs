@@ -1,5 +1,5 @@
-//! `cargo xtask sim coverage`: runs a campaign, and lists the markers and the lines of the state
-//! machines that it never reached.
+//! `cargo xtask sim coverage`: runs a campaign, and lists the markers, the swarm's pairs of choices and the
+//! lines of the state machines that it never reached.
 
 mod lines;
 
@@ -14,18 +14,19 @@ use std::fmt::Write;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// The seeds of each swarm with all faults.
-const SWARM_SEEDS: u64 = 40;
+/// The seeds of the swarm. Its rarest pairs occur in one seed of 200.
+const SWARM_SEEDS: u64 = 600;
 
 /// The markers that a campaign need not reach, each with the reason.
 const OPTIONAL: &str = "sim/optional-markers.txt";
 
 /// Their markers are examples and tests.
-const NOT_MARKED: [&str; 2] = ["client/protocol/src/coverage.rs", "xtask/"];
+const NOT_MARKED: [&str; 3] =
+    ["client/protocol/src/coverage.rs", "client/protocol/src/variation.rs", "xtask/"];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
-    /// The seeds of each swarm.
+    /// The seeds of the swarm.
     #[arg(long, value_name = "N", default_value_t = SWARM_SEEDS)]
     swarm_seeds: u64,
     /// Report only the markers, which needs no instrumented build.
@@ -65,6 +66,8 @@ struct Markers {
     /// For every marker, the number of runs that reached it.
     runs_reaching: BTreeMap<String, usize>,
     optional: BTreeMap<String, String>,
+    /// The allowed pairs of the swarm's choices that no run has had.
+    missing_pairs: Vec<String>,
 }
 
 impl Markers {
@@ -80,7 +83,8 @@ impl Markers {
                 all.extend(markers_in(&std::fs::read_to_string(project.root.join(file))?));
             }
         }
-        let mut markers = Self::default();
+        let mut markers =
+            Self { missing_pairs: corpus::lines_of(program, "pairs")?, ..Self::default() };
         let optional = std::fs::read_to_string(project.root.join(OPTIONAL)).context(OPTIONAL)?;
         for line in optional.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let entry = line.split_once(": ").filter(|(marker, _)| all.contains(*marker));
@@ -102,11 +106,18 @@ impl Markers {
             markers.failed_runs.extend((!output.status.success()).then(|| run.to_string()));
             let prefix = format!("seed {} reached ", run.seed);
             let text = String::from_utf8_lossy(&output.stdout);
+            markers.count_pairs(&text);
             for marker in text.lines().filter_map(|line| line.strip_prefix(&prefix)) {
                 *markers.runs_reaching.entry(marker.to_owned()).or_default() += 1;
             }
         }
         Ok(markers)
+    }
+
+    fn count_pairs(&mut self, output: &str) {
+        let chosen: BTreeSet<_> =
+            output.lines().filter_map(|line| Some(line.split_once(" chose ")?.1)).collect();
+        self.missing_pairs.retain(|pair| !pair.split(' ').all(|it| chosen.contains(it)));
     }
 
     /// Every marker, the rarest last.
@@ -123,6 +134,8 @@ impl Markers {
         }
         let reached = rows.iter().filter(|(_, runs)| **runs > 0).count();
         writeln!(text, "\n{} runs reach {reached} of {} markers.", self.runs, rows.len())?;
+        writeln!(text, "{} allowed pairs never ran together.", self.missing_pairs.len())?;
+        self.missing_pairs.iter().try_for_each(|pair| writeln!(text, "- {pair}"))?;
         Ok(text)
     }
 
@@ -138,9 +151,10 @@ impl Markers {
     }
 }
 
-/// The first argument of each `sometimes!` in a source file.
+/// The first argument of each `sometimes!` and `rarely!` in a source file.
 fn markers_in(source: &str) -> impl Iterator<Item = String> {
-    source.split("sometimes!(").skip(1).filter_map(|arguments| {
+    let calls = ["sometimes!(", "rarely!("].into_iter().flat_map(|it| source.split(it).skip(1));
+    calls.filter_map(|arguments| {
         let (marker, _) = arguments.trim_start().strip_prefix('"')?.split_once('"')?;
         Some(marker.to_owned())
     })
@@ -154,6 +168,15 @@ mod tests {
     fn markers_are_found_also_across_lines() {
         let source = "sometimes!(\"a\"); f(\"b\"); sometimes!(\n  \"c\",\n  x == \"d\")";
         assert_eq!(markers_in(source).collect::<Vec<_>>(), ["a", "c"]);
+    }
+
+    #[test]
+    fn pair_is_listed_until_one_run_has_both_choices() {
+        let missing_pairs = ["Kill Tiering", "Security Tiering"].map(String::from).into();
+        let mut markers = Markers { missing_pairs, ..Markers::default() };
+        markers.count_pairs("seed 1 chose Tiering\nseed 1 chose Kill\n");
+        markers.count_pairs("seed 2 chose Security\nseed 2 chose source: Tiering\n");
+        assert!(markers.report().unwrap().ends_with("together.\n- Security Tiering\n"));
     }
 
     #[test]

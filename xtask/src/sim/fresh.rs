@@ -1,33 +1,17 @@
 //! `cargo xtask sim fresh`: runs seeds that no earlier campaign has used, and shrinks the failures.
 
 use super::campaign::{Campaign, Until};
-use super::{CLIENT_LIBRARY, TRANSACTIONS, seed_run::RunOptions, shrink};
+use super::{DIRECTED, seed_run::RunOptions, shrink};
 use crate::project::{Project, cores};
 use anyhow::Result;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
-/// The scenarios take turns. `None` is the default mix, in which the seed selects one.
-const TURNS: [Option<&str>; 15] = [
-    None,
-    Some(TRANSACTIONS),
-    Some("shares"),
-    Some("tiering"),
-    Some("mirroring"),
-    Some("conformance"),
-    None,
-    Some("operations"),
-    Some("elections"),
-    Some("security"),
-    Some(CLIENT_LIBRARY),
-    Some("divergence_swarm"),
-    Some("journal"),
-    Some("address_swarm"),
-    Some("streams_swarm_all_faults"),
-];
+/// The scenarios take turns. `None` is the swarm.
+const TURNS: [Option<&str>; 6] = [None, None, Some(DIRECTED), None, None, Some("conformance")];
 
-/// The length of a turn. A multiple of ten, since a seed's last digit selects its scenario.
-const SEEDS_PER_CORE: u64 = 10;
+/// The length of a turn.
+const SEEDS_PER_CORE: u64 = 20;
 
 /// Seeds are numbered by the clock, and no machine runs this many in a second.
 const SEEDS_PER_SECOND: u64 = 1_000;
@@ -45,7 +29,7 @@ pub(super) fn run(project: &Project, minutes: u64) -> Result<ExitCode> {
         let last = next + SEEDS_PER_CORE * u64::try_from(cores())? - 1;
         let campaign = Campaign::new(project, options)?;
         let report = campaign.run(next..=last, Until::LastSeed)?;
-        print!("{}, {next}..{last}: ", scenario.unwrap_or("the default mix"));
+        print!("{}, {next}..{last}: ", scenario.unwrap_or("the swarm"));
         super::print_report(&campaign, &report);
         failures.extend(report.violations);
         next = last + 1;

@@ -25,7 +25,7 @@ const TAIL: usize = 12;
 /// The options shared by all runs of a campaign.
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct RunOptions {
-    /// Run this scenario instead of the one that the seed selects.
+    /// Run this scenario instead of the swarm.
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
     /// Enable a planted bug, and stop at the first seed that detects it.

@@ -21,7 +21,7 @@ async fn replicated(world: &World) -> Result<()> {
 }
 
 /// Queries the budget like a fault schedule does.
-fn is_allowed(world: &World, fault: FaultKind, target: i32) -> bool {
+fn is_allowed(world: &World, fault: Fault, target: i32) -> bool {
     let target = world.machine(BrokerId(target));
     let hold = target.try_reserve().expect("the machine is not reserved");
     allows(world, fault, target, Some(&hold), Flush::Sometime)
@@ -34,7 +34,7 @@ fn no_delayed_loss_is_allowed_while_a_dead_broker_is_in_the_isr() {
             replicated(&world).await?;
             world.machine(BrokerId(1)).kill();
             assert!(world.cast.is_fully_replicated(), "the controller has not noticed the kill");
-            assert!(!is_allowed(&world, FaultKind::BitRot, 2));
+            assert!(!is_allowed(&world, Fault::BitRot, 2));
             Ok(())
         })
     });
@@ -46,9 +46,9 @@ fn no_delayed_loss_is_allowed_during_a_fault_on_another_broker() {
         Box::pin(async move {
             replicated(&world).await?;
             let reservation = world.machine(BrokerId(1)).try_reserve();
-            assert!(!is_allowed(&world, FaultKind::BitRot, 2));
+            assert!(!is_allowed(&world, Fault::BitRot, 2));
             drop(reservation);
-            assert!(is_allowed(&world, FaultKind::BitRot, 2));
+            assert!(is_allowed(&world, Fault::BitRot, 2));
             Ok(())
         })
     });
@@ -60,11 +60,11 @@ fn losses_are_allowed_as_long_as_one_copy_stays_intact() {
         Box::pin(async move {
             replicated(&world).await?;
             for id in [1, 2] {
-                assert!(is_allowed(&world, FaultKind::Wipe, id));
+                assert!(is_allowed(&world, Fault::Wipe, id));
                 world.machine(BrokerId(id)).wipe()?;
             }
-            assert!(is_allowed(&world, FaultKind::Kill, 3));
-            assert!(!is_allowed(&world, FaultKind::PowerLoss, 3));
+            assert!(is_allowed(&world, Fault::Kill, 3));
+            assert!(!is_allowed(&world, Fault::PowerLoss, 3));
             Ok(())
         })
     });

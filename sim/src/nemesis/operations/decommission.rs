@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Operator;
 use crate::{
     entity::{Rng, task_rng},
-    nemesis::{FaultKind, budget},
+    nemesis::{Fault, budget},
 };
 
 /// The operator plans again this often, and gives up after this many plans.
@@ -33,7 +33,7 @@ pub(super) async fn run(operator: &Operator<'_>) -> Result<()> {
     let (id, resource) = (broker.id(), ConfigResource::Broker(broker.id()));
     let reservation = broker.try_reserve().filter(|reservation| {
         task_rng().gen_bool(0.4)
-            && budget::allows(world, FaultKind::Kill, &broker, Some(reservation), *flush)
+            && budget::allows(world, Fault::Kill, &broker, Some(reservation), *flush)
     });
     if reservation.is_some() {
         broker.kill();

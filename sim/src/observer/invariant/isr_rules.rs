@@ -27,7 +27,9 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
     for topic in entry.image.topics().iter() {
         for (partition, decided) in topic.partitions() {
             let partition_id = PartitionId { topic: topic.id, partition };
-            check_partition(decided, entry.image)
+            let before =
+                entry.model.partitions.get(&partition_id).and_then(|it| it.decided.as_ref());
+            check_partition(decided, before, entry.image)
                 .map_err(|finding| (finding, Some(partition_id)))?;
         }
     }
@@ -67,7 +69,11 @@ fn check_new_members(entry: &Entry<'_>, step: &PartitionTransition) -> Verdict {
     Ok(())
 }
 
-fn check_partition(decided: &Partition, image: &ClusterImage) -> Verdict {
+fn check_partition(
+    decided: &Partition,
+    before: Option<&Partition>,
+    image: &ClusterImage,
+) -> Verdict {
     let Partition { replicas, isr, elr, leader, .. } = decided;
     for (name, members) in [("replicas", replicas), ("ISR", isr), ("ELR", elr)] {
         let distinct: BTreeSet<&BrokerId> = members.iter().collect();
@@ -83,7 +89,10 @@ fn check_partition(decided: &Partition, image: &ClusterImage) -> Verdict {
             "{unknown:?} in the {name} is not a replica: {decided:?}"
         );
     }
-    let unknown = replicas.iter().find(|broker| image.brokers().get(**broker).is_none());
+    // A broker that an operator unregisters stays a replica.
+    let added = replicas.iter().filter(|id| before.is_none_or(|it| !it.replicas.contains(id)));
+    let unknown =
+        added.chain(isr).chain(elr).find(|broker| image.brokers().get(**broker).is_none());
     demand!(unknown.is_none(), ISR_RULES, "{unknown:?} isn't registered: {decided:?}");
     let both = elr.iter().find(|broker| isr.contains(broker));
     demand!(both.is_none(), ISR_RULES, "{both:?} is in the ISR and in the ELR: {decided:?}");

@@ -17,7 +17,15 @@ pub(crate) fn check(entry: &Entry<'_>) -> Result<(), (Finding, Option<PartitionI
             continue;
         }
         let topic = entry.model.topics.get(&step.partition_id.topic);
-        let is_allowed = topic.is_some_and(|topic| topic.is_unclean_allowed);
+        // After a disaster recovery, this is how the leader of an empty log is made to read the bucket.
+        let reads_bucket = entry.image.generation().is_recovered()
+            && entry.image.remote_logs().active(step.partition_id.topic).is_some()
+            && entry
+                .model
+                .partitions
+                .get(&step.partition_id)
+                .is_some_and(|it| it.committed.end().0 == 0);
+        let is_allowed = reads_bucket || topic.is_some_and(|topic| topic.is_unclean_allowed);
         let verdict = || {
             demand!(
                 is_allowed,

@@ -29,7 +29,7 @@ use crate::{
     nemesis::file_damage::{self, Damage, scrub},
     property::DAMAGE_REPAIRED,
     scenario::{
-        cluster::eventually,
+        checks::eventually,
         damage::files,
         partition_fixture::{PartitionFixture, topic},
         raw_producer::{call_leader, produce_error, produce_request},

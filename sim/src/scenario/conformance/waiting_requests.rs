@@ -26,7 +26,7 @@ use crate::{
     env::true_time,
     property::TIMELY_RESPONSE,
     scenario::{
-        cluster::as_violation,
+        checks::as_violation,
         elections::move_leader,
         raw_producer::{RawProducer, call, produce_error, produce_request},
         transaction_fixture::{TransactionFixture, three_brokers_with_transactions},

@@ -41,6 +41,10 @@ pub(crate) struct AtomicWrites {
 }
 
 impl AtomicWrites {
+    pub(crate) fn of(plain: Vec<TopicPartition>, protocols: Protocols) -> Self {
+        Self { plain, compacted: None, retained: None, protocols, keyed_writes: Arc::default() }
+    }
+
     pub(crate) fn start(&self, world: &World) -> Application {
         self.start_slots(world, SLOTS)
     }

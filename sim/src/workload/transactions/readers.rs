@@ -113,14 +113,16 @@ async fn fetch_repeatedly(world: World, cluster: Cluster, at: TopicPartition) {
         let leader = world.cast.leader_of(&at).filter(|_| task_rng().gen_bool(0.9));
         let broker = leader.unwrap_or_else(|| world.any_broker().id());
         let (from, bytes_max) = (random_offset(&world, &at), task_rng().gen_range(1..3_000));
-        if let Some(response) = fetch(&pool, broker, &at, from, bytes_max).await {
+        if let Some(response) = fetch(&pool, broker, &at, from, bytes_max).await
+            && response.error_code == ErrorCode::None
+        {
             world.observer.check_read_committed(&at, &response);
         }
     }
 }
 
-/// Sends one `read_committed` fetch. `None` if it fails.
-async fn fetch(
+/// Sends one `read_committed` fetch. `None` without a response.
+pub(crate) async fn fetch(
     pool: &Pool,
     broker: BrokerId,
     at: &TopicPartition,
@@ -144,8 +146,7 @@ async fn fetch(
     };
     let connection = pool.connection(broker).await.ok()?;
     let response = connection.call_at(&request, VERSION_WITH_TOPIC_NAMES).await.ok()?;
-    let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
-    partitions.find(|partition| partition.error_code == ErrorCode::None)
+    response.responses.into_iter().flat_map(|topic| topic.partitions).next()
 }
 
 /// The last stable offset, at which a fetch waits; an offset just below it; or any earlier one.

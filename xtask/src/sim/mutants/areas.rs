@@ -61,9 +61,16 @@ const AREAS: [(&str, &[&str]); 8] = [
     ("storage", &["broker/storage/src/"]),
 ];
 
-/// Parts of the paths of tests, and of the adapters that the simulator replaces with its own.
-const EXCLUDED: [&str; 6] =
-    ["tests", "test_data", "sync/explored", "disk/os", "disk/cachestat", "remote_storage/stores"];
+/// Parts of the paths of tests and assertions, and of the adapters that the simulator replaces with its own.
+const EXCLUDED: [&str; 7] = [
+    "tests",
+    "test_data",
+    "sync/explored",
+    "disk/os",
+    "disk/cachestat",
+    "remote_storage/stores",
+    "/invariants.rs",
+];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
     [RULES].into_iter().chain(AREAS.map(|(name, _)| name)).chain([DROPPED_CALLS])

@@ -14,14 +14,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// The seeds of each main swarm among which a mutant's runs are chosen.
-const SWARM_SEEDS: u64 = 16;
+/// The seeds of the swarm among which a mutant's runs are chosen.
+const SWARM_SEEDS: u64 = 250;
 
-/// The most runs of the simulator for one mutant.
-const SEEDS_MAX: usize = 40;
-
-/// The most swarms among them. One takes as long as ten other runs.
-const SWARMS_MAX: usize = 6;
+/// The most runs of the swarm for one mutant, and the most runs of other scenarios.
+const RUNS_MAX: usize = 40;
 
 /// The most tests for one mutant.
 const TESTS_MAX: usize = 60;
@@ -178,18 +175,17 @@ fn choose_tests<'a>(tests: &'a [(Test, Reached)], mutant: &Mutant) -> Vec<&'a Te
     reaching.into_iter().map(|(test, _)| test).take(TESTS_MAX).collect()
 }
 
-/// The runs to try, best first. The kinds of scenarios take turns. Within each kind, every
-/// scenario comes once before any comes again, and those that reach the mutant most come first.
+/// The runs to try, best first. The kinds of scenarios take turns. Within each kind, those that reach the
+/// mutant most come first, but every scenario other than the swarm comes once before any comes again.
 fn choose_runs<'a>(runs: &'a [(Run, Reached)], mutant: &Mutant) -> Vec<&'a Run> {
     let mut reaching: Vec<_> =
         runs.iter().filter(|(_, reached)| reached.times(mutant) > 0).collect();
     reaching.sort_by_key(|(_, reached)| Reverse(reached.times(mutant)));
     let mut runs: Vec<_> = reaching.into_iter().map(|(run, _)| run).collect();
-    interleave(&mut runs, |run| run.scenario.as_str());
+    interleave(&mut runs, |run| (run.kind() != Kind::Swarm).then_some(run.scenario.as_str()));
     interleave(&mut runs, Run::kind);
-    let mut swarms = 0..;
-    runs.retain(|run| run.kind() != Kind::Swarm || swarms.next() < Some(SWARMS_MAX));
-    runs.truncate(SEEDS_MAX);
+    let mut counts = [0.., 0..];
+    runs.retain(|run| counts[usize::from(run.kind() == Kind::Swarm)].next() < Some(RUNS_MAX));
     runs
 }
 
@@ -245,15 +241,15 @@ mod tests {
             run("other", 5, 0),
         ];
         let seeds: Vec<_> = choose_runs(&runs, &mutant(3)).iter().map(|run| run.seed).collect();
-        assert_eq!(seeds, [1, 4, 3, 2]);
+        assert_eq!(seeds, [1, 4, 2, 3]);
         assert!(choose_runs(&runs, &mutant(2)).is_empty());
     }
 
     #[test]
     fn no_mutant_gets_more_than_the_limit() {
-        for (scenario, limit) in [("directed", SEEDS_MAX), ("a_swarm", SWARMS_MAX)] {
+        for scenario in ["directed", "swarm"] {
             let runs: Vec<_> = (0..100).map(|seed| run(scenario, seed, 1)).collect();
-            assert_eq!(choose_runs(&runs, &mutant(3)).len(), limit);
+            assert_eq!(choose_runs(&runs, &mutant(3)).len(), RUNS_MAX);
         }
     }
 }

@@ -1,0 +1,275 @@
+//! Draws the features, operations and faults of a run, and the cluster that they need.
+
+use std::{fmt::Debug, time::Duration};
+
+use protocol::BrokerId;
+
+use super::{super::strangers::with_any_bootstrap, monitoring, presets::Preset};
+use crate::{
+    choices,
+    cluster_spec::{ClusterSpec, NodeSpec},
+    entity::{Entity, Rng, task_rng},
+    nemesis::{Fault, Impact, operations::Operation},
+    workload::streams,
+};
+
+macro_rules! features {
+    ($($(#[$doc:meta])* $name:ident = $percent:literal,)+) => {
+        /// A property of the cluster, a workload or a disaster.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(super) enum Feature { $($(#[$doc])* $name,)+ }
+
+        /// Each feature, and the percentage of the seeds that draw it.
+        pub(super) const FEATURES: &[(Feature, u32)] = &[$((Feature::$name, $percent)),+];
+    };
+}
+
+features! {
+    SingleNode = 8,
+    SeveralDisks = 20,
+    Security = 15,
+    Tiering = 25,
+    /// `flush.messages=1`.
+    Journal = 25,
+    FollowerReads = 15,
+    Balancer = 12,
+    MirrorPromotion = 8,
+    MirrorFailover = 7,
+    Records = 25,
+    Transactions = 18,
+    Pipeline = 15,
+    /// Idle transactional ids expire.
+    ExpiringIds = 12,
+    ClassicGroup = 13,
+    ConsumerGroup = 13,
+    ShareGroup = 17,
+    StreamsGroup = 13,
+    /// Offset commits and fetches without members.
+    Offsets = 13,
+    Compaction = 22,
+    /// Also DeleteRecords.
+    Retention = 22,
+    UncleanTopic = 15,
+    TopicChurn = 13,
+    TopicAdmin = 13,
+    HealthProbe = 20,
+    /// An admin lists and describes everything, and the admin port is probed.
+    Monitoring = 20,
+    InvalidRequests = 12,
+    ShortFaults = 60,
+    LostResponses = 30,
+    Duplicates = 30,
+    /// Another quorum with the same cluster id.
+    SecondQuorum = 8,
+    /// Subsets of the brokers take turns to run.
+    Divergence = 8,
+    /// The quorum is lost for good.
+    Recovery = 8,
+    /// The cluster is lost, and a new one is restored from its bucket.
+    Restore = 6,
+}
+
+const OPERATION_PERCENT: u32 = 15;
+
+/// Each choice on the left brings those on the right.
+const IMPLIED: &[(&str, &str)] = &[
+    ("MirrorPromotion MirrorFailover", "Transactions"),
+    ("ClassicGroup ConsumerGroup FollowerReads", "Records"),
+    ("ExpiringIds", "Pipeline"),
+    ("Restore", "Tiering"),
+    ("MoveLogDir", "SeveralDisks"),
+    ("SecondQuorum", "Misdirect"),
+];
+
+/// The pairs for which the product promises nothing: any choice on the left with any on the right.
+const CONFLICTS: &[(&str, &str)] = &[
+    // These need peers.
+    ("SingleNode", "FollowerReads Balancer UncleanTopic Divergence Recovery Election Elect"),
+    ("SingleNode", "Reassign Decommission ChangeVoters Misdirect QuorumLoss DoubleFailover"),
+    ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss"),
+    // These destroy the only copy.
+    ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
+    ("MirrorPromotion", "MirrorFailover"),
+    // An id that has expired fences no zombie.
+    ("ExpiringIds", "Transactions"),
+    // A node with an empty disk or store cannot tell two quorums of one cluster id apart.
+    ("SecondQuorum", "Wipe BitRot FileDamage IoError StoreError Decommission Divergence Recovery"),
+];
+
+/// The workloads whose checks allow for no lost record.
+const NEED_DURABILITY: &str = "Transactions Pipeline ClassicGroup ConsumerGroup ShareGroup StreamsGroup \
+                               Offsets Compaction InvalidRequests Restore";
+
+/// The choices of one cluster.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Plan {
+    /// Tells the choices of a mirror's source from those of its target.
+    prefix: &'static str,
+    choices: Vec<String>,
+    /// The length of the main period of faults.
+    pub(super) period: Duration,
+}
+
+/// All choices, each with its percentage. That of the faults varies by the seed.
+fn candidates(fault_percent: u32) -> impl Iterator<Item = (String, u32)> {
+    let features = FEATURES.iter().map(|(feature, percent)| (format!("{feature:?}"), *percent));
+    let operations = Operation::all().map(|it| (it.name(), OPERATION_PERCENT));
+    features.chain(operations).chain(Fault::ALL.iter().map(move |it| (it.name(), fault_percent)))
+}
+
+/// The pairs of features, operations and faults that the swarm may draw together.
+#[must_use]
+pub fn allowed_pairs() -> Vec<[String; 2]> {
+    let pairs = candidates(0)
+        .flat_map(|(one, _)| candidates(0).map(move |(other, _)| [one.clone(), other]));
+    pairs
+        .filter(|[one, other]| one < other && Plan::default().with(one).with(other).is_allowed())
+        .collect()
+}
+
+impl Plan {
+    pub(super) fn draw(preset: &Preset, prefix: &'static str) -> Self {
+        let stream = |name: &str| choices::stream(&format!("{prefix}{name}"));
+        let seconds = preset.seconds[stream("period").gen_range(0..preset.seconds.len())];
+        let mut plan = Self { prefix, choices: Vec::new(), period: Duration::from_secs(seconds) };
+        let fault_percent = [5, 15, 30, 30, 50, 50][stream("faults").gen_range(0..6)];
+        for (name, percent) in candidates(fault_percent) {
+            let extended = plan.with(&name);
+            let is_drawn = stream(&name).gen_ratio(preset.percent(&name, percent), 100);
+            if extended.is_allowed()
+                && !extended.is_excluded()
+                && choices::has(format!("{prefix}{name}"), is_drawn)
+            {
+                plan = extended;
+            }
+        }
+        let lacks_records = plan.has(Feature::ShareGroup) && !plan.has(Feature::Transactions);
+        let is_idle = !plan.has_any(NEED_DURABILITY) && !plan.has_any("Retention Divergence");
+        if lacks_records || is_idle { plan.with("Records") } else { plan }
+    }
+
+    fn with(&self, name: &str) -> Self {
+        let implied = IMPLIED.iter().filter(|(by, _)| by.split(' ').any(|it| it == name));
+        let mut plan = self.clone();
+        plan.choices.extend(implied.map(|(_, it)| *it).chain([name]).map(String::from));
+        plan
+    }
+
+    fn is_allowed(&self) -> bool {
+        let has_conflict =
+            CONFLICTS.iter().any(|(one, other)| self.has_any(one) && self.has_any(other));
+        !(has_conflict || self.may_lose_tail() && self.has_any(NEED_DURABILITY))
+    }
+
+    fn is_excluded(&self) -> bool {
+        excluded().any(|combination| combination.split(' ').all(|it| self.has_any(it)))
+    }
+
+    /// Whether a feature, an operation or a fault was drawn.
+    pub(super) fn has(&self, choice: impl Debug) -> bool {
+        self.has_any(&format!("{choice:?}"))
+    }
+
+    pub(super) fn has_any(&self, names: &str) -> bool {
+        names.split(' ').any(|name| self.choices.iter().any(|it| it == name))
+    }
+
+    pub(super) fn has_mirror(&self) -> bool {
+        self.has_any("MirrorPromotion MirrorFailover")
+    }
+
+    pub(super) fn needs_durability(&self) -> bool {
+        self.has_any(NEED_DURABILITY) || self.has(Feature::Records)
+    }
+
+    /// Whether the only node may lose power while it has acknowledged records that are not synced.
+    pub(super) fn may_lose_tail(&self) -> bool {
+        self.has(Feature::SingleNode)
+            && !self.has(Feature::Journal)
+            && Fault::ALL.iter().any(|it| it.impact() == Impact::UnsyncedLoss && self.has(it))
+    }
+
+    pub(super) fn spec(&self) -> ClusterSpec {
+        let draw = |name, spec: &dyn Fn() -> ClusterSpec| {
+            Entity::named(&format!("{}{name}", self.prefix)).enter(spec)
+        };
+        let mut spec = draw("shape", &|| self.shape());
+        if self.has(Feature::Tiering) {
+            spec = draw("tiering", &|| spec.clone().with_tiering());
+        }
+        if self.has(Feature::Security) {
+            spec = spec.with_security();
+        }
+        if self.has(Feature::SeveralDisks) {
+            spec = spec.with_two_log_dirs();
+        }
+        if self.has(Feature::Monitoring) {
+            spec = monitoring::with_probes(spec);
+        }
+        let selector =
+            "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector";
+        let settings = [
+            (Feature::FollowerReads, selector),
+            (Feature::Balancer, "ottla.balancer.enable=true"),
+            (Feature::ExpiringIds, "transactional.id.expiration.ms=1500"),
+        ];
+        spec.settings.extend(settings.iter().filter(|it| self.has(it.0)).map(|it| it.1.to_owned()));
+        spec.with(format!("group.streams.session.timeout.ms={}", streams::TIMEOUT.as_millis()))
+            .with_drawn_settings(self.prefix)
+    }
+
+    fn shape(&self) -> ClusterSpec {
+        if self.has(Feature::SingleNode) {
+            return ClusterSpec::single();
+        }
+        let is_suitable = |spec: &ClusterSpec| {
+            let controllers = || spec.nodes.iter().filter(|node| node.is_controller);
+            (!self.has(Feature::Recovery) || controllers().count() > 1)
+                && (!self.has(Feature::Divergence) || controllers().all(|node| !node.is_broker))
+        };
+        let spec = std::iter::repeat_with(ClusterSpec::random).find(is_suitable);
+        let mut spec = with_any_bootstrap(spec.expect("the iterator is endless"));
+        spec.settings.retain(|setting| !setting.starts_with("log.dirs="));
+        if self.has_any("Reassign Decommission Balancer") {
+            for id in (1..).map(BrokerId).skip(spec.brokers()).take(task_rng().gen_range(1..=2)) {
+                spec.nodes.push(NodeSpec { id, is_broker: true, is_controller: false, rack: None });
+            }
+            spec.nodes.sort_by_key(|node| node.id);
+        }
+        if spec.nodes[0].rack.is_some() || self.has(Feature::FollowerReads) {
+            spec = spec.in_racks();
+        }
+        spec.with_spare_controllers(if self.has(Operation::ChangeVoters) { 2 } else { 0 })
+    }
+}
+
+fn excluded() -> impl Iterator<Item = &'static str> {
+    let lines = include_str!("../../../excluded-combinations.txt").lines();
+    lines.filter(|line| !line.starts_with('#')).filter_map(|line| Some(line.split_once(": ")?.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::presets, *};
+
+    #[test]
+    fn tables_name_only_choices_that_exist() {
+        let pairs = IMPLIED.iter().chain(CONFLICTS).flat_map(|(left, right)| [*left, *right]);
+        let presets =
+            presets::ALL.iter().chain([&presets::MIRROR_SOURCE]).flat_map(|it| it.choices).copied();
+        for name in pairs
+            .chain(presets)
+            .chain(excluded())
+            .chain([NEED_DURABILITY])
+            .flat_map(|it| it.split(' '))
+        {
+            let is_known = candidates(0).any(|(it, _)| it == name.trim_end_matches('?'));
+            assert!(is_known || [presets::ANY, presets::FAULTS].contains(&name), "{name}");
+        }
+    }
+
+    #[test]
+    fn release_excludes_no_combination() {
+        assert!(env!("CARGO_PKG_VERSION").contains("-dev") || excluded().next().is_none());
+    }
+}

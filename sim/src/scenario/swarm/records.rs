@@ -1,0 +1,192 @@
+//! The swarm's workloads on topics without groups or transactions.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use client::{Acks, Admin, ConfigResource, ConsumerOptions, admin::ConfigChange};
+use protocol::{ErrorCode, records::Compression};
+use tokio::time::sleep;
+
+use super::{Feature, Part, Stage};
+use crate::{
+    entity::{Rng, task_rng},
+    history::DurabilityGuarantee,
+    invariant::{self, AckGuarantee},
+    nemesis::operations::Operation,
+    property::{
+        ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
+        RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS,
+    },
+    scenario::checks::as_violation,
+    workload::{
+        StopSignal,
+        churn::TopicChurn,
+        consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
+        latest::{self, CompactedTopicWriter},
+        produce::{Addressing, ProducerWorkload, Writer},
+        producer_ids::ProducerIdWorkload,
+        shared_topics::ConcurrentAdmins,
+        tiered_topics::TieredTopics,
+        topics::{TopicAdminWorkload, describe_all},
+        unclean_topic::UncleanTopicWriter,
+    },
+};
+
+/// An upper bound on any outage, including the time to converge.
+const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
+
+/// A writer whose delivery timeout outlasts any outage, so none of its sends may fail.
+const LONG_TIMEOUT: Writer = Writer::SAFE.with_delivery_timeout(Duration::from_secs(600));
+
+/// Every `acks` setting, with and without idempotence. The first always runs.
+const WRITERS: [Writer; 5] = [
+    LONG_TIMEOUT,
+    Writer { number: 2, ..Writer::SAFE.with_delivery_timeout(Duration::from_secs(2)) },
+    Writer { number: 3, is_idempotent: false, ..LONG_TIMEOUT },
+    Writer { number: 4, acks: Acks::Leader, is_idempotent: false, ..Writer::SAFE },
+    Writer { number: 5, acks: Acks::None, is_idempotent: false, ..Writer::SAFE },
+];
+
+/// A run with fewer acknowledged records proves nothing.
+const ACKNOWLEDGED_MIN: usize = 100;
+
+fn draw_writers(part: &Part<'_>) -> Vec<Writer> {
+    let codecs = [Compression::Lz4, Compression::Zstd, Compression::Snappy, Compression::Gzip];
+    let mut rng = task_rng();
+    let writers = WRITERS.map(|writer| Writer {
+        addressing: [Addressing::Explicit, Addressing::Keyed, Addressing::Anywhere]
+            [rng.gen_range(0..3)],
+        compression: codecs.get(rng.gen_range(0..12)).copied().unwrap_or(Compression::None),
+        linger: Duration::from_millis([0, 5, 5, 50][rng.gen_range(0..4)]),
+        ..writer
+    });
+    let runs = |it: &Writer| {
+        it.number == 1
+            || part.world.scheduler.has_client(&format!("writer {}", it.number), rng.gen_bool(0.35))
+    };
+    writers.into_iter().filter(runs).collect()
+}
+
+/// Acknowledged records are in the log once and in order, and a consumer reads exactly the log.
+pub(super) async fn produce_and_consume(part: &Part<'_>) -> Result<()> {
+    let (world, partitions, stop) = (&part.world, &part.partitions, StopSignal::default());
+    let guarantee = match part.plan.has(Feature::SingleNode) {
+        true if part.plan.may_lose_tail() => DurabilityGuarantee::Nothing,
+        true => DurabilityGuarantee::OfTheLeader,
+        false => DurabilityGuarantee::OfAll,
+    };
+    world.history.set_guarantee(&partitions[0].topic, guarantee);
+    let producers = ProducerWorkload::start(world, partitions, &draw_writers(part), &stop);
+    let mut options = ConsumerOptions::default();
+    if task_rng().gen_bool(0.3) {
+        // These cut Fetch responses within a partition and within a batch.
+        (options.max_bytes, options.partition_max_bytes, options.poll_records_max) =
+            (10_000, 3_000, 7);
+    }
+    let is_straight = task_rng().gen_bool(0.5) && guarantee != DurabilityGuarantee::Nothing;
+    let pattern = if is_straight { ReadPattern::Straight } else { ReadPattern::Wandering };
+    let consumer = ConsumerWorkload::start(world, partitions, pattern, options, &stop);
+    let ids = ProducerIdWorkload::start(world, &stop);
+
+    part.wait_for(Stage::Healed).await;
+    let enough = producers.acknowledged().max(ACKNOWLEDGED_MIN);
+    as_violation(
+        RETRIES_SUCCEED,
+        world.wait_for("acknowledgements", || producers.acknowledged() > enough).await,
+    )?;
+    stop.stop();
+    let mut sends = producers.finish().await?;
+    as_violation(UNIQUE_PRODUCER_IDS, invariant::producer_ids::check(&ids.finish().await?))?;
+
+    part.wait_for(Stage::Quiet).await;
+    let mut reads = match is_straight {
+        true => consumer.finish_at(&ends(&part.cluster, partitions).await?).await?,
+        false => consumer.finish().await?,
+    };
+    let logs = read_everything(&world.history, &part.cluster, partitions).await?;
+    if guarantee == DurabilityGuarantee::Nothing {
+        let kept = AckGuarantee::KeptWhilePowered(world.single_machine().clean_stops());
+        return as_violation(
+            ACKED_RECORDS_PRESENT,
+            invariant::records::check(&sends, &logs, &kept),
+        );
+    }
+    if guarantee == DurabilityGuarantee::OfAll {
+        sends
+            .values_mut()
+            .filter(|it| it.writer.acks != Acks::All)
+            .for_each(|it| it.acknowledged = None);
+    }
+    as_violation(
+        ACKED_RECORDS_PRESENT,
+        invariant::records::check(&sends, &logs, &AckGuarantee::Kept),
+    )?;
+    as_violation(
+        RETRIES_SUCCEED,
+        invariant::records::check_retries_succeed(&sends, LONGEST_OUTAGE),
+    )?;
+    if part.plan.has_any("BitRot FileDamage") {
+        // A corrupt record must not be delivered, so these errors are expected.
+        reads.errors.retain(|it| {
+            it.code() != Some(ErrorCode::CorruptMessage)
+                && !matches!(it, client::Error::Corrupt { .. })
+        });
+    }
+    if is_straight {
+        as_violation(READS_MATCH_LOG, invariant::reads::check_complete(&reads, &logs))?;
+    }
+    as_violation(READS_MATCH_LOG, invariant::reads::check(&reads, &logs))
+}
+
+pub(super) async fn overwrite_keys(part: &Part<'_>) -> Result<()> {
+    let writer = CompactedTopicWriter::start(&part.cluster, part.faults.flush, part.stop).await?;
+    part.wait_for(Stage::Faults).await;
+    if part.plan.has(Operation::Reconfigure) {
+        let policy = ["delete", "compact,delete"][task_rng().gen_range(0..2)];
+        for policy in [policy, "compact"] {
+            sleep(part.plan.period.mul_f64(task_rng().gen_range(0.0..0.5))).await;
+            let change = ConfigChange::set("cleanup.policy", policy);
+            let changes = [(ConfigResource::Topic(latest::NAME.into()), vec![change])].into();
+            // No check depends on the result.
+            _ = Admin::new(part.cluster.clone()).incremental_alter_configs(&changes, false).await;
+        }
+    }
+    part.wait_for(Stage::Healed).await;
+    let (written, present) = writer.finish(&part.cluster).await?;
+    Ok(invariant::latest_values::check(&written, &present)?)
+}
+
+pub(super) async fn delete_records(part: &Part<'_>) -> Result<()> {
+    let topics = TieredTopics::start(&part.world, part.faults.flush, part.stop).await?;
+    part.wait_for(Stage::Healed).await;
+    topics.finish().await
+}
+
+pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
+    let writer = UncleanTopicWriter::start(&part.cluster, part.stop).await?;
+    part.wait_for(Stage::Healed).await;
+    writer.finish().await
+}
+
+pub(super) async fn recreate_topic(part: &Part<'_>) -> Result<()> {
+    let churn = TopicChurn::start(&part.world, part.stop);
+    part.wait_for(Stage::Healed).await;
+    as_violation(RECREATED_TOPIC_IS_CLEAN, churn.finish().await?.check())
+}
+
+pub(super) async fn change_topics(part: &Part<'_>) -> Result<()> {
+    let admin = TopicAdminWorkload::start(&part.world, part.stop);
+    let concurrent = ConcurrentAdmins::start(&part.world, part.stop).await?;
+    part.wait_for(Stage::Healed).await;
+    as_violation(
+        METADATA_LINEARIZABLE,
+        invariant::shared_topics::check(&concurrent.finish().await?),
+    )?;
+    let expected = admin.finish().await?;
+    ensure!(!expected.is_empty(), "the topic admin made no progress");
+    part.wait_for(Stage::Quiet).await;
+    as_violation(
+        ACKED_CHANGE_DURABLE,
+        invariant::topics::check(&expected, &describe_all(&part.cluster).await?),
+    )
+}
