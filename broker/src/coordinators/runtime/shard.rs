@@ -204,8 +204,10 @@ impl<M: StateMachine> Shard<M> {
         &self,
         work: impl FnOnce(&mut ActiveCoordinator<M>, Now) -> R,
     ) -> Result<R, ErrorCode> {
+        let mut state = self.state();
+        // Under the lock, so that the state machine's time never steps back.
         let now = self.now();
-        match &mut *self.state() {
+        match &mut *state {
             CoordinatorState::Inactive => Err(ErrorCode::NotCoordinator),
             CoordinatorState::Loading { .. } => Err(ErrorCode::CoordinatorLoadInProgress),
             CoordinatorState::Active { coordinator, wake_at } => {
@@ -468,12 +470,12 @@ impl<M: StateMachine> Shard<M> {
         applied: Offset,
         schedule: &mut ApplySchedule,
     ) -> Result<Instant, store::Error> {
+        let mut state = self.state();
         let now = self.now();
         let mut reschedule = |is_awaited| {
             *schedule = schedule.next(applied, high_watermark, is_awaited, now.elapsed);
             schedule.deadline()
         };
-        let mut state = self.state();
         let is_loading = matches!(*state, CoordinatorState::Loading { .. });
         let CoordinatorState::Active { coordinator, wake_at } = &mut *state else {
             // A change of the replica's role wakes the task sooner.
