@@ -214,16 +214,16 @@ impl Task<'_> {
                 state.wake_at.map(|at| handle.started_at + at)
             };
             tokio::select! {
-                            biased;
-                            () = timer.sleep_until(wake_at.unwrap_or(handle.started_at)), if wake_at.is_some() => {
-                                let config = self.manager.settings(&handle.key.group_id).delivery;
-                                let expired = handle.update(&config, |it, now| it.process_timeouts(&config, now));
-                                let expired = expired.ok().flatten().unwrap_or(0);
-                                sometimes!("a record lock expires", expired > 0);
-            self.manager.counters.lock_timeouts.add(expired.unsigned_abs());
-                            }
-                            () = handle.timers_changed.notified() => {}
-                        }
+                biased;
+                () = timer.sleep_until(wake_at.unwrap_or(handle.started_at)), if wake_at.is_some() => {
+                    let config = self.manager.settings(&handle.key.group_id).delivery;
+                    let expired = handle.update(&config, |it, now| it.process_timeouts(&config, now));
+                    let expired = expired.ok().flatten().unwrap_or(0);
+                    sometimes!("a record lock expires", expired > 0);
+                    self.manager.counters.lock_timeouts.add(expired.unsigned_abs());
+                }
+                () = handle.timers_changed.notified() => {}
+            }
         }
     }
 }

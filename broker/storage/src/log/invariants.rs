@@ -11,7 +11,11 @@ impl Log {
     pub fn assert_invariants(&self) {
         let end = self.log_end_offset;
         assert!(self.log_start_offset <= end, "the log starts after its end");
-        assert!(self.active().base_offset <= end, "the active segment starts after the log's end");
+        // A follower rolls to a fetched batch that lies beyond a large gap, and appends it later.
+        assert!(
+            self.active().base_offset <= end || self.active().size == 0,
+            "the active segment starts after the log's end"
+        );
         assert!(self.recovery_point <= self.durable_end() && self.durable_end() <= end);
         assert!(self.snapshots.last() <= Some(&end), "a producer snapshot is ahead of the log");
         assert!(

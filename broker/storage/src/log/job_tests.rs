@@ -170,6 +170,7 @@ fn unused_roll_to_a_distant_offset_is_undone() {
     append(&mut log, now);
     let job = log.begin_roll_for(&[batch(Offset(1 << 32)).1], now, Vec::new).unwrap();
     log.run_roll(job).unwrap();
+    log.assert_invariants();
     append(&mut log, now);
     assert_eq!(log.segment_base_offsets().collect::<Vec<_>>(), [Offset(0), Offset(1)]);
 }

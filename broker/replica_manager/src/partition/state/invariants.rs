@@ -37,7 +37,8 @@ impl PartitionState {
             (replica.high_watermark(), replica.last_stable_offset()),
             "the waiting fetches have missed an advance"
         );
-        for wait in self.acks.first_waits() {
+        // A configuration that came with a deferred assignment takes effect with it.
+        for wait in self.acks.first_waits().filter(|_| self.deferred_assignment.is_none()) {
             assert_eq!(replica.completion(wait), None, "a produce waits although it is complete");
         }
     }
