@@ -22,6 +22,7 @@ use crate::{
     offset_index::OffsetEntry,
     partition_metadata, producer_snapshot,
     replay::replay_batch,
+    scan::{Scan, Step},
     segment::{SNAPSHOT, Segment, file_name, indexes_crc, max_record_timestamp, no_timestamp},
     segment_file::SegmentFile,
     sparse_index::IndexEntry as _,
@@ -376,9 +377,15 @@ impl SegmentCheck {
         // An intact index differs too if the log was reopened, or `index.interval.bytes` has changed.
         let is_damaged =
             self.segment.indexes_crc.is_some_and(|crc| crc != indexes_crc(&found[0], &found[1]));
+        // A crash between the two replacements leaves an intact time index under an outdated CRC.
+        let is_damaged =
+            is_damaged && (found[0] != *expected[0] || !self.is_valid_time_index(&found[1])?);
         let mut has_written = false;
         for ((file, found), expected) in files.into_iter().zip(&found).zip(expected) {
             if found != expected {
+                if has_written {
+                    self.dir.sync_dir(&self.path)?;
+                }
                 file.replace_with(expected)?;
                 self.outcome.rebuilt_files.extend(is_damaged.then(|| file.path().to_owned()));
                 has_written = true;
@@ -386,6 +393,23 @@ impl SegmentCheck {
         }
         self.rebuilt.indexes_crc = Some(indexes_crc(expected[0], expected[1]));
         Ok(has_written)
+    }
+
+    /// Whether each entry was the segment's largest timestamp at its offset, and the last one still is.
+    fn is_valid_time_index(&self, mut index: &[u8]) -> Result<bool, Error> {
+        let mut scan = Scan::new(&self.segment.log, 0, self.segment.size);
+        let (mut max, mut has_max) = (Timestamp::default(), true);
+        while let Step::Batch(_, header) = scan.next()? {
+            if max_record_timestamp(&header) > max {
+                max = header.max_timestamp;
+                let mut entry = Vec::new();
+                TimeEntry { timestamp: max, offset: header.last_offset() }
+                    .encode(self.segment.base_offset, &mut entry);
+                let rest = index.strip_prefix(&entry[..]);
+                (index, has_max) = (rest.unwrap_or(index), rest.is_some());
+            }
+        }
+        Ok(has_max && index.is_empty())
     }
 
     /// A verified index stays: after compaction, the batches no longer show where a transaction began.

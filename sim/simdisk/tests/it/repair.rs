@@ -176,3 +176,18 @@ fn any_flipped_bit_of_a_header_costs_only_its_batch() {
         disk.flip_bit(&log_file(Offset(0)), bit).unwrap();
     }
 }
+
+#[test]
+fn crash_while_intact_indexes_are_replaced_is_no_damage() {
+    let dense = || LogConfig { index_interval_bytes: 0, ..config() };
+    for (changes, crash) in (0..40).flat_map(|it| [(it, Crash::Process), (it, Crash::Power)]) {
+        let disk = SimDisk::new(changes);
+        write_closed_log(&disk, 40);
+        let (mut log, _) = open_log(&disk, dense()).unwrap();
+        disk.crash_after(changes);
+        let _interrupted = scrub(&mut log);
+        disk.crash(crash);
+        let (mut log, _) = open_log(&disk.reopen(), dense()).unwrap();
+        assert_eq!(scrub(&mut log).unwrap(), 0, "{crash:?} after {changes} changes");
+    }
+}
