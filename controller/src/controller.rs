@@ -280,6 +280,12 @@ impl Controller {
         self.is_automatic
     }
 
+    /// The id of this node's metadata directory. A voter's is part of its identity (KIP-853).
+    #[must_use]
+    pub fn directory_id(&self) -> protocol::DirectoryId {
+        self.key.directory_id
+    }
+
     /// Whether this node is the active controller.
     #[must_use]
     pub fn is_active(&self) -> bool {

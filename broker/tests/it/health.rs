@@ -134,3 +134,25 @@ async fn restarted_broker_is_ready_once_it_is_back_in_its_isrs() {
     wait_for_response(ports[2], "/readyz", "200 ready").await;
     assert_eq!(leader_and_isr(&node, &topic, 0).await.unwrap().1.len(), 2);
 }
+
+#[tokio::test]
+async fn voter_with_a_new_disk_is_not_ready() {
+    let mut hosts = formatted_hosts(&[]);
+    let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", hosts[2].controller_port());
+    hosts[2].set(&listener);
+    hosts[2].set("process.roles=controller");
+    let port = open_admin_port(&mut hosts[2]);
+    let mut nodes = cluster::start(hosts).await;
+    wait_for_response(port, "/readyz", "200 ready").await;
+
+    let mut host = nodes.pop().unwrap().stop().await;
+    host.wipe();
+    host.set("controller.quorum.voters=");
+    host.set(&format!(
+        "controller.quorum.bootstrap.servers=127.0.0.1:{}",
+        nodes[0].host().controller_port()
+    ));
+    host.format(cluster::CLUSTER_ID, &broker::InitialControllers::Others).unwrap();
+    let _observer = host.start().await;
+    wait_for_response(port, "/readyz", "503 not-ready\nthe controller is not a voter").await;
+}

@@ -91,7 +91,13 @@ impl Readiness {
     async fn follow_voter(&self, broker: &Broker, quorum: &ActiveQuorum) {
         let Some(controller) = &broker.controller else { return };
         let mut described = quorum.describe(broker).await;
-        while !described.current_voters.iter().any(|voter| voter.replica_id == broker.id()) {
+        // With a new disk, the node is not the voter that has its id.
+        let key = (broker.id(), controller.directory_id());
+        while !described
+            .current_voters
+            .iter()
+            .any(|it| (it.replica_id, it.replica_directory_id) == key)
+        {
             if broker.config.roles.broker {
                 // The broker is of use without its controller.
                 return;
