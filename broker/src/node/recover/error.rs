@@ -79,7 +79,7 @@ pub enum RecoverError {
     #[error(
         "this controller has quorum generation {0}, and no newer one is known to this node or to \
          the configured controllers: start the recovered controller first, and name it in this node's \
-         controller.quorum.bootstrap.servers or controller.quorum.voters"
+         controller.quorum.voters or, if that is not set, its controller.quorum.bootstrap.servers"
     )]
     NotSuperseded(QuorumGeneration),
     /// This node's certificates or login cannot be loaded.
