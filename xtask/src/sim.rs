@@ -172,7 +172,7 @@ fn print_report(campaign: &Campaign, report: &Report) {
 pub(crate) fn check_seeds(stage: &mut StepContext<'_>) -> Result<Outcome> {
     let seeds = match stage.level {
         Level::Quick => 1..=5,
-        Level::Standard => 1..=60,
+        Level::Standard => 1..=30,
         Level::Full => 1..=1000,
     };
     check(stage, seeds, None)

@@ -230,8 +230,13 @@ impl Model {
         }
         batches[known..].iter().for_each(|batch| committed.append(*batch));
         partition.commit(leader, partition.replicas[&leader].high_watermark);
-        if !is_whole || partition.committed.end() != end_before {
-            self.transactions.committed_records_lost();
+        if is_whole && partition.committed.end() == end_before {
+            return;
+        }
+        // The model has not seen the transactions of adopted batches.
+        match self.name(id).filter(|_| !batches.iter().any(BatchInfo::is_transactional)) {
+            Some(name) => self.transactions.committed_records_lost_in(&name),
+            None => self.transactions.committed_records_lost(),
         }
     }
 

@@ -27,6 +27,7 @@ use crate::{
     machine::Machine,
     nemesis::{self, Fault, Impact, schedule::FaultPlan},
     property::ACKED_RECORDS_PRESENT,
+    workload::churn,
     workload::{Flush, consume::read_log, create, small_topic},
     world::World,
 };
@@ -197,7 +198,16 @@ pub(super) async fn lose_quorum(world: &World, faults: &FaultPlan, is_stale: boo
     lose_quorum_and_recover(world, is_stale.then_some(&faults)).await?;
     faults.run(world, FAULT_TIME).await?;
     nemesis::heal(world).await?;
-    wait_for_reports(world).await?;
+    // The brokers may have missed a topic's deletion. Its kept logs then block its name.
+    for kept in wait_for_reports(world)
+        .await?
+        .kept_topics
+        .iter()
+        .filter(|it| it.name.as_str() == churn::NAME)
+    {
+        let discard = Some(kept.topic_id.to_string());
+        manage(world, &ManageRecoveryRequest { discard, ..Default::default() }).await?;
+    }
     grow_quorum(world).await?;
     manage(world, &ManageRecoveryRequest { finish: true, ..Default::default() }).await.map(drop)
 }

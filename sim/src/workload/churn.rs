@@ -27,7 +27,7 @@ use crate::{
 #[allow(deprecated)]
 pub use crate::deprecated::workload_churn::*;
 
-const NAME: &str = "phoenix";
+pub(crate) const NAME: &str = "phoenix";
 
 /// The time limit for finishing once faults have ended.
 const SETTLE_TIME_MAX: Duration = Duration::from_secs(150);

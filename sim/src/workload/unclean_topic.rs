@@ -16,7 +16,7 @@ use tokio::{
 use super::{Flush, StopSignal, create, small_topic};
 use crate::entity::{self, Rng, task_rng};
 
-const NAME: &str = "roulette";
+pub(crate) const NAME: &str = "roulette";
 
 /// The delivery timeout, which is short because failed sends are acceptable.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);

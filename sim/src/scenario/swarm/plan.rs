@@ -34,7 +34,7 @@ features! {
     FollowerReads = 15,
     Balancer = 12,
     MirrorPromotion = 8,
-    MirrorFailover = 7,
+    MirrorFailover = 9,
     Records = 25,
     Transactions = 18,
     Pipeline = 15,

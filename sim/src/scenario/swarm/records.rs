@@ -3,8 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use client::{Acks, Admin, ConfigResource, ConsumerOptions, admin::ConfigChange};
-use protocol::{ErrorCode, records::Compression};
+use client::{
+    Acks, Admin, ConfigResource, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset,
+    admin::ConfigChange,
+};
+use futures_util::future::join;
+use protocol::{ErrorCode, PartitionIndex, TopicPartition, records::Compression};
 use tokio::time::sleep;
 
 use super::{Feature, Part, Stage};
@@ -17,18 +21,21 @@ use crate::{
         ACKED_CHANGE_DURABLE, ACKED_RECORDS_PRESENT, METADATA_LINEARIZABLE, READS_MATCH_LOG,
         RECREATED_TOPIC_IS_CLEAN, RETRIES_SUCCEED, UNIQUE_PRODUCER_IDS,
     },
-    scenario::checks::as_violation,
+    scenario::{
+        checks::{as_violation, eventually},
+        partition_fixture::by_offset,
+    },
     workload::{
         StopSignal,
         churn::TopicChurn,
-        consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
+        consume::{ConsumerWorkload, ReadPattern, ends, read_everything, read_without_history},
         latest::{self, CompactedTopicWriter},
         produce::{Addressing, ProducerWorkload, Writer},
         producer_ids::ProducerIdWorkload,
         shared_topics::ConcurrentAdmins,
         tiered_topics::TieredTopics,
         topics::{TopicAdminWorkload, describe_all},
-        unclean_topic::UncleanTopicWriter,
+        unclean_topic::{self, UncleanTopicWriter},
     },
 };
 
@@ -162,10 +169,40 @@ pub(super) async fn delete_records(part: &Part<'_>) -> Result<()> {
     topics.finish().await
 }
 
+/// A consumer must notice each truncation (KIP-320): its records since its last jump are those of the final log.
 pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
     let writer = UncleanTopicWriter::start(&part.cluster, part.stop).await?;
-    part.wait_for(Stage::Healed).await;
-    writer.finish().await
+    let at = TopicPartition { topic: unclean_topic::NAME.into(), partition: PartitionIndex(0) };
+    let options = ConsumerOptions { offset_reset: OffsetReset::Earliest, ..Default::default() };
+    let (mut consumer, mut read) = (Consumer::new(part.world.client().await?, options), Vec::new());
+    consumer.assign([at.clone()]);
+    let mut poll = async |read: &mut Vec<ConsumerRecord>| {
+        sleep(Duration::from_millis(50)).await;
+        for record in consumer.poll(Duration::from_millis(200)).await.unwrap_or_default() {
+            if read.last().is_some_and(|last| last.offset.plus(1) != record.offset) {
+                read.clear();
+            }
+            read.push(record);
+        }
+    };
+    part.wait_for(Stage::Faults).await;
+    let polling = async {
+        while !part.stop.is_stopped() {
+            poll(&mut read).await;
+        }
+    };
+    join(polling, part.wait_for(Stage::Healed)).await;
+    writer.finish().await?;
+    part.wait_for(Stage::Quiet).await;
+    let log = by_offset(read_without_history(&part.cluster, &at).await?);
+    let has_final_records = async || {
+        poll(&mut read).await;
+        let stale =
+            read.iter().find(|it| log.get(&it.offset).is_some_and(|kept| kept.value != it.value));
+        ensure!(stale.is_none(), "the consumer has missed the truncation of {stale:?}");
+        Ok(())
+    };
+    eventually(READS_MATCH_LOG, Duration::from_secs(30), has_final_records).await
 }
 
 pub(super) async fn recreate_topic(part: &Part<'_>) -> Result<()> {
