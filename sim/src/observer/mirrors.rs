@@ -81,7 +81,10 @@ impl Observer {
         let Some((id, partition)) = model.id_of(at).zip(model.partition_named(at)) else {
             return false;
         };
-        let logs = partition.replicas.values().map(|it| &it.log).chain([&partition.committed]);
+        let assigned = partition.decided.iter().flat_map(|it| &it.replicas);
+        let logs = assigned
+            .filter_map(|id| Some(&partition.replicas.get(id)?.log))
+            .chain([&partition.committed]);
         let diverges = |_: &Model, _, original: &Partition| {
             let is_lost = |log: &Log| {
                 let last = log.last().filter(|last| !last.is_gap());

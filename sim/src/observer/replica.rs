@@ -22,6 +22,8 @@ pub(crate) struct Replica {
     pub(crate) recovered_end: Offset,
     /// Whether a truncation of the whole log has begun, and is not reported as finished.
     pub(crate) is_discarding: bool,
+    /// The role in which any truncation has begun that is not reported as finished.
+    pub(crate) truncates_as: Option<Role>,
     pub(crate) high_watermark: Offset,
     /// The epoch in which the high watermark last rose, in this process or an earlier one.
     high_watermark_epoch: LeaderEpoch,
@@ -119,6 +121,7 @@ impl Replica {
             synced_end: synced_end.min(log.end()),
             recovered_end: log.end(),
             is_discarding: false,
+            truncates_as: None,
             last_by_producer: producers_of(&log),
             log,
             deleted: std::mem::take(&mut self.deleted),
@@ -178,6 +181,7 @@ impl Replica {
 
     pub(crate) fn begin_truncation(&mut self, from: Offset) {
         self.is_discarding = from <= self.log.start();
+        self.truncates_as = Some(self.role.clone());
         self.unsync(from);
     }
 
@@ -188,7 +192,7 @@ impl Replica {
     }
 
     pub(crate) fn truncate(&mut self, end: Offset) {
-        self.is_discarding = false;
+        (self.is_discarding, self.truncates_as) = (false, None);
         self.log.truncate(end);
         self.join_deleted_to_log();
         self.last_by_producer = producers_of(&self.log);

@@ -201,6 +201,7 @@ impl Member<'_> {
                 }
                 ErrorCode::UnknownMemberId
                 | ErrorCode::FencedMemberEpoch
+                | ErrorCode::GroupMaxSizeReached
                 | ErrorCode::UnreleasedInstanceId => self.drop_tasks(MemberEpoch(0)),
                 ErrorCode::FencedInstanceId => {
                     self.drop_tasks(MemberEpoch(0));

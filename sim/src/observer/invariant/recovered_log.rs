@@ -12,7 +12,7 @@
 use broker::observer::Event;
 use protocol::Offset;
 
-use super::EventContext;
+use super::{EventContext, truncation_discipline::is_copied_again};
 use crate::{
     observer::log::Log,
     property::{RECOVERED_LOG_VALID, SYNCED_DATA_DURABLE, Verdict, demand},
@@ -86,10 +86,14 @@ fn check_survivors(context: &EventContext<'_>, log: &Log) -> Verdict {
         "broker {broker} had synced up to offset {synced_end}, but {missing} is missing"
     );
     // A process may die between truncating and reporting it. It never truncates committed batches,
-    // unless other replicas have deleted them, or `safe-truncation` lets it discard its whole log.
+    // unless other replicas have deleted them, or `safe-truncation` allows it.
     let must_survive = partition.committed.has(missing)
         && missing.end > deleted_end
-        && !(replica.is_discarding && context.may_discard_log());
+        && !(replica.is_discarding && context.may_discard_log())
+        && !replica
+            .truncates_as
+            .as_ref()
+            .is_some_and(|role| is_copied_again(context, role, missing.base));
     demand!(
         replica.power_lost || partition.losses.is_election_pending() || !must_survive,
         RECOVERED_LOG_VALID,

@@ -18,8 +18,8 @@ use crate::{
 
 /// Whether a follower of a mirror removes only gap batches, and batches that its leader lacked when it took over.
 /// That leader may have copied them again since. `leader-completeness` still demands them of a candidate.
-fn is_copied_again(context: &EventContext<'_>, end: Offset) -> bool {
-    let Role::Follower { leader_epoch, .. } = context.replica.role else { return false };
+pub(super) fn is_copied_again(context: &EventContext<'_>, role: &Role, end: Offset) -> bool {
+    let Role::Follower { leader_epoch, .. } = *role else { return false };
     let Some(epoch_start) = context.partition.epoch_starts.get(&leader_epoch) else { return false };
     let mut removed = context.replica.log.beyond(end);
     removed.all(|it| context.is_mirrored(it) && (it.is_gap() || it.end > *epoch_start))
@@ -41,7 +41,7 @@ pub(crate) fn check(context: &EventContext<'_>) -> Verdict {
     if context.model.is_under_repair(*broker) && !partition.may_elect(*broker) {
         return Ok(());
     }
-    if is_copied_again(context, end) {
+    if is_copied_again(context, &replica.role, end) {
         return Ok(());
     }
     let leader = context.leader();

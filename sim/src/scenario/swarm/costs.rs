@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Site;
 use crate::{
+    choices,
     cluster_spec::{BROKER_PORT, CONTROLLER_PORT},
     machine::Machine,
     markers,
@@ -155,7 +156,8 @@ fn idle_bytes_max(world: &World) -> u64 {
     let per_node = FETCH_BYTES * times("replica.fetch.wait.max.ms")
         + 200 * times("broker.heartbeat.interval.ms")
         + 375 * times("controller.quorum.election.timeout.ms");
-    per_node * world.machines().len() as u64
+    // A mirror keeps asking its source for new topics.
+    per_node * (world.machines().len() as u64 + u64::from(choices::has_made("Mirror")))
 }
 
 async fn expect_idle(world: &World) -> Result<()> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use client::{
     Acks, Admin, ConfigResource, Consumer, ConsumerOptions, ConsumerRecord, OffsetReset,
-    admin::ConfigChange,
+    OffsetSpec, admin::ConfigChange,
 };
 use futures_util::future::join;
 use protocol::{ErrorCode, PartitionIndex, TopicPartition, records::Compression};
@@ -28,13 +28,14 @@ use crate::{
     workload::{
         StopSignal,
         churn::TopicChurn,
-        consume::{ConsumerWorkload, ReadPattern, ends, read_everything, read_without_history},
+        consume::{ConsumerWorkload, ReadPattern, ends, read_everything},
         latest::{self, CompactedTopicWriter},
         produce::{Addressing, ProducerWorkload, Writer},
         producer_ids::ProducerIdWorkload,
         shared_topics::ConcurrentAdmins,
         tiered_topics::TieredTopics,
         topics::{TopicAdminWorkload, describe_all},
+        transactions::readers::read_from,
         unclean_topic::{self, UncleanTopicWriter},
     },
 };
@@ -194,9 +195,9 @@ pub(super) async fn write_unsafely(part: &Part<'_>) -> Result<()> {
     join(polling, part.wait_for(Stage::Healed)).await;
     writer.finish().await?;
     part.wait_for(Stage::Quiet).await;
-    let log = by_offset(read_without_history(&part.cluster, &at).await?);
     let has_final_records = async || {
         poll(&mut read).await;
+        let log = by_offset(read_from(&part.cluster, &at, OffsetSpec::Beginning).await?);
         let stale =
             read.iter().find(|it| log.get(&it.offset).is_some_and(|kept| kept.value != it.value));
         ensure!(stale.is_none(), "the consumer has missed the truncation of {stale:?}");

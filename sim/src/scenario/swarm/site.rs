@@ -78,6 +78,9 @@ impl Site {
             .config("message.timestamp.type", time_type);
 
         world.start().await?;
+        // With an empty store, a spare controller would join any quorum of this cluster id.
+        let have_joined = || world.controllers().all(|it| world.cast.applied_by(it.id()) > 0);
+        world.wait_for("the controllers", have_joined).await?;
         let cluster = world.client().await?;
         let readers = "ClassicGroup ConsumerGroup ShareGroup StreamsGroup Offsets InvalidRequests";
         let internal = [
