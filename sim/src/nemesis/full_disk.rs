@@ -17,7 +17,7 @@ pub(super) async fn inject(target: &Machine) {
     if !target.is_running() {
         return;
     }
-    let offline_replicas = || markers::count("a failed truncation takes a replica offline");
+    let offline_replicas = || markers::count("a replica is offline until its recovery");
     let offline_before = offline_replicas();
     match [Call::Write, Call::Name].get(task_rng().gen_range(0..4)) {
         // The space runs out within any step of a longer change.

@@ -501,6 +501,20 @@ impl PartitionState {
         self.go_offline(ErrorCode::KafkaStorageError);
     }
 
+    /// Takes only this replica offline, after a change of its files has failed halfway.
+    pub(super) fn take_offline_until_recovery(&mut self) {
+        protocol::sometimes!("a replica is offline until its recovery");
+        self.take_offline();
+    }
+
+    /// Applies the completed part of a swap of segments.
+    pub(super) fn finish_swap(&mut self, job: &storage::SwapJob) {
+        self.log.finish_swap(job);
+        if job.needs_recovery() {
+            self.take_offline_until_recovery();
+        }
+    }
+
     /// Marks the log as closed or deleted, and fails the waiting requests with `error`.
     pub(super) fn retire(&mut self, error: ErrorCode) {
         self.is_retired = true;

@@ -40,6 +40,16 @@ pub(super) fn begin(dir: &LogDir, path: &Path, base_offset: Offset) -> Result<()
     swap(LOG)
 }
 
+/// Removes the files of a swap that is not committed. It needs no free space.
+pub(super) fn abandon(dir: &LogDir, path: &Path) -> Result<(), Error> {
+    for name in list(dir, path)?.iter().filter(|name| name.ends_with(SWAP)) {
+        remove(dir, path, name)?;
+    }
+    // Without the `.cleaned` files, recovery would take the `.swap` files for committed.
+    sync(dir, path)?;
+    remove_cleaned(dir, path)
+}
+
 /// Replaces the segments at the base offsets `originals` with a committed `.swap` segment.
 pub(super) fn finish(
     dir: &LogDir,

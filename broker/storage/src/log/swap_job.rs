@@ -32,8 +32,19 @@ pub struct SwapJob {
     /// The offsets of the producer snapshots inside the range.
     pub(super) snapshots: Vec<Offset>,
     pub(super) removed_snapshots: usize,
-    pub(super) is_swapped: bool,
+    pub(super) progress: Progress,
     pub(super) files: DeletedFiles,
+}
+
+/// The state of a job's renames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// The originals are in place.
+    Unchanged,
+    /// Only recovery can open the log.
+    Partial,
+    /// The new segments are in place.
+    Swapped,
 }
 
 /// A new segment, whose files are durable and have the suffix `.cleaned`.
@@ -57,8 +68,7 @@ impl SwapJob {
     /// none. Blocks; needs no lock.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::LogDirOffline`]. A swap that fails halfway takes the log directory
-    /// offline: recovery finishes it.
+    /// [`Error::Io`], [`Error::LogDirOffline`]. See also [`Self::needs_recovery`].
     pub fn run(&mut self) -> Result<(), Error> {
         self.dir.before_write()?;
         // Readers use the originals until `finish_swap`, so open their files before renaming them.
@@ -76,8 +86,12 @@ impl SwapJob {
             self.remove_snapshots()?;
         }
         self.checksums.write(&self.dir, &self.path)?;
-        self.rename().inspect_err(|error| self.dir.fail(&self.path, error))?;
-        self.is_swapped = true;
+        self.rename().inspect_err(|error| {
+            // A full disk leaves the other logs usable, and their retention may free it.
+            if !error.is_resource_exhausted() {
+                self.dir.fail(&self.path, error);
+            }
+        })?;
         for part in
             self.parts.iter().filter(|part| part.txn_index.is_none() && self.repair.is_none())
         {
@@ -91,8 +105,16 @@ impl SwapJob {
 
     fn rename(&mut self) -> Result<(), Error> {
         let (dir, path) = (&self.dir, &self.path);
+        self.progress = Progress::Partial;
         // Recovery drops every part from the first that is still `.cleaned`, so the first commits all.
-        self.parts.iter().rev().try_for_each(|part| swap::begin(dir, path, part.base_offset))?;
+        let begin = |part: &Part| swap::begin(dir, path, part.base_offset);
+        let committed = self.parts.iter().rev().try_for_each(begin);
+        if committed.as_ref().is_err_and(Error::is_resource_exhausted) {
+            dir.ensure_online()?;
+            swap::abandon(dir, path)?;
+            self.progress = Progress::Unchanged;
+        }
+        committed?;
         for (at, part) in self.parts.iter().enumerate() {
             let end = self.parts.get(at + 1).map_or(self.offsets.end, |next| next.base_offset);
             let originals = self.originals.iter().map(|original| original.base_offset);
@@ -100,6 +122,7 @@ impl SwapJob {
                 originals.filter(|base| (part.base_offset..end).contains(base)).collect();
             swap::finish(dir, path, part.base_offset, &originals, &mut self.files)?;
         }
+        self.progress = Progress::Swapped;
         Ok(())
     }
 
@@ -109,6 +132,12 @@ impl SwapJob {
             self.removed_snapshots += 1;
         }
         Ok(())
+    }
+
+    /// Whether the job has failed halfway. The log must then be opened again before any other use.
+    #[must_use]
+    pub fn needs_recovery(&self) -> bool {
+        self.progress == Progress::Partial
     }
 
     /// The offsets whose segments are replaced.
@@ -157,7 +186,7 @@ impl Log {
             repair: None,
             snapshots: self.snapshots_where(|_, at| offsets.start < at && at < offsets.end),
             removed_snapshots: 0,
-            is_swapped: false,
+            progress: Progress::Unchanged,
             files: DeletedFiles::new(&self.dir),
             offsets,
         }
@@ -169,7 +198,7 @@ impl Log {
             self.forget_snapshot(*offset);
         }
         self.checksum_changes.changed += 1;
-        if !job.is_swapped {
+        if job.progress != Progress::Swapped {
             return;
         }
         let mut created = self.active().created;

@@ -1,7 +1,7 @@
 //! A damaged segment is found and repaired, and a crash at any point of the repair loses no intact batch.
 
 use protocol::{LeaderEpoch, Offset};
-use simdisk::{Crash, Rng, SimDisk};
+use simdisk::{Call, Crash, Rng, SimDisk};
 use storage::{
     Error, Log, LogConfig, RepairPlan, RepairStep,
     disk::{Disk, Mode},
@@ -111,6 +111,20 @@ fn repair_of_any_damage_survives_a_crash() {
         drop(log);
         let (_disk, log) =
             reopened(&disk, if rng.percent(50) { Crash::Power } else { Crash::Process });
+        check_after_crash(log, &model, &before);
+    }
+}
+
+#[test]
+fn full_disk_at_any_rename_of_a_repair_leaves_the_directory_online() {
+    for (seed, renames) in (0..3).flat_map(|seed| (0..20).map(move |it| (seed, it))) {
+        let (disk, mut log, model) = damaged_log(seed, 40);
+        let before = readable_batches(&log, &model);
+        disk.lack_space_after(Call::Name, renames);
+        let _interrupted = repair(&mut log, &model);
+        assert_eq!(log.log_dir().failure(), None);
+        drop(log);
+        let (_disk, log) = reopened(&disk, Crash::Power);
         check_after_crash(log, &model, &before);
     }
 }

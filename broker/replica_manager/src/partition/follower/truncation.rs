@@ -200,8 +200,7 @@ impl Partition {
             Err(TruncationFailure { error, is_retriable }) => {
                 if !is_retriable {
                     // Only recovery can determine how much of the log is left.
-                    sometimes!("a failed truncation takes a replica offline");
-                    state.take_offline();
+                    state.take_offline_until_recovery();
                 }
                 self.handle_storage_error(state, &error);
                 return FetchOutcome::Failed;

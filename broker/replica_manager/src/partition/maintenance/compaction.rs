@@ -154,7 +154,7 @@ impl Partition {
         let (result, job) = self.on_pool(move || (job.run(), job)).await?;
         {
             let mut state = self.state();
-            state.log.finish_swap(&job);
+            state.finish_swap(&job);
             if result.is_ok() {
                 state.observer.emit(&Event::Compacted { end_offset: cleaned.end_offset() });
             }

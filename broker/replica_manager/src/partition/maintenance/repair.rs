@@ -157,7 +157,7 @@ impl Partition {
             let (result, job) = partition.on_pool(move || (job.run(), job)).await?;
             {
                 let mut state = partition.state();
-                state.log.finish_swap(&job);
+                state.finish_swap(&job);
                 state.log.verify_txn_indexes_in(&job.offsets());
                 partition.holes_changed(&mut state);
             }
