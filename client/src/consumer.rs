@@ -8,6 +8,7 @@ mod aborted;
 mod errors;
 mod fetch_session;
 mod fetched;
+mod fetched_epochs;
 mod fetcher;
 mod options;
 mod partition_state;

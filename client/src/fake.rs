@@ -172,6 +172,13 @@ impl FakeBroker {
         log.end = log.end.min(end);
     }
 
+    /// Takes the batches of `other`, as a replica of an earlier leader has them.
+    pub(crate) fn copy_log_of(&self, other: &Self, at: &TopicPartition) {
+        let (mut state, other) = (self.state(), other.state());
+        let log = state.logs.get_mut(at).unwrap();
+        (log.batches, log.end) = (other.logs[at].batches.clone(), other.logs[at].end);
+    }
+
     /// Sets whether Metadata reports the partition as leaderless.
     pub(crate) fn set_leaderless(&self, at: &TopicPartition, is_leaderless: bool) {
         self.state().logs.get_mut(at).unwrap().is_leaderless = is_leaderless;

@@ -79,6 +79,11 @@ impl CompletedFetch {
         self.end
     }
 
+    /// The headers of the batches that are not yet decoded.
+    pub(super) fn headers(&self) -> impl Iterator<Item = BatchHeader> {
+        Batches::new(&self.rest).flatten().map(|(header, _)| header)
+    }
+
     /// The size of the batches that are not yet decoded.
     pub(super) fn bytes(&self) -> usize {
         self.rest.len()

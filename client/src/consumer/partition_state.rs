@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     fetched::{CompletedFetch, FetchPosition},
+    fetched_epochs::FetchedEpochs,
     read_replica::ReadReplica,
     record::ConsumerRecord,
 };
@@ -27,6 +28,8 @@ pub(super) struct PartitionState {
     topic_id: Option<TopicId>,
     /// Fetched batches that have not been returned yet.
     fetched: VecDeque<CompletedFetch>,
+    /// The epochs of the batches since the last seek or reset.
+    pub(super) epochs: FetchedEpochs,
     /// Set to suspend fetching until the buffered records have been returned.
     is_draining: bool,
     pub(super) watermarks: Option<Watermarks>,
@@ -133,6 +136,14 @@ impl PartitionState {
         self.fetched.clear();
         self.topic_id = None;
         self.position = Position::At(Cursor { start: next, next, fetch: next, validated_epoch });
+        self.epochs = FetchedEpochs::default();
+    }
+
+    /// Moves back after a truncation. The next validation may move further, so the epochs stay.
+    pub(super) fn rewind(&mut self, to: FetchPosition) {
+        let epochs = std::mem::take(&mut self.epochs);
+        self.set_position(to, LeaderEpoch::default());
+        self.epochs = epochs;
     }
 
     /// The pending offset lookup, if any.
@@ -193,6 +204,11 @@ impl PartitionState {
         self.topic_id = topic_id;
         let Position::At(cursor) = &mut self.position else { return };
         if let Some(fetched) = fetched {
+            let mut offset = cursor.fetch.offset;
+            for header in fetched.headers() {
+                self.epochs.record(header.partition_leader_epoch, offset);
+                offset = offset.max(header.next_offset());
+            }
             cursor.fetch = fetched.end();
             cursor.validated_epoch = leader_epoch;
             self.fetched.push_back(fetched);

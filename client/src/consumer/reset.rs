@@ -74,10 +74,13 @@ impl Consumer {
         if !assigned.is_fetching(validation.position) {
             return;
         }
+        let position = validation.position.offset;
         match result {
             // The returned epoch may be lower than the position's: ListOffsets can return the epoch
             // of a leader that never appended a record.
-            Ok(Some((epoch, end))) if end >= validation.position.offset => {
+            Ok(Some(end @ (epoch, _)))
+                if assigned.epochs.common_end(position, end).1 >= position =>
+            {
                 assigned.mark_validated(validation.leader_epoch, epoch);
             }
             Ok(end) => self.on_truncated(at, validation.position, end),
@@ -97,6 +100,7 @@ impl Consumer {
             return assigned.require_validation();
         }
         sometimes!("a consumer detects a truncation");
+        let end = end.map(|end| assigned.epochs.common_end(from.offset, end));
         let Some(spec) = self.reset_spec() else {
             let FetchPosition { offset, epoch: leader_epoch } = from;
             let partition = at.clone();
@@ -112,10 +116,7 @@ impl Consumer {
         );
         let Some((epoch, end)) = end else { return self.seek_if_assigned(at, spec) };
         let assigned = self.assigned.get_mut(at).expect("found above");
-        assigned.set_position(
-            FetchPosition { offset: min(end, from.offset), epoch },
-            LeaderEpoch::default(),
-        );
+        assigned.rewind(FetchPosition { offset: min(end, from.offset), epoch });
     }
 
     /// Handles OFFSET_OUT_OF_RANGE, after the buffered records have been returned.

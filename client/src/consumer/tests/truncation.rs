@@ -58,6 +58,23 @@ async fn reset_policy_resumes_at_the_divergence_point() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_epoch_is_a_truncation_although_the_log_is_longer() {
+    for version in [4, 2] {
+        let [broker, former] = [(); 2].map(|()| FakeBroker::with_topic("orders", 1));
+        broker.limit_version(ApiKey::OffsetForLeaderEpoch, version);
+        let mut consumer = consumer_after_ten_records(&broker, OffsetReset::Latest).await;
+        broker.elect(&at(0), 10);
+        fill(&broker, 0, 10..12);
+        assert_eq!(read(&mut consumer).await, [10, 11]);
+        fill(&former, 0, 0..10);
+        fill(&former, 0, 10..15);
+        broker.elect(&at(0), 12);
+        broker.copy_log_of(&former, &at(0));
+        assert_eq!(read(&mut consumer).await, Vec::from_iter(10..15));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_reset_policy_truncation_fails_polls_until_seek() {
     for version in [4, 2] {
         let broker = FakeBroker::with_topic("orders", 1);
