@@ -40,6 +40,14 @@ impl ProducerStates {
         self.before_gap.as_ref()
     }
 
+    /// The offset that a follower's fetch acknowledges. A follower that ends within a gap batch has an earlier leader's
+    /// records there, and will truncate them.
+    #[must_use]
+    pub fn acknowledged_offset(&self, fetch_offset: Offset, high_watermark: Offset) -> Offset {
+        let gap = self.before_gap.as_ref().filter(|offsets| offsets.contains(&fetch_offset));
+        gap.map_or(fetch_offset, |offsets| fetch_offset.min(offsets.start.max(high_watermark)))
+    }
+
     /// Forgets a gap that lies below the log start offset.
     pub(crate) fn on_log_start_moved(&mut self, log_start_offset: Offset) {
         self.before_gap.take_if(|offsets| offsets.end <= log_start_offset);
@@ -172,6 +180,18 @@ mod tests {
             assert_eq!(states.replay(&in_transaction(7, 3, true), ABORT), None);
             assert!(states.is_empty());
         }
+    }
+
+    #[test]
+    fn fetch_within_a_gap_acknowledges_none_of_it() {
+        let mut states = mirror();
+        let gap = gap_batches(Offset(5)..Offset(9), LeaderEpoch(3));
+        states.replay(&BatchHeader::parse(&gap).unwrap(), None);
+        let acknowledged = |states: &ProducerStates| {
+            [2, 5, 7, 9].map(|offset| states.acknowledged_offset(Offset(offset), Offset(3)).0)
+        };
+        assert_eq!(acknowledged(&states), [2, 5, 5, 9]);
+        assert_eq!(acknowledged(&ProducerStates::from_snapshot(states.entries())), [2, 3, 3, 9]);
     }
 
     #[test]

@@ -94,6 +94,9 @@ impl Partition {
         state.record_idle_fetches();
         let now = state.age();
         let FetchOrigin { follower: Follower { broker, epoch }, sent_after } = origin;
+        let high_watermark = state.replica.high_watermark();
+        let fetch_offset =
+            state.replica.producers().acknowledged_offset(fetch_offset, high_watermark);
         let advance = state.replica.follower_fetched(broker, epoch, fetch_offset, now)?;
         if let Some(sent_after) = sent_after.and_then(|at| now.checked_sub(at.elapsed())) {
             state.replica.follower_confirmed(broker, sent_after);
