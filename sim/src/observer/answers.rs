@@ -103,7 +103,7 @@ impl Model {
                 expected.check_list_offsets(*time, found)
             }
             Answer::EpochEnd(epoch, found) if found.error_code == ErrorCode::None => {
-                expected.check_epoch_end(*epoch, found)
+                expected.check_epoch_end(self, *epoch, found)
             }
             _ => Ok(()),
         };
@@ -264,9 +264,20 @@ impl Expected<'_> {
         Ok(())
     }
 
-    fn check_epoch_end(&self, epoch: LeaderEpoch, found: &EpochEndOffset) -> Verdict {
+    fn check_epoch_end(
+        &self,
+        model: &Model,
+        epoch: LeaderEpoch,
+        found: &EpochEndOffset,
+    ) -> Verdict {
         let next = self.log().batches().find(|batch| batch.epoch > epoch);
         let Some(next) = next.filter(|next| next.base > self.log().start()) else { return Ok(()) };
+        // A mirror learns of its source's next epoch with that batch, perhaps only after the response.
+        if model.is_mirrored(self.before.id, next)
+            && (self.before.end..next.base).contains(&found.end_offset)
+        {
+            return Ok(());
+        }
         // A leader that cannot load its manifest knows only that the epoch ends before its local log.
         let local = self.partition.replicas[&self.before.leader].log.start();
         let end_max =

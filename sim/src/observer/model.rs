@@ -876,10 +876,14 @@ impl Model {
         coverage.reach_if(led && !leads && lags, point::LEADER_DEPOSED_WITH_UNCOMMITTED);
         coverage.reach_if(!led && leads && lags, point::NEW_LEADER_LAGS_HIGH_WATERMARK);
         if leads && assignment.leader_epoch >= decided_epoch {
-            let may_adopt = partition.losses.is_election_pending()
-                || partition.committed.end() < partition.tiered_end_max;
+            let is_unsafe = partition.losses.is_election_pending();
+            let may_adopt = is_unsafe || partition.committed.end() < partition.tiered_end_max;
             let lost = partition.settle(id, assignment.leader_epoch);
             coverage.reach_if(lost > 0, point::COMMITTED_LOST);
+            if is_unsafe {
+                // A former leader keeps its high watermark, which no event announces again.
+                partition.commit(id, partition.replicas[&id].high_watermark);
+            }
             if lost > 0
                 && let Some(name) = self.name(partition_id)
             {

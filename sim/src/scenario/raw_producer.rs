@@ -268,6 +268,9 @@ pub(super) async fn call_leader<R: Request>(
         if !is_retriable || Instant::now() >= deadline {
             return result.context(R::NAME);
         }
+        if cluster.brokers().iter().all(|it| it.id != leader.id()) {
+            let _failures = cluster.refresh(&[]).await;
+        }
         sleep(RETRY_PAUSE).await;
     }
 }

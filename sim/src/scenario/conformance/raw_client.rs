@@ -67,6 +67,12 @@ impl RawClient {
         Self::new(world, &world.any_broker(), BROKER_PORT)
     }
 
+    /// Unlike a `Pool`, it needs no metadata, which may lack a broker that has just started.
+    pub(super) fn of_broker_id(world: &World, id: BrokerId) -> Result<Self> {
+        let machine = world.brokers().find(|it| it.id() == id).context("no such broker")?;
+        Ok(Self::new(world, machine, BROKER_PORT))
+    }
+
     pub(super) fn of_controller(world: &World) -> Result<Self> {
         Ok(Self::new(world, world.active_controller()?, CONTROLLER_PORT))
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Isolation, OffsetSpec, cluster::Pool};
+use client::{Admin, Isolation, OffsetSpec};
 use metadata::record::DamageKind;
 use protocol::{
     ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
@@ -20,7 +20,7 @@ use protocol::{
 };
 use simdisk::Crash;
 
-use super::raw_client::sleep_ms;
+use super::raw_client::{RawClient, sleep_ms};
 use crate::{
     convergence,
     entity::{Rng, seq::SliceRandom, task_rng},
@@ -265,7 +265,7 @@ impl Run {
 
     /// Waits until every replica reports that `lost` has no copy, and discards the reported ranges.
     async fn discard(&self, lost: &BTreeSet<Offset>) -> Result<()> {
-        let PartitionFixture { world, cluster, partition, .. } = &self.fixture;
+        let PartitionFixture { world, partition, .. } = &self.fixture;
         let listed = || state(world, partition).map(|it| it.damage).unwrap_or_default();
         let reported = eventually(DAMAGE_REPAIRED, REPAIR_TIME_MAX, async || {
             for broker in world.brokers() {
@@ -288,7 +288,7 @@ impl Run {
                 start_offset: damage.start_offset,
                 end_offset: damage.end_offset,
             };
-            Pool::new(cluster.clone()).connection(damage.broker).await?.call(&request).await?;
+            RawClient::of_broker_id(world, damage.broker)?.connect().await?.call(&request).await?;
         }
         Ok(())
     }
@@ -317,10 +317,10 @@ impl Run {
     }
 
     async fn check_producers(&self, broker: &Machine) -> Result<()> {
-        let PartitionFixture { cluster, partition: at, .. } = &self.fixture;
+        let PartitionFixture { world, partition: at, .. } = &self.fixture;
         let topics =
             vec![TopicRequest { name: at.topic.clone(), partition_indexes: vec![at.partition] }];
-        let connection = Pool::new(cluster.clone()).connection(broker.id()).await?;
+        let connection = RawClient::of_broker_id(world, broker.id())?.connect().await?;
         let response = connection.call(&DescribeProducersRequest { topics }).await?;
         let found = response.topics[0].partitions[0].active_producers.iter();
         let found = Vec::from_iter(found.map(|it| (it.producer_id.0, it.last_sequence.0)));

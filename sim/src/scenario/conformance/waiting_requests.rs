@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use client::{Admin, Offsets, cluster::Pool};
+use client::{Admin, Offsets};
 use protocol::{
     BrokerId, ErrorCode, GroupId, LeaderEpoch, Offset, TransactionProtocol,
     api::fetch::{FetchPartition, FetchRequest, FetchTopic},
@@ -223,8 +223,7 @@ async fn consume(
     leader_epoch: LeaderEpoch,
 ) -> Result<()> {
     let (mut consumer, at) = (*lock(&shared), &fixture.partition);
-    let pool = Pool::new(fixture.cluster.clone());
-    let connection = pool.connection(consumer.broker).await?;
+    let connection = RawClient::of_broker_id(&fixture.world, consumer.broker)?.connect().await?;
     let mut request = FetchRequest {
         max_wait_ms: FETCH_WAIT.as_millis().try_into()?,
         min_bytes: consumer.min_bytes,

@@ -21,6 +21,7 @@ use super::{
     sleep_below,
 };
 use crate::{
+    choices,
     entity::{self, Rng, seq::SliceRandom, task_rng},
     history::{
         History,
@@ -118,7 +119,9 @@ impl Pipeline {
     /// Waits until the group's committed offsets have reached the end of the input.
     pub(crate) async fn wait_for_consumption(&self, cluster: &Cluster) -> Result<()> {
         let ends = ends(cluster, &self.input).await?;
-        let deadline = Instant::now() + CATCH_UP_TIME_MAX;
+        // With this setting, each write of a transaction waits for the followers' fetches to expire.
+        let slowdown = if choices::has_made("replica.fetch.min.bytes") { 4 } else { 1 };
+        let deadline = Instant::now() + CATCH_UP_TIME_MAX * slowdown;
         loop {
             let committed = committed_offsets(cluster).await?;
             if ends
