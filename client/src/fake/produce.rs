@@ -19,7 +19,7 @@ impl FakeBroker {
         request: InitProducerIdRequest,
     ) -> InitProducerIdResponse {
         let mut state = self.state();
-        if request.producer_id.0 >= 0 {
+        if request.transactional_id.is_some() && request.producer_id.0 >= 0 {
             return InitProducerIdResponse {
                 producer_id: request.producer_id,
                 producer_epoch: ProducerEpoch(request.producer_epoch.0 + 1),

@@ -300,11 +300,6 @@ impl Sender {
                 // A broker that cannot reach the controller has no producer ids to allocate.
                 self.shared.cluster.maybe_switch_broker();
             }
-            // KIP-360: if the epoch cannot be bumped, request a new producer id.
-            Err(error) if accumulator.producer_id().is_some() => {
-                tracing::debug!(%error, "epoch bump failed; requesting a new producer id");
-                accumulator.set_producer_id(None);
-            }
             Err(error) => {
                 accumulator.fail_all(&error);
                 accumulator.set_producer_id(None);
@@ -469,18 +464,16 @@ fn by_partition(
     responses
 }
 
-/// Sends InitProducerId. With a `current` id, requests an epoch bump (KIP-360); the broker may
-/// return a new id instead.
+/// Bumps the epoch locally (KIP-360), or else requests a producer id. Without a transactional id, a
+/// broker always returns a new id, which would not fence a late copy of a failed batch.
 async fn init_producer_id(
     cluster: &Cluster,
     current: Option<ProducerIdAndEpoch>,
 ) -> Result<ProducerIdAndEpoch, Error> {
-    let mut request =
-        InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
-    if let Some(ProducerIdAndEpoch { id, epoch }) = current {
-        request.producer_id = id;
-        request.producer_epoch = epoch;
+    if let Some(ProducerIdAndEpoch { id, epoch }) = current.filter(|it| it.epoch.0 < i16::MAX - 1) {
+        return Ok(ProducerIdAndEpoch { id, epoch: protocol::ProducerEpoch(epoch.0 + 1) });
     }
+    let request = InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
     let response = cluster.any().await?.call(&request).await?;
     Error::check(response.error_code, "InitProducerId", None)?;
     Ok(ProducerIdAndEpoch { id: response.producer_id, epoch: response.producer_epoch })

@@ -241,6 +241,20 @@ async fn unacknowledged_record_fails_after_the_delivery_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn next_epoch_fences_a_late_copy_of_a_failed_batch() {
+    let broker = FakeBroker::with_topic("orders", 1);
+    let producer = producer(&broker, options()).await;
+    producer.send(numbered(0)).await.unwrap();
+    broker.fail_produce([Fault::Reject(ErrorCode::MessageTooLarge)]);
+    producer.send(numbered(1)).await.unwrap_err();
+    producer.send(numbered(2)).await.unwrap();
+    let [first, last] = broker.with_batches(&at(0), |batches| {
+        [0, 1].map(|index| protocol::records::BatchHeader::parse(&batches[index]).unwrap())
+    });
+    assert_eq!((last.producer_id, last.producer_epoch.0), (first.producer_id, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn delivery_timeout_holds_with_an_unresponsive_broker() {
     let broker = FakeBroker::with_topic("orders", 1);
     let delivery_timeout = Duration::from_secs(3);
