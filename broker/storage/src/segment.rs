@@ -214,7 +214,8 @@ impl Segment {
         let index = self.offset_index.file().reopened(Mode::Write);
         let (size, durable) = (self.size, |offset: Offset| offset < recovery_point);
         self.offset_index = OffsetIndex::recover(index, base, |entry| {
-            durable(entry.offset) && u64::from(entry.position) < size
+            // No entry has position 0. A lost first entry reads as zeros, and the others ascend from it.
+            durable(entry.offset) && (1..size).contains(&u64::from(entry.position))
         })?;
         let index = self.time_index.file().reopened(Mode::Write);
         self.time_index = TimeIndex::recover(index, base, |entry| durable(entry.offset))?;

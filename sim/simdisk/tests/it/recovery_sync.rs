@@ -101,3 +101,16 @@ fn snapshots_of_the_killed_process_are_synced_with_their_segments() {
         assert_eq!(disk.durable(&path), disk.look_at(&path), "{}", path.display());
     }
 }
+
+#[test]
+fn zeros_in_place_of_the_first_index_entry_are_not_kept() {
+    let disk = SimDisk::new(1);
+    let directory = synced_log(&disk, 5).log_dir().path().join(partition().to_string());
+    let path = directory.join("00000000000000000000.index");
+    let intact = disk.look_at(&path);
+    disk.open_existing(&path).unwrap().write_all_at(&[0; 8], 0).unwrap();
+    disk.crash(Crash::Process);
+    let disk = disk.reopen();
+    open_log(&disk, config()).unwrap().0.close(&[]).unwrap();
+    assert_eq!(disk.durable(&path), intact);
+}
