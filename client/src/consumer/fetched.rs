@@ -35,6 +35,7 @@ pub(super) struct CompletedFetch {
     aborted: AbortedTransactions,
     /// The position after the last batch, where the next fetch starts.
     end: FetchPosition,
+    epochs: Vec<(LeaderEpoch, Offset)>,
     /// Counts the response against the read-ahead limit until dropped.
     _reservation: Arc<Reservation>,
 }
@@ -52,11 +53,14 @@ impl CompletedFetch {
         reservation: Arc<Reservation>,
     ) -> Result<Self, BatchError> {
         let (mut end, mut whole, mut failure) = (from, 0, None);
-        let mut batches = Batches::new(&bytes);
+        let (mut batches, mut epochs) = (Batches::new(&bytes), Vec::new());
         while let Some(batch) = batches.next() {
             match batch {
                 Ok((header, _)) => {
                     if header.next_offset() > end.offset {
+                        if epochs.is_empty() || header.partition_leader_epoch != end.epoch {
+                            epochs.push((header.partition_leader_epoch, end.offset));
+                        }
                         end = end_of(&header);
                     }
                     whole = bytes.len() - batches.rest().len();
@@ -72,16 +76,16 @@ impl CompletedFetch {
             return Err(failure.unwrap_or(missing));
         }
         bytes.truncate(whole);
-        Ok(Self { open: None, rest: bytes, aborted, end, _reservation: reservation })
+        Ok(Self { open: None, rest: bytes, aborted, end, epochs, _reservation: reservation })
     }
 
     pub(super) fn end(&self) -> FetchPosition {
         self.end
     }
 
-    /// The headers of the batches that are not yet decoded.
-    pub(super) fn headers(&self) -> impl Iterator<Item = BatchHeader> {
-        Batches::new(&self.rest).flatten().map(|(header, _)| header)
+    /// The start of each run of batches with one leader epoch.
+    pub(super) fn epochs(&self) -> &[(LeaderEpoch, Offset)] {
+        &self.epochs
     }
 
     /// The size of the batches that are not yet decoded.

@@ -204,11 +204,7 @@ impl PartitionState {
         self.topic_id = topic_id;
         let Position::At(cursor) = &mut self.position else { return };
         if let Some(fetched) = fetched {
-            let mut offset = cursor.fetch.offset;
-            for header in fetched.headers() {
-                self.epochs.record(header.partition_leader_epoch, offset);
-                offset = offset.max(header.next_offset());
-            }
+            fetched.epochs().iter().for_each(|&(epoch, start)| self.epochs.record(epoch, start));
             cursor.fetch = fetched.end();
             cursor.validated_epoch = leader_epoch;
             self.fetched.push_back(fetched);
