@@ -273,18 +273,15 @@ impl Expected<'_> {
         let next = self.log().batches().find(|batch| batch.epoch > epoch);
         let Some(next) = next.filter(|next| next.base > self.log().start()) else { return Ok(()) };
         // A mirror learns of its source's next epoch with that batch, perhaps only after the response.
-        if model.is_mirrored(self.before.id, next)
-            && (self.before.end..next.base).contains(&found.end_offset)
-        {
-            return Ok(());
-        }
+        let is_mirrored = model.is_mirrored(self.before.id, next);
+        let end_min = if is_mirrored { self.before.end.min(next.base) } else { next.base };
         // A leader that cannot load its manifest knows only that the epoch ends before its local log.
         let local = self.partition.replicas[&self.before.leader].log.start();
         let end_max =
             self.start_max.max(if self.before.loaded.is_none() { local } else { next.base });
-        let last = self.log().before(next.base).filter(|last| last.end > self.start_max);
+        let last = self.log().before(end_min).filter(|last| last.end > self.start_max);
         demand!(
-            (next.base..=end_max.max(next.base)).contains(&found.end_offset)
+            (end_min..=end_max.max(next.base)).contains(&found.end_offset)
                 && found.leader_epoch <= epoch
                 && last.is_none_or(|last| found.leader_epoch >= last.epoch),
             TIERED_READS_MATCH,
