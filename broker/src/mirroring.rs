@@ -18,11 +18,7 @@ mod status;
 mod topic_configs;
 mod topics;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::{
     cluster::{BrokerChannel, ClusterView, ReadBarrier},
@@ -41,6 +37,7 @@ use protocol::{
         copy_mirror_offsets::{CopyMirrorOffsetsRequest, CopyMirrorOffsetsResponse},
         describe_mirrors::MirrorProblem,
     },
+    sync::Mutex,
 };
 use replica_manager::{
     Key, Partitions,
@@ -144,7 +141,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        lock(&self.mirror.context.running).remove(&self.mirror.record.name);
+        self.mirror.context.running.lock().remove(&self.mirror.record.name);
     }
 }
 
@@ -200,7 +197,7 @@ impl Mirrors {
             let current = image.mirrors().get(name).map(|record| version(record));
             !has_panicked && current == Some(version(&mirror.record))
         });
-        lock(&self.totals).retain(|id, _| image.mirrors().iter().any(|record| record.id == *id));
+        self.totals.lock().retain(|id, _| image.mirrors().iter().any(|record| record.id == *id));
         for record in image.mirrors().iter().filter(|it| !it.is_paused && !it.is_stopped()) {
             running.entry(record.name.clone()).or_insert_with(|| self.start(record));
         }
@@ -221,10 +218,10 @@ impl Mirrors {
             routing_needed: Notify::new(),
             offsets: offsets::OffsetCopier::default(),
             findings: Mutex::default(),
-            totals: Arc::clone(lock(&self.totals).entry(record.id).or_default()),
+            totals: Arc::clone(self.totals.lock().entry(record.id).or_default()),
             config,
         });
-        lock(&context.running).insert(record.name.clone(), Arc::clone(&mirror));
+        context.running.lock().insert(record.name.clone(), Arc::clone(&mirror));
         let tasks = [
             Task::spawn(router::run(Arc::clone(&mirror))),
             Task::spawn(offsets::run(Arc::clone(&mirror))),
@@ -238,7 +235,7 @@ impl Mirrors {
     fn update_copies(&self, image: &ClusterImage, aborts: &mut BTreeMap<Key, Task>) -> bool {
         let Context { cluster, partitions, copies, env, .. } = &*self.context;
         let (mut current, mut has_pending, mut has_new) = (BTreeMap::new(), false, false);
-        let mut copies = lock(copies);
+        let mut copies = copies.lock();
         aborts.retain(|_, task| !task.0.is_finished());
         for record in image.mirrors().topics() {
             let registrations = image.topics().by_id(record.topic_id).into_iter();
@@ -266,7 +263,7 @@ impl Mirrors {
             }
         }
         if has_new || !copies.is_empty() {
-            lock(&self.context.running).values().for_each(|it| it.routing_needed.notify_one());
+            self.context.running.lock().values().for_each(|it| it.routing_needed.notify_one());
         }
         *copies = current;
         has_pending
@@ -293,7 +290,7 @@ impl Mirrors {
         request: &CopyMirrorOffsetsRequest,
     ) -> CopyMirrorOffsetsResponse {
         let _stale = self.context.read_barrier.wait(Instant::now()).await;
-        let mirror = lock(&self.context.running).get(&request.name).cloned();
+        let mirror = self.context.running.lock().get(&request.name).cloned();
         match mirror.filter(|mirror| mirror.record.id == request.mirror_id) {
             Some(mirror) => offsets::copy_for_promotion(&mirror, &request.topics).await,
             None => CopyMirrorOffsetsResponse {
@@ -305,8 +302,8 @@ impl Mirrors {
 
     /// The counters of each mirror that has run on this broker, by name.
     pub(crate) fn totals(&self) -> Vec<(String, Totals)> {
-        let (image, totals) = (self.context.cluster.metadata.image(), lock(&self.totals));
-        let of = |it: &Arc<MirrorRecord>| Some((it.name.clone(), *lock(totals.get(&it.id)?)));
+        let (image, totals) = (self.context.cluster.metadata.image(), self.totals.lock());
+        let of = |it: &Arc<MirrorRecord>| Some((it.name.clone(), *totals.get(&it.id)?.lock()));
         image.mirrors().iter().filter_map(of).collect()
     }
 }
@@ -320,8 +317,4 @@ impl Mirror {
     ) -> Option<&'a Arc<MirrorTopicRecord>> {
         image.mirrors().topic(id).filter(|it| it.mirror_id == self.record.id && !it.is_stopped)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,10 +13,7 @@ mod read;
 mod sessions;
 mod task;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use base::{
     cluster::{BrokerChannel, ClusterView, Forwarder},
@@ -27,7 +24,7 @@ use base::{
 use client::env::{Clock, Entropy};
 use coordinator::share::{AcknowledgeType, Acknowledgements, DeliveryConfig, Refusal};
 use metadata::config::ShareDelivery;
-use protocol::{ErrorCode, GroupId, MemberId, PartitionIndex, TopicId};
+use protocol::{ErrorCode, GroupId, MemberId, PartitionIndex, TopicId, sync::Mutex};
 use replica_manager::Partitions;
 
 use crate::coordinators::share::{DEAD_LETTERS_FROM, ShareCoordinator, share_version};
@@ -131,16 +128,16 @@ impl SharePartitionManager {
         &self,
         request: &SessionRequest<'_>,
     ) -> Result<Arc<ShareSession>, Refusal> {
-        lock(&self.sessions).begin(request)
+        self.sessions.lock().begin(request)
     }
 
     pub(crate) fn session_count(&self) -> usize {
-        lock(&self.sessions).len()
+        self.sessions.lock().len()
     }
 
     /// Ends the sessions that a connection was the last to use.
     pub(crate) fn connection_closed(&self, connection: u64) {
-        let ended = lock(&self.sessions).remove_connection(connection);
+        let ended = self.sessions.lock().remove_connection(connection);
         ended.iter().for_each(|session| self.release_all(session));
     }
 
@@ -189,7 +186,7 @@ impl SharePartitionManager {
 
     /// The offsets that were handed out and are not finished, for each loaded share-partition.
     pub(crate) fn unfinished(&self) -> Vec<(GroupId, protocol::TopicPartition, i64)> {
-        let loaded: Vec<_> = lock(&self.loaded).values().cloned().collect();
+        let loaded: Vec<_> = self.loaded.lock().values().cloned().collect();
         let count = |it: &Arc<SharePartitionHandle>| {
             let count = it.inspect(|machine| machine.unfinished()).ok()??;
             Some((it.key.group_id.clone(), it.partition.name().clone(), count))
@@ -198,7 +195,7 @@ impl SharePartitionManager {
     }
 
     fn find(&self, group: &GroupId, key: PartitionKey) -> Option<Arc<SharePartitionHandle>> {
-        lock(&self.loaded).get(&(group.clone(), key)).cloned()
+        self.loaded.lock().get(&(group.clone(), key)).cloned()
     }
 
     /// Attaches a session to a share-partition, and starts to load that if necessary.
@@ -208,7 +205,7 @@ impl SharePartitionManager {
         key: PartitionKey,
     ) -> Result<Attachment, ErrorCode> {
         let partition = self.partitions.by_id(&self.cluster.metadata.image(), key.0, key.1)?;
-        let mut loaded = lock(&self.loaded);
+        let mut loaded = self.loaded.lock();
         if let Some(attachment) = loaded.get(&(group.clone(), key)).and_then(Attachment::new) {
             return Ok(attachment);
         }
@@ -218,8 +215,4 @@ impl SharePartitionManager {
         tokio::spawn(task::run(Arc::clone(self), handle));
         Ok(attachment)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,7 +9,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
@@ -19,6 +19,7 @@ use futures_util::future::BoxFuture;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, TopicId, TopicName, TopicPartition,
     api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse},
+    sync::Mutex,
 };
 use tokio::time::{Instant, sleep};
 
@@ -482,11 +483,11 @@ impl Cluster {
     }
 
     fn refresh_throttle(&self) -> MutexGuard<'_, Throttle> {
-        self.shared.refresh_throttle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.refresh_throttle.lock()
     }
 
     fn switch_throttle(&self) -> MutexGuard<'_, Throttle> {
-        self.shared.switch_throttle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.switch_throttle.lock()
     }
 
     fn fetch_metadata<'a>(
@@ -638,7 +639,7 @@ impl Cluster {
     }
 
     fn cache(&self) -> MutexGuard<'_, MetadataCache> {
-        self.shared.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.cache.lock()
     }
 }
 

@@ -1,11 +1,6 @@
 //! Discovery of a group or transaction coordinator (FindCoordinator), and requests to it.
 
-use std::{
-    fmt,
-    pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{fmt, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use protocol::{
@@ -13,6 +8,7 @@ use protocol::{
     api::find_coordinator::{
         Coordinator as Found, FindCoordinatorRequest, KEY_GROUP, KEY_TRANSACTION,
     },
+    sync::Mutex,
 };
 
 use tokio::time::sleep;
@@ -143,7 +139,7 @@ impl Coordinator {
             ),
         };
         if has_moved {
-            *self.cached_id() = None;
+            *self.cached_id.lock() = None;
             // The broker that named this coordinator may have stale metadata.
             self.cluster.maybe_switch_broker();
         }
@@ -151,7 +147,7 @@ impl Coordinator {
 
     fn find(&self) -> BoxFuture<'_, Result<BrokerId, Error>> {
         Box::pin(async move {
-            if let Some(cached_id) = *self.cached_id() {
+            if let Some(cached_id) = *self.cached_id.lock() {
                 return Ok(cached_id);
             }
             let found = self.find_coordinator().await;
@@ -164,14 +160,14 @@ impl Coordinator {
             if !self.cluster.brokers().iter().any(is_cached) {
                 self.cluster.refresh(&[]).await?;
             }
-            *self.cached_id() = Some(id);
+            *self.cached_id.lock() = Some(id);
             Ok(id)
         })
     }
 
     /// Logs a rate-limited warning, because the lookup may be retried indefinitely.
     fn log_lookup_result(&self, failure: Option<&Error>) {
-        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = self.warnings.lock();
         match failure {
             None => warnings.end(),
             Some(error) if warnings.are_due() => match &self.key {
@@ -207,9 +203,5 @@ impl Coordinator {
         Error::check(found.error_code, &self.key, message.as_deref())?;
         let port = u16::try_from(found.port).ok().filter(|_| !found.host.is_empty());
         Ok((found.node_id, port.map(|port| Endpoint { host: found.host, port })))
-    }
-
-    fn cached_id(&self) -> MutexGuard<'_, Option<BrokerId>> {
-        self.cached_id.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -18,7 +18,7 @@ mod wire;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -26,7 +26,7 @@ use bytes::Bytes;
 use coordinator::Topic;
 use protocol::{
     ApiKey, ErrorCode, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
-    api::fetch::FetchRequest, records::Batch,
+    api::fetch::FetchRequest, records::Batch, sync::Mutex,
 };
 
 use self::{fetch_sessions::FetchSessions, groups::GroupCoordinator, log::Log};
@@ -239,6 +239,6 @@ impl FakeBroker {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 }

@@ -17,16 +17,11 @@ mod subscription;
 mod task;
 
 use std::{
-    collections::BTreeSet,
-    convert::Infallible,
-    fmt,
-    future::pending,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    collections::BTreeSet, convert::Infallible, fmt, future::pending, sync::Arc, time::Duration,
 };
 
 use futures_util::future::BoxFuture;
-use protocol::TopicName;
+use protocol::{TopicName, sync::Mutex};
 use tokio::{
     select,
     sync::Notify,
@@ -234,7 +229,7 @@ impl GroupConsumer {
     }
 
     fn set_subscription(&mut self, subscription: Subscription) {
-        self.shared.membership().subscribe(subscription);
+        self.shared.membership.lock().subscribe(subscription);
         self.may_have_update = true;
         self.shared.wake_task.notify_one();
     }
@@ -245,7 +240,7 @@ impl GroupConsumer {
     /// that the coordinator refuses its offsets.
     #[must_use]
     pub fn group_metadata(&self) -> GroupMetadata {
-        self.shared.membership().metadata().clone()
+        self.shared.membership.lock().metadata().clone()
     }
 
     /// Returns the next records, like [`Consumer::poll`]. With auto-commit, treats the previous
@@ -290,7 +285,7 @@ impl GroupConsumer {
     }
 
     fn reset_poll_timer(&mut self) -> Result<(), Error> {
-        if self.shared.membership().on_poll(Instant::now())? {
+        if self.shared.membership.lock().on_poll(Instant::now())? {
             // The member was inactive and may have lost its partitions without a notification.
             self.may_have_update = true;
             self.shared.wake_task.notify_one();
@@ -309,7 +304,7 @@ impl GroupConsumer {
         let at_most = self.shared.cluster.options().connection.request_timeout;
         self.drop_unfinished_assignments();
         let committed = self.commit_before_revocation(after(Instant::now(), at_most)).await;
-        let unfinished = self.shared.membership().unfinished_commits();
+        let unfinished = self.shared.membership.lock().unfinished_commits();
         let committed =
             committed.and(match timeout(at_most, self.shared.commit(&unfinished)).await {
                 Ok(result) => result,
@@ -318,7 +313,7 @@ impl GroupConsumer {
         // Keep the task running: a commit in the listener may have to wait for the next generation.
         let revoked = self.revoke_all().await;
         self.task.handle.abort();
-        let step = self.shared.membership().leave("the consumer is being closed");
+        let step = self.shared.membership.lock().leave("the consumer is being closed");
         if let Step::Leave(request) = step {
             let leaving =
                 self.shared.coordinator.call(async |connection| request.send(&connection).await);
@@ -328,12 +323,6 @@ impl GroupConsumer {
         }
         self.consumer.close().await;
         committed.and(revoked)
-    }
-}
-
-impl Shared {
-    fn membership(&self) -> MutexGuard<'_, Membership> {
-        self.membership.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

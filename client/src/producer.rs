@@ -14,14 +14,10 @@ mod record;
 mod sender;
 mod transactional;
 
-use std::{
-    fmt,
-    slice::from_ref,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{fmt, slice::from_ref, sync::Arc};
 
 use futures_util::FutureExt;
-use protocol::{ErrorCode, PartitionIndex, TopicPartition};
+use protocol::{ErrorCode, PartitionIndex, TopicPartition, sync::Mutex};
 use tokio::{
     sync::{Notify, OwnedSemaphorePermit, Semaphore},
     task::JoinHandle,
@@ -215,12 +211,12 @@ impl Producer {
     /// # }
     /// ```
     pub async fn flush(&self) {
-        let before = self.shared.accumulator().flush();
+        let before = self.shared.accumulator.lock().flush();
         self.shared.wake_sender.notify_one();
         loop {
             let mut batch_completed = std::pin::pin!(self.shared.batch_completed.notified());
             batch_completed.as_mut().enable();
-            if self.shared.accumulator().is_complete(before) {
+            if self.shared.accumulator.lock().is_complete(before) {
                 return;
             }
             batch_completed.await;
@@ -247,15 +243,11 @@ impl Shared {
         let to = TopicPartition { topic: record.topic.clone(), partition };
         let timestamp = record.timestamp.unwrap_or_else(|| env.clock.now());
         let new_batch = || (Instant::now(), DeliveryNotifier::new(to.clone()));
-        let added = self.accumulator().append(&to, record, timestamp, new_batch);
+        let added = self.accumulator.lock().append(&to, record, timestamp, new_batch);
         if added.is_due_earlier {
             self.wake_sender.notify_one();
         }
         Ok(added.token.register(added.index, timestamp, permit))
-    }
-
-    fn accumulator(&self) -> MutexGuard<'_, Accumulator<DeliveryNotifier>> {
-        self.accumulator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -15,7 +15,7 @@ mod session;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -24,7 +24,9 @@ use futures_util::{
     future::{BoxFuture, join},
     stream::FuturesUnordered,
 };
-use protocol::{BrokerId, ErrorCode, GroupId, MemberId, PartitionIndex, TopicId, TopicName};
+use protocol::{
+    BrokerId, ErrorCode, GroupId, MemberId, PartitionIndex, TopicId, TopicName, sync::Mutex,
+};
 use tokio::{
     sync::Notify,
     task::JoinHandle,
@@ -386,7 +388,7 @@ impl ShareConsumer {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn backoff(&self, failures: u32) -> Duration {

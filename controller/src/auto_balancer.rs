@@ -5,21 +5,18 @@
 
 pub(crate) mod usage_reports;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use metadata::{
     ELECTIONS_PER_ROUND_MAX, Settings,
     balance::{Actions, Balancer, BalancerConfig, BalancerState, BalancerStatus},
 };
-use protocol::BrokerId;
+use protocol::{BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    blocking, controller::locked, failure_detection::sessions::Sessions, published::Published,
-    quorum_loop::Proposer, raft::Quorum,
+    blocking, failure_detection::sessions::Sessions, published::Published, quorum_loop::Proposer,
+    raft::Quorum,
 };
 use usage_reports::UsageReports;
 
@@ -103,19 +100,19 @@ impl AutoBalancer {
             tracing::warn!(partitions, %first, "amending reassignments: a target broker is gone or full");
         }
         let usage = self.shared.reports.current(Some(term));
-        let full = locked(&self.sessions).full_log_dirs().clone();
+        let full = self.sessions.lock().full_log_dirs().clone();
         let started = self.proposer.submit(move |image, context| {
             image.start_moves(&actions, &usage, &full, context.settings)
         });
         // After an error, the next active controller plans anew.
         let started = started.await.ok()?;
-        *locked(&self.shared.moves_started) += started.count as u64;
+        *self.shared.moves_started.lock() += started.count as u64;
         started.refusal
     }
 
     /// Returns whether more elections are due.
     async fn elect_preferred_leaders(&self) -> bool {
-        let full = locked(&self.sessions).full_log_dirs().clone();
+        let full = self.sessions.lock().full_log_dirs().clone();
         let elected = self
             .proposer
             .submit(move |image, context| image.balance_leaders(context.settings, &full));
@@ -123,7 +120,7 @@ impl AutoBalancer {
     }
 
     fn publish(&self, status: BalancerStatus) {
-        let previous = std::mem::replace(&mut *locked(&self.shared.status), status.clone());
+        let previous = std::mem::replace(&mut *self.shared.status.lock(), status.clone());
         if (previous.state, &previous.reason) == (status.state, &status.reason) {
             return;
         }

@@ -20,7 +20,7 @@ mod voters;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -39,6 +39,7 @@ use protocol::{
         assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse},
         broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse},
     },
+    sync::Mutex,
 };
 use store::{Store, Stores};
 use tokio::{
@@ -218,13 +219,13 @@ impl Controller {
     pub fn shut_down(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.quorum.shut_down().await;
-            let tasks = std::mem::take(&mut *locked(&self.tasks));
+            let tasks = std::mem::take(&mut *self.tasks.lock());
             for task in tasks {
                 task.abort();
                 // The error is either the cancellation or a panic that was already reported.
                 let _ = task.await;
             }
-            let store = locked(&self.store).take();
+            let store = self.store.lock().take();
             if let Some(store) = store
                 && timeout(RELEASE_TIMEOUT, wait_for_release(&store)).await.is_err()
             {
@@ -327,7 +328,7 @@ impl Controller {
         let (sessions, own_id) = (self.sessions.clone(), self.key.node_id);
         self.decide(move |image, context| {
             let (id, now) = (request.broker_id, Instant::now());
-            let mut sessions = locked(&sessions);
+            let mut sessions = sessions.lock();
             sessions.update_term(Some(term), image, now);
             // A broker replaces the old incarnation if it has the same endpoint, or runs in this
             // process. Any other may be a duplicate of a live broker whose heartbeats have not
@@ -402,11 +403,11 @@ impl Controller {
         let voters = self.quorum.initial_voters().to_vec();
         let known = request.known_voters.as_deref();
         if let Some(known) = known.filter(|_| voters.is_empty()) {
-            locked(&self.broker_reports).record(request.broker_id, known);
+            self.broker_reports.lock().record(request.broker_id, known);
             return Err(ErrorCode::NotController);
         }
         if self.image().brokers().get(request.broker_id).is_some() {
-            locked(&self.sessions).liveness.record_contact(request.broker_id, Instant::now());
+            self.sessions.lock().liveness.record_contact(request.broker_id, Instant::now());
         }
         // A broker of another quorum must learn that before its heartbeats get it unfenced here.
         let is_voter = |key: &VoterKey| voters.contains(key);
@@ -416,10 +417,10 @@ impl Controller {
         // Confirm leadership before reading, so that an active controller's response includes
         // everything committed earlier.
         let is_active = self.quorum.confirm_leadership().await.is_some()
-            && locked(&self.sessions).liveness.may_renew_lease(request.broker_id);
+            && self.sessions.lock().liveness.may_renew_lease(request.broker_id);
         let leader_info = self.leader_info();
         let mut response = self.polls.respond(&request);
-        if is_active && response.lacks_position && locked(&self.position_warnings).are_due() {
+        if is_active && response.lacks_position && self.position_warnings.lock().are_due() {
             tracing::error!(
                 broker = %request.broker_id,
                 "a broker has applied metadata that this controller lacks; if the controller's disk \
@@ -470,7 +471,7 @@ impl Controller {
         let founded = self.quorum.is_initialized().await.map_err(unavailable)?;
         let mut voters = self.quorum.voters().await.map_err(unavailable)?;
         if voters.is_empty() {
-            let store = locked(&self.store).clone().ok_or(ErrorCode::BrokerNotAvailable)?;
+            let store = self.store.lock().clone().ok_or(ErrorCode::BrokerNotAvailable)?;
             let pinned = quorum_bootstrap::pinned_voters(&*store).map_err(unavailable)?;
             let pinned = pinned.map(|pinned| pinned.into_iter().collect());
             voters = pinned.unwrap_or_else(|| self.initial_voters.clone());
@@ -539,12 +540,6 @@ async fn wait_for_release(store: &Arc<dyn Store>) {
     while Arc::strong_count(store) > 1 {
         sleep(Duration::from_millis(1)).await;
     }
-}
-
-/// Locks a mutex and ignores poisoning: no code under these locks can panic halfway through an
-/// update.
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,12 +2,10 @@
 //! controller's decisions since its process started, so cluster totals are the sum over all
 //! controllers.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use metadata::{ElectionKind, Event, record::FenceReason};
+use protocol::sync::Mutex;
 
 /// A snapshot of the counters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +50,7 @@ pub(crate) struct DecisionCounter {
 impl DecisionCounter {
     /// Counts an event of a committed decision.
     pub(crate) fn count(&self, event: &Event) {
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         match event {
             Event::Fenced(_, reason) => *counts.fencings.entry(*reason).or_default() += 1,
             Event::Unfenced(_) => counts.unfencings += 1,
@@ -75,6 +73,6 @@ impl DecisionCounter {
 
     /// Returns the current counts.
     pub(crate) fn read(&self) -> DecisionCounts {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.counts.lock().clone()
     }
 }

@@ -8,14 +8,12 @@
 //! Kafka has no API for this, so Ottla adds ClusterEvents. Unlike a separate port, an API is
 //! reachable by every client of the cluster and shares its authorization.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{ collections::VecDeque};
 
 use metadata::{DamageEvent, Event, LeaderChange, ReassignmentStage, record::DamageKind};
 use protocol::{
-    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName, limit, variation::Limit,
+    BrokerId, ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicName, limit, sync::Mutex,
+    variation::Limit,
 };
 
 use crate::{
@@ -114,14 +112,14 @@ struct State {
 impl EventLog {
     /// Continues after a snapshot at `position`. A snapshot yields no events.
     pub(crate) fn reset_to(&self, position: Option<Position>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.term = position.map_or(0, |position| position.term);
         state.index = position.map_or(-1, |position| signed(position.index));
     }
 
     /// Records the events of an applied entry.
     pub(crate) fn record(&self, position: Position, stamp: Stamp, events: Vec<Event>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.index = signed(position.index);
         let entry = ClusterEvent { index: state.index, timestamp: stamp.at, ..Default::default() };
         if position.term > state.term && stamp.by >= BrokerId(0) {
@@ -150,7 +148,7 @@ impl EventLog {
 
     /// Builds the response to a ClusterEvents request.
     pub(crate) fn respond(&self, request: &ClusterEventsRequest) -> ClusterEventsResponse {
-        let state = self.state();
+        let state = self.state.lock();
         let limit = usize::try_from(request.limit).unwrap_or(0).min(RESPONSE_EVENTS_MAX);
         // Events are sorted by log index.
         let skipped = state.events.partition_point(|event| event.index <= request.after_index);
@@ -165,11 +163,7 @@ impl EventLog {
     }
 
     pub(crate) fn retained(&self) -> Vec<ClusterEvent> {
-        self.state().events.iter().cloned().collect()
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().events.iter().cloned().collect()
     }
 }
 
@@ -383,6 +377,6 @@ mod tests {
         let response = log.respond(&ClusterEventsRequest::default());
         assert_eq!(response.events.len(), RESPONSE_EVENTS_MAX);
         assert_eq!(response.left_out as usize, EVENTS_KEPT_MAX.get() - RESPONSE_EVENTS_MAX);
-        assert_eq!(log.state().events.front().unwrap().index, 1);
+        assert_eq!(log.state.lock().events.front().unwrap().index, 1);
     }
 }

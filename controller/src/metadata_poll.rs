@@ -5,15 +5,14 @@
 //! respond too, from what they have applied. The response names the active controller, so that a
 //! broker can switch away from a lagging one.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use client::env::Clock;
 use metadata::{HistoryPosition, RecordBatch, record::QuorumGeneration};
-use protocol::{BrokerId, ErrorCode, Secret, Stored, Timestamp, limit, variation::Limit};
+use protocol::{
+    BrokerId, ErrorCode, Secret, Stored, Timestamp, limit, sync::Mutex, variation::Limit,
+};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
@@ -157,7 +156,7 @@ impl MetadataPolls {
     /// When a cluster starts, all brokers need one at the same time, and encoding occupies the
     /// quorum's threads.
     fn snapshot(&self, applied: &AppliedImage) -> (i64, Bytes) {
-        let mut last = self.snapshot.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.snapshot.lock();
         if let Some((index, bytes)) = &*last
             && self.published.has_changes_after(*index)
         {

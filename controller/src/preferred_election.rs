@@ -3,17 +3,13 @@
 //! A restarted broker is only a follower until this task moves leadership back to it.
 //! `ClusterImage::balance_leaders` chooses the partitions and limits their number.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use metadata::ELECTIONS_PER_ROUND_MAX;
+use protocol::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::{
-    controller::locked, failure_detection::sessions::Sessions, quorum_loop::Proposer, raft::Quorum,
-};
+use crate::{failure_detection::sessions::Sessions, quorum_loop::Proposer, raft::Quorum};
 
 /// The delay before the next round if one hit the election limit. It lets brokers apply the changes
 /// and other requests be decided.
@@ -37,7 +33,7 @@ impl PreferredElection {
             if self.quorum.leading_term().is_none() {
                 continue;
             }
-            let full = locked(&self.sessions).full_log_dirs().clone();
+            let full = self.sessions.lock().full_log_dirs().clone();
             let balanced = self
                 .proposer
                 .submit(move |image, context| image.balance_leaders(context.settings, &full));

@@ -6,12 +6,12 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use arc_swap::ArcSwap;
 use metadata::{ClusterImage, RecordBatch};
-use protocol::{limit, variation::Limit};
+use protocol::{limit, sync::Mutex, variation::Limit};
 use tokio::sync::Notify;
 
 use crate::raft::{Position, VoterKey};
@@ -86,14 +86,14 @@ impl Published {
 
     /// Publishes the image and the changes of newly applied entries.
     pub(crate) fn advance(&self, applied: AppliedImage, changes: Vec<Change>) {
-        let mut recent = self.recent();
+        let mut recent = self.recent.lock();
         changes.into_iter().for_each(|change| recent.push(change));
         self.publish(recent, applied);
     }
 
     /// Publishes an image from a snapshot, and drops the retained changes.
     pub(crate) fn reset(&self, applied: AppliedImage) {
-        let mut recent = self.recent();
+        let mut recent = self.recent.lock();
         *recent = Recent { floor: applied.index(), ..Recent::default() };
         self.publish(recent, applied);
     }
@@ -121,7 +121,7 @@ impl Published {
     /// The update for a reader at `index`, or `None` if it is current. Changes are limited to about
     /// `bytes_max` bytes, but the first is always included.
     pub(crate) fn update_after(&self, index: i64, bytes_max: usize) -> Option<Update> {
-        let recent = self.recent();
+        let recent = self.recent.lock();
         let current = self.current();
         if current.index() <= index {
             return None;
@@ -145,11 +145,7 @@ impl Published {
 
     /// Whether all changes after an index are retained.
     pub(crate) fn has_changes_after(&self, index: i64) -> bool {
-        index >= self.recent().floor
-    }
-
-    fn recent(&self) -> MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        index >= self.recent.lock().floor
     }
 }
 

@@ -24,21 +24,19 @@ mod broker_reports;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use client::net::Net;
-use protocol::{BrokerId, ErrorCode, Stored};
+use protocol::{BrokerId, ErrorCode, Stored, sync::Mutex};
 use store::{Batch, Durability, Store};
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::broker_reports::BrokerReports;
 use crate::{
-    Error, Member, VoterEndpoint, VoterKey, blocking,
-    controller::locked,
-    format, keys,
+    Error, Member, VoterEndpoint, VoterKey, blocking, format, keys,
     raft::{Quorum, connect},
 };
 
@@ -146,7 +144,7 @@ impl QuorumBootstrap {
                 }
                 step => step?,
             };
-            let step = locked(&self.broker_reports).restrict(step);
+            let step = self.broker_reports.lock().restrict(step);
             match step {
                 Step::Wait(waiting_for) if Instant::now() >= log_at => {
                     log_at = Instant::now() + WAIT_LOG_INTERVAL;

@@ -31,7 +31,7 @@ mod writer;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -42,7 +42,7 @@ use openraft::{
     metrics::WaitError,
 };
 use openraft_rt::{Instant as _, WatchReceiver};
-use protocol::{BrokerId, bug};
+use protocol::{BrokerId, bug, sync::Mutex};
 use store::Store;
 use tokio::{
     sync::RwLock,
@@ -319,7 +319,7 @@ impl Quorum {
         voters: BTreeMap<VoterKey, VoterEndpoint>,
     ) -> Result<(), Error> {
         // `Raft::initialize` also starts an election.
-        crate::controller::locked(&self.timer).voted(Instant::now());
+        self.timer.lock().voted(Instant::now());
         match self.raft.initialize(voters).await {
             // Another voter initialized first, and this node has already received its entries.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
@@ -384,7 +384,7 @@ impl Quorum {
         let proposed = Instant::now();
         match self.raft.client_write(proposal).await {
             Ok(written) => {
-                crate::controller::locked(&self.latencies).record_commit(proposed.elapsed());
+                self.latencies.lock().record_commit(proposed.elapsed());
                 Ok(written.data)
             }
             Err(RaftError::APIError(
@@ -398,7 +398,7 @@ impl Quorum {
     }
 
     pub(crate) fn times(&self) -> RaftTimes {
-        crate::controller::locked(&self.latencies).times()
+        self.latencies.lock().times()
     }
 
     /// The current term, leader and leader endpoint. `None` if no leader is known, or if this node

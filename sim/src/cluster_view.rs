@@ -8,13 +8,15 @@ mod quorum_outages;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use broker::observer::{Event, Observer, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{ClusterImage, MetadataRecord};
-use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition, sometimes};
+use protocol::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition, sometimes, sync::Mutex,
+};
 
 use crate::{
     cpu,
@@ -305,7 +307,7 @@ impl ClusterView {
     }
 
     fn state(&self) -> MutexGuard<'_, ViewState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

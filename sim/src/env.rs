@@ -1,13 +1,10 @@
 //! The simulated wall clock and entropy.
 
-use std::sync::{
-    Mutex,
-    atomic::{AtomicI64, Ordering},
-};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use client::env::{Clock, Entropy};
 
-use protocol::Timestamp;
+use protocol::{Timestamp, sync::Mutex};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
@@ -63,6 +60,6 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn fill(&self, buffer: &mut [u8]) {
-        self.0.lock().expect("the lock is not poisoned").fill_bytes(buffer);
+        self.0.lock().fill_bytes(buffer);
     }
 }

@@ -7,13 +7,13 @@ pub(crate) mod transactions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use bytes::Bytes;
 use client::Acks;
-use protocol::{ErrorCode, Offset, TopicName, TopicPartition};
+use protocol::{ErrorCode, Offset, TopicName, TopicPartition, sync::Mutex};
 
 use self::transactions::TransactionLog;
 use crate::{
@@ -271,7 +271,7 @@ impl History {
     }
 
     fn log(&self) -> MutexGuard<'_, HistoryLog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -293,6 +293,6 @@ impl ProcessPool {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<ProcessId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

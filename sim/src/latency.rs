@@ -10,7 +10,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -19,7 +19,7 @@ use std::{
 use controller::blocking::{self, DeviceModel};
 use futures_util::future::BoxFuture;
 use madsim::{runtime::Handle, task::NodeId};
-use protocol::rarely;
+use protocol::{rarely, sync::Mutex};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -91,28 +91,28 @@ impl Latency {
 
     /// Makes every sync that starts before `end` take this much longer.
     pub(crate) fn slow_down_syncs_until(&self, by: Duration, end: Option<Instant>) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         (state.slow_sync, state.slow_sync_until) = (by, end);
     }
 
     /// Makes every name lookup take this long.
     pub(crate) fn slow_down_lookups(&self, by: Duration) {
-        self.state().slow_lookup = by;
+        self.state.lock().slow_lookup = by;
     }
 
     /// Pauses a task for up to this long at each of its preemption points.
     pub(crate) fn preempt(&self, at_most: Duration) {
-        self.state().preemption_max = at_most;
+        self.state.lock().preemption_max = at_most;
     }
 
     /// Stalls the device for `time`.
     pub(crate) fn stall(&self, time: Duration) {
-        self.state().stalled_until = Some(Instant::now() + time);
+        self.state.lock().stalled_until = Some(Instant::now() + time);
     }
 
     /// Makes the machine healthy again. Operations that have begun complete now.
     pub(crate) fn reset(&self) {
-        *self.state() = State::default();
+        *self.state.lock() = State::default();
         self.healed.notify_waiters();
         self.worker_blocked.notify_one();
     }
@@ -121,7 +121,7 @@ impl Latency {
     pub(crate) async fn worker_unblocked(&self) {
         self.worker_blocked.notified().await;
         loop {
-            let left = time_until(self.state().blocked_until);
+            let left = time_until(self.state.lock().blocked_until);
             if left.is_zero() {
                 return;
             }
@@ -131,11 +131,11 @@ impl Latency {
 
     /// Clears the worker's wait, so that it does not delay the next process.
     pub(crate) fn process_ended(&self) {
-        self.state().blocked_until = None;
+        self.state.lock().blocked_until = None;
     }
 
     fn lookup_time(&self) -> Duration {
-        self.state().slow_lookup
+        self.state.lock().slow_lookup
     }
 
     /// The number of syncs so far.
@@ -150,11 +150,11 @@ impl Latency {
 
     fn sync(&self) {
         self.syncs.fetch_add(1, Ordering::Relaxed);
-        let State { slow_sync, slow_sync_until, .. } = *self.state();
+        let State { slow_sync, slow_sync_until, .. } = *self.state.lock();
         let start = Instant::now() + JOB_TIME.get().unwrap_or_default();
         let is_slow = slow_sync_until.is_none_or(|end| start < end);
         let slow = if is_slow { slow_sync } else { Duration::ZERO };
-        let factor = self.stream().gen_range(0.5..1.5);
+        let factor = self.stream.lock().gen_range(0.5..1.5);
         self.wait(self.healthy_sync.mul_f64(factor) + slow);
     }
 
@@ -166,7 +166,7 @@ impl Latency {
         if let Some(so_far) = JOB_TIME.get() {
             return JOB_TIME.set(Some(so_far.max(self.stall_left()) + time));
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let from = state.blocked_until.max(state.stalled_until).max(Some(Instant::now()));
         state.blocked_until = from.map(|from| from + time);
         Handle::current().pause(self.node);
@@ -175,19 +175,11 @@ impl Latency {
 
     /// Long enough for a request, and sometimes an election, to come between two steps of a job.
     fn pause(&self) -> Duration {
-        Duration::from_millis(1 << self.stream().gen_range(0..8))
+        Duration::from_millis(1 << self.stream.lock().gen_range(0..8))
     }
 
     fn stall_left(&self) -> Duration {
-        time_until(self.state().stalled_until)
-    }
-
-    fn stream(&self) -> MutexGuard<'_, Stream> {
-        self.stream.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        time_until(self.state.lock().stalled_until)
     }
 }
 
@@ -216,7 +208,7 @@ impl DeviceModel for Pool {
     fn queue(&self) -> BoxFuture<'static, ()> {
         // Either order occurs: the job takes effect and its result is late, or it takes effect late.
         Self::wait(|machine| {
-            let is_late = machine.stream().gen_bool(0.5);
+            let is_late = machine.stream.lock().gen_bool(0.5);
             match is_late {
                 false => Duration::ZERO,
                 true if rarely!("a prepared job starts late") => {
@@ -237,10 +229,10 @@ impl DeviceModel for Pool {
     }
 
     fn preemption(&self) -> BoxFuture<'static, ()> {
-        Self::wait(|machine| match machine.state().preemption_max {
+        Self::wait(|machine| match machine.state.lock().preemption_max {
             Duration::ZERO if rarely!("a thread is preempted") => machine.pause(),
             Duration::ZERO => Duration::ZERO,
-            at_most => at_most.mul_f64(machine.stream().gen_range(0.25..1.0)),
+            at_most => at_most.mul_f64(machine.stream.lock().gen_range(0.25..1.0)),
         })
     }
 }

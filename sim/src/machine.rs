@@ -9,7 +9,7 @@ use std::{
     net::IpAddr,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -26,7 +26,7 @@ use madsim::{
     runtime::{Handle, NodeHandle},
     task::NodeId,
 };
-use protocol::{BrokerId, Timestamp, TopicPartition, sometimes};
+use protocol::{BrokerId, Timestamp, TopicPartition, sometimes, sync::Mutex};
 use simdisk::{Call, Crash, SimDisk};
 use storage::disk::{CachedDisk, Disk};
 use store::RocksStores;
@@ -705,7 +705,7 @@ impl Machine {
     }
 
     fn state(&self) -> MutexGuard<'_, MachineState> {
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.state.lock()
     }
 }
 

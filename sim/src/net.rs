@@ -20,14 +20,14 @@ use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     fmt, io,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard, Weak},
+    sync::{Arc, MutexGuard, Weak},
     time::Duration,
 };
 
 use client::net::{Accepted, Listener, Net, Stream};
 use futures_util::future::BoxFuture;
 use madsim::runtime::NodeHandle;
-use protocol::ApiKey;
+use protocol::{ApiKey, sync::Mutex};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::mpsc,
@@ -263,7 +263,7 @@ impl Network {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("the lock is not poisoned")
+        self.state.lock()
     }
 
     fn listen(&self, at: SocketAddr) -> io::Result<SimListener> {

@@ -7,13 +7,13 @@ use std::{
     collections::BTreeMap,
     fmt,
     ops::{Bound, Range},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use madsim::runtime::{Handle, NodeHandle};
-use protocol::{BrokerId, sometimes};
+use protocol::{BrokerId, sometimes, sync::Mutex};
 use tiering::{
     DELETE_KEYS_MAX, Kind, Listing, ObjectKey, ObjectStore, StoreError, StoreErrorKind, StoreFuture,
 };
@@ -119,7 +119,7 @@ pub(crate) struct InjectedFault(SimBucket, u64);
 
 impl Drop for InjectedFault {
     fn drop(&mut self) {
-        self.0.state().faults.remove(&self.1);
+        self.0.state.lock().faults.remove(&self.1);
     }
 }
 
@@ -169,7 +169,7 @@ impl SimBucket {
     }
 
     pub(crate) fn inject(&self, fault: Fault) -> InjectedFault {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.fault_count += 1;
         let id = state.fault_count;
         state.faults.insert(id, fault);
@@ -178,32 +178,32 @@ impl SimBucket {
 
     /// Ends all faults. Changes that are on their way still land.
     pub(crate) fn heal(&self) {
-        self.state().faults.clear();
+        self.state.lock().faults.clear();
     }
 
     pub(crate) fn objects(&self) -> Objects {
-        self.state().objects.clone()
+        self.state.lock().objects.clone()
     }
 
     /// Adds the objects that another cluster has left.
     pub(crate) fn preload(&self, objects: &Objects) {
         self.observer.objects_found(objects);
-        self.state().objects.extend(objects.clone());
+        self.state.lock().objects.extend(objects.clone());
     }
 
     /// The time and a description of the latest request.
     pub(crate) fn last_request(&self) -> (Duration, String) {
-        self.state().last_request.clone()
+        self.state.lock().last_request.clone()
     }
 
     pub(crate) fn requests(&self) -> u64 {
-        self.state().requests
+        self.state.lock().requests
     }
 
     /// Returns when `count` more changes have landed, before the last one's response arrives.
     pub(crate) async fn wait_for_changes(&self, count: usize) {
         let (sender, mut landed) = mpsc::channel(count);
-        self.state().watcher = Some(sender);
+        self.state.lock().watcher = Some(sender);
         for _ in 0..count {
             landed.recv().await;
         }
@@ -218,34 +218,30 @@ impl SimBucket {
     }
 
     fn land(&self, change: Change) {
-        self.state().watcher.take_if(|watcher| watcher.try_send(()).is_err());
+        self.state.lock().watcher.take_if(|watcher| watcher.try_send(()).is_err());
         match change {
             Change::Put(key, bytes) => {
                 tracing::debug!(target: "sim::bucket", "{:.6} put {key}", now().as_secs_f64());
                 self.observer.object_written(&key, &bytes);
-                self.state().objects.insert(key, bytes);
+                self.state.lock().objects.insert(key, bytes);
             }
             Change::Delete(keys) => keys.iter().for_each(|key| {
                 tracing::debug!(target: "sim::bucket", "{:.6} delete {key}", now().as_secs_f64());
                 self.observer.object_deleted(key);
-                self.state().objects.remove(key);
+                self.state.lock().objects.remove(key);
             }),
         }
     }
 
     /// The time of a request or of its response, with a long tail.
     fn delay(&self) -> Duration {
-        let State { stream, latency, .. } = &mut *self.state();
+        let State { stream, latency, .. } = &mut *self.state.lock();
         let factor_max = if stream.gen_bool(0.02) { 40.0 } else { 2.0 };
         latency.mul_f64(stream.gen_range(0.5..factor_max))
     }
 
     fn draw<T>(&self, draw: impl FnOnce(&mut Stream) -> T) -> T {
-        draw(&mut self.state().stream)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        draw(&mut self.state.lock().stream)
     }
 }
 
@@ -259,9 +255,9 @@ impl Client {
     /// Applies the faults that are the same for all requests, and returns any other that hits this one.
     async fn admit(&self, verb: Verb, key: &str) -> Result<Option<Effect>, StoreError> {
         let Self { bucket, broker } = self;
-        bucket.state().requests += 1;
+        bucket.state.lock().requests += 1;
         let hit = {
-            let State { faults, stream, last_request, .. } = &mut *bucket.state();
+            let State { faults, stream, last_request, .. } = &mut *bucket.state.lock();
             *last_request = (now(), format!("{verb:?} of {key} by node {broker}"));
             let mut selected = faults.iter().filter(|(_, it)| it.selects(*broker, verb, key));
             selected
@@ -277,7 +273,7 @@ impl Client {
                 sleep(bucket.draw(|it| it.gen_range(Duration::ZERO..SLOWNESS_MAX))).await
             }
             Effect::Stalled => {
-                while bucket.state().faults.contains_key(&id) {
+                while bucket.state.lock().faults.contains_key(&id) {
                     sleep(STALL_POLL_INTERVAL).await;
                 }
             }
@@ -330,7 +326,7 @@ impl ObjectStore for Client {
         Box::pin(async move {
             let (bucket, effect) = (&self.bucket, self.admit(Verb::Get, key).await?);
             sleep(bucket.delay()).await;
-            let object = bucket.state().objects.get(key).cloned();
+            let object = bucket.state.lock().objects.get(key).cloned();
             let Some(object) = object else { return self.fail(StoreErrorKind::NotFound).await };
             let at = |position| usize::try_from(position).unwrap_or(usize::MAX).min(object.len());
             let mut body =
@@ -357,7 +353,7 @@ impl ObjectStore for Client {
             let from =
                 after.filter(|it| *it >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
             let keys: Vec<_> = {
-                let state = bucket.state();
+                let state = bucket.state.lock();
                 let keys =
                     state.objects.range::<str, _>((from, Bound::Unbounded)).map(|(key, _)| key);
                 keys.take_while(|key| key.starts_with(prefix)).take(count).cloned().collect()

@@ -38,7 +38,7 @@ pub(crate) mod transactions;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use broker::observer::{Event, ReplicaId};
@@ -46,6 +46,7 @@ use controller::{HardState, Milestone, rebuild::RebuiltQuorum};
 use metadata::{ClusterImage, MetadataRecord, config::Overrides};
 use protocol::{
     BrokerId, Offset, TopicName, TopicPartition, api::fetch::PartitionData, records::BatchHeader,
+    sync::Mutex,
 };
 use tokio::sync::Notify;
 
@@ -259,7 +260,7 @@ impl Observer {
     /// The first violation, if there is one.
     #[must_use]
     pub fn violation(&self) -> Option<Violation> {
-        self.0.violation.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.violation.lock().clone()
     }
 
     /// Waits for the first violation. Only one task may wait at a time.
@@ -280,13 +281,13 @@ impl Observer {
         let result = check(&mut self.model());
         if let Err(violation) = result {
             self.0.trace.note(&violation);
-            *self.0.violation.lock().unwrap_or_else(PoisonError::into_inner) = Some(violation);
+            *self.0.violation.lock() = Some(violation);
             self.0.violated.notify_one();
         }
     }
 
     fn model(&self) -> MutexGuard<'_, Model> {
-        self.0.model.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.model.lock()
     }
 }
 
@@ -347,7 +348,7 @@ impl ProcessObserver {
     /// Reads a replica's durable data, starting at the segment that holds the previous synced end.
     fn read_durable_log(&self, replica: ReplicaId, synced_end: Offset) -> Option<DiskLog> {
         let (journaled_from, from) =
-            (self.journaled_from().remove(&replica), self.synced_end(replica));
+            (self.journaled_from.lock().remove(&replica), self.synced_end(replica));
         let from = journaled_from.map_or(from, |journaled_from| journaled_from.min(from));
         if synced_end <= from {
             return None;
@@ -360,7 +361,7 @@ impl ProcessObserver {
     /// epochs of journaled batches, so the next sync checks those.
     fn read_journaled_log(&self, replica: ReplicaId, synced_end: Offset) -> Option<DiskLog> {
         let from = self.synced_end(replica);
-        self.journaled_from().entry(replica).or_insert(from);
+        self.journaled_from.lock().entry(replica).or_insert(from);
         let files =
             self.files.on_device_with_journal(&self.directory(replica)?, replica.topic, from)?;
         Some(DiskLog { bad_entry: None, ..DiskLog::read_synced(&files, synced_end) })
@@ -369,10 +370,6 @@ impl ProcessObserver {
     fn synced_end(&self, replica: ReplicaId) -> Offset {
         let partition_id = PartitionId { topic: replica.topic, partition: replica.partition };
         self.observer.model().synced_end(partition_id, replica.broker)
-    }
-
-    fn journaled_from(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, Offset>> {
-        self.journaled_from.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Checks a replica's event. `read` returns the log on the disk, if the check needs it.

@@ -4,11 +4,11 @@
 //! have been shrunk or edited. All else, such as the cluster and its latencies, comes from the seed.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
-use protocol::BrokerId;
+use protocol::{BrokerId, sync::Mutex};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -169,7 +169,7 @@ impl Scheduler {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -12,9 +12,10 @@ use std::{
     collections::BTreeMap,
     ops::{Bound, Range},
     path::{Component, Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, MutexGuard},
 };
 
+use protocol::sync::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use store::{Batch, Durability, Entry, Error, Operation, Order, Store, Stores};
 
@@ -69,8 +70,8 @@ impl SimStores {
 
     /// Simulates a process crash: closes all stores, and keeps all writes.
     pub fn crash_process(&self) {
-        for volume in locked(&self.volumes).values() {
-            locked(volume).close();
+        for volume in self.volumes.lock().values() {
+            volume.lock().close();
         }
     }
 
@@ -78,10 +79,10 @@ impl SimStores {
     /// batches lost.
     pub fn lose_power(&self) -> usize {
         let mut lost = 0;
-        for volume in locked(&self.volumes).values() {
-            let mut volume = locked(volume);
+        for volume in self.volumes.lock().values() {
+            let mut volume = volume.lock();
             volume.close();
-            let kept = locked(&self.rng).random_range(0..=volume.unsynced.len());
+            let kept = self.rng.lock().random_range(0..=volume.unsynced.len());
             lost += volume.unsynced.len() - kept;
             volume.unsynced.truncate(kept);
         }
@@ -91,8 +92,8 @@ impl SimStores {
     /// Makes every open store fail after `writes` more writes, until it is reopened. RocksDB
     /// behaves like this when it cannot write its write-ahead log.
     pub fn fail_after(&self, writes: u32) {
-        for volume in locked(&self.volumes).values() {
-            let mut volume = locked(volume);
+        for volume in self.volumes.lock().values() {
+            let mut volume = volume.lock();
             volume.fails_after = volume.base.is_some().then_some(writes);
         }
     }
@@ -101,13 +102,13 @@ impl SimStores {
     /// reason may have closed it already.
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        locked(&self.volumes).values().any(|volume| locked(volume).has_failed)
+        self.volumes.lock().values().any(|volume| volume.lock().has_failed)
     }
 
     /// Cancels the injected failures that have not occurred yet.
     pub fn cancel_failures(&self) {
-        for volume in locked(&self.volumes).values() {
-            locked(volume).fails_after = None;
+        for volume in self.volumes.lock().values() {
+            volume.lock().fails_after = None;
         }
     }
 
@@ -116,7 +117,7 @@ impl SimStores {
         let real_path = self.real_path(path);
         // The real store has never been synced, so sync it first to give it durable data to lose.
         self.open_base(&real_path)?.write(Batch::new(), Durability::Synced)?;
-        Ok(damage::inject(&real_path, &mut locked(&self.rng))?)
+        Ok(damage::inject(&real_path, &mut self.rng.lock())?)
     }
 
     /// Destroys all stores, to simulate a new disk. They must be closed.
@@ -124,7 +125,7 @@ impl SimStores {
     /// # Errors
     /// A store is open, or its real files cannot be removed.
     pub fn destroy_all(&self) -> Result<(), Error> {
-        let paths: Vec<PathBuf> = locked(&self.volumes).keys().cloned().collect();
+        let paths: Vec<PathBuf> = self.volumes.lock().keys().cloned().collect();
         paths.iter().try_for_each(|path| self.destroy(path))
     }
 }
@@ -148,9 +149,9 @@ impl SimStores {
 
 impl Stores for SimStores {
     fn open(&self, path: &Path) -> Result<Arc<dyn Store>, Error> {
-        let volume = Arc::clone(locked(&self.volumes).entry(path.to_owned()).or_default());
+        let volume = Arc::clone(self.volumes.lock().entry(path.to_owned()).or_default());
         let opening = {
-            let mut volume = locked(&volume);
+            let mut volume = volume.lock();
             if volume.base.is_some() {
                 return Err(Error::InUse { path: path.to_owned() });
             }
@@ -164,9 +165,9 @@ impl Stores for SimStores {
     }
 
     fn destroy(&self, path: &Path) -> Result<(), Error> {
-        let volume = locked(&self.volumes).remove(path);
-        if volume.as_ref().is_some_and(|volume| locked(volume).base.is_some()) {
-            locked(&self.volumes).extend(volume.map(|volume| (path.to_owned(), volume)));
+        let volume = self.volumes.lock().remove(path);
+        if volume.as_ref().is_some_and(|volume| volume.lock().base.is_some()) {
+            self.volumes.lock().extend(volume.map(|volume| (path.to_owned(), volume)));
             return Err(Error::InUse { path: path.to_owned() });
         }
         self.inner.destroy(&self.real_path(path))
@@ -260,7 +261,7 @@ impl SimStore {
         &self,
         operation: &'static str,
     ) -> Result<(MutexGuard<'_, Volume>, Arc<dyn Store>), Error> {
-        let volume = locked(&self.volume);
+        let volume = self.volume.lock();
         match &volume.base {
             Some(base) if volume.openings == self.opening => {
                 let base = Arc::clone(base);
@@ -306,15 +307,11 @@ impl Store for SimStore {
 
 impl Drop for SimStore {
     fn drop(&mut self) {
-        let mut volume = locked(&self.volume);
+        let mut volume = self.volume.lock();
         if volume.openings == self.opening {
             volume.close();
         }
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("the lock is not poisoned")
 }
 
 #[cfg(test)]

@@ -1,13 +1,10 @@
 //! The trace: the events of a run, each with its simulated time. Equal trace hashes show that two
 //! runs of a seed were identical.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use madsim::time::TimeHandle;
+use protocol::sync::Mutex;
 
 use crate::journal::{self, Change};
 
@@ -20,7 +17,7 @@ impl Trace {
     pub fn note(&self, line: impl fmt::Display) {
         let line = format!("{:.6} {line}", now().as_secs_f64());
         tracing::info!(target: "sim", "{line}");
-        let mut hash = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hash = self.0.lock();
         hash.add(line.as_bytes());
         hash.add(b"\n");
         journal::record(Change::Note(line));
@@ -29,7 +26,7 @@ impl Trace {
     /// The hash of all lines.
     #[must_use]
     pub fn hash(&self) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).0
+        self.0.lock().0
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     fmt, fs,
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -17,7 +17,7 @@ use anyhow::{Context, Result};
 use client::{Cluster, ClusterOptions, ConnectionOptions, Endpoint, Security};
 use madsim::runtime::Handle;
 use metadata::config::{Overrides, TopicConfig};
-use protocol::{BrokerId, TopicName, TopicPartition};
+use protocol::{BrokerId, TopicName, TopicPartition, sync::Mutex};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -284,7 +284,7 @@ impl World {
 
     /// The broker that lost data and has not caught up yet.
     pub(crate) fn pending_loss(&self) -> MutexGuard<'_, Option<BrokerId>> {
-        self.pending_loss.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending_loss.lock()
     }
 }
 

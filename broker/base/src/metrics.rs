@@ -13,13 +13,10 @@ pub mod telemetry;
 
 use std::{
     collections::BTreeSet,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
 };
 
-use protocol::{PartitionIndex, TopicId};
+use protocol::{PartitionIndex, TopicId, sync::Mutex};
 
 pub use controller::histogram::{BUCKET_BOUNDS, Histogram, HistogramSnapshot};
 pub use listeners::ListenerMetrics;

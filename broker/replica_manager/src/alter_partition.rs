@@ -4,11 +4,7 @@
 //! One request is in flight at a time, and carries the proposals of all partitions. A proposal with
 //! an unknown outcome is resent unchanged, because the controller may have committed it.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::{
     cluster::{ClusterView, ControllerChannel},
@@ -24,6 +20,7 @@ use protocol::{
         AlterPartitionPartition, AlterPartitionPartitionResult, AlterPartitionRequest,
         AlterPartitionResponse, AlterPartitionTopic, BrokerState,
     },
+    sync::Mutex,
 };
 use replica::{CommittedIsr, IsrProposal, IsrRejection};
 use tokio::{
@@ -50,7 +47,7 @@ pub struct AlterPartitionManager {
 impl AlterPartitionManager {
     /// Schedules an ISR check of a partition, because a follower may have caught up.
     pub fn schedule_isr_check(&self, partition: &Arc<Partition>) {
-        self.candidates().insert(partition.key(), Arc::clone(partition));
+        self.candidates.lock().insert(partition.key(), Arc::clone(partition));
         self.wake.notify_one();
     }
 
@@ -68,14 +65,6 @@ impl AlterPartitionManager {
             let (manager, config, cluster, partitions) = parts.clone();
             async move { run(&manager, &config, &cluster, &partitions).await }
         })
-    }
-
-    fn candidates(&self) -> MutexGuard<'_, BTreeMap<Key, Arc<Partition>>> {
-        self.candidates.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn in_flight(&self) -> MutexGuard<'_, Proposals> {
-        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,7 +87,7 @@ async fn run(
     let channel = cluster.channels.open(request_timeout);
     let mut next_full_check = Instant::now() + lag_time_max / 2;
     loop {
-        let is_idle = manager.in_flight().is_empty();
+        let is_idle = manager.in_flight.lock().is_empty();
         if is_idle {
             tokio::select! {
                 biased;
@@ -107,20 +96,20 @@ async fn run(
             }
         }
         let mut to_check: Vec<_> =
-            std::mem::take(&mut *manager.candidates()).into_values().collect();
+            std::mem::take(&mut *manager.candidates.lock()).into_values().collect();
         if Instant::now() >= next_full_check {
             next_full_check = Instant::now() + lag_time_max / 2;
             to_check.extend(partitions.led_by(cluster.node_id, &cluster.metadata.image()));
         }
         for partition in to_check {
             if let Some(proposal) = partition.propose_isr(lag_time_max) {
-                manager.in_flight().insert(partition.key(), (partition, proposal));
+                manager.in_flight.lock().insert(partition.key(), (partition, proposal));
             }
         }
-        let proposals = manager.in_flight().clone();
+        let proposals = manager.in_flight.lock().clone();
         if !proposals.is_empty() {
             let unresolved = send(cluster, &channel, proposals).await;
-            *manager.in_flight() = unresolved;
+            *manager.in_flight.lock() = unresolved;
         }
     }
 }

@@ -5,11 +5,7 @@
 //! Until the report arrives, the controller does not elect a replica whose recorded directory is
 //! gone. [`crate::log_dirs`] chooses the directory.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use base::{
     cluster::ClusterView,
@@ -25,6 +21,7 @@ use protocol::{
         AssignedPartition, AssignedTopic,
     },
     limit,
+    sync::Mutex,
     variation::Limit,
 };
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
@@ -66,9 +63,9 @@ impl DirectoryAssignments {
     /// Queues a report unless `dir_id` is the directory in the image.
     pub(crate) fn report(&self, key: Key, dir_id: DirectoryId, assigned_dir: Option<DirectoryId>) {
         if assigned_dir == Some(dir_id) {
-            self.pending().remove(&key);
+            self.pending.lock().remove(&key);
         } else {
-            self.pending().insert(key, dir_id);
+            self.pending.lock().insert(key, dir_id);
             self.wake.notify_one();
         }
     }
@@ -77,7 +74,7 @@ impl DirectoryAssignments {
     /// restart. The controller then elects another leader.
     pub(crate) fn report_lost(&self, key: Key, assigned_dir: Option<DirectoryId>) {
         if assigned_dir != Some(DirectoryId::LOST) {
-            self.pending().insert(key, DirectoryId::LOST);
+            self.pending.lock().insert(key, DirectoryId::LOST);
             self.wake.notify_one();
         }
     }
@@ -96,21 +93,17 @@ impl DirectoryAssignments {
 
     /// The pending assignments that fit in one request.
     fn next_batch(&self) -> DirectoryMap {
-        let pending = self.pending();
+        let pending = self.pending.lock();
         let batch = pending.iter().map(|(key, dir_id)| (*key, *dir_id));
         batch.take(ASSIGNMENTS_PER_REQUEST_MAX.get()).collect()
     }
 
     /// Removes an acknowledged assignment, unless the partition's directory has changed since.
     fn acknowledge(&self, key: &Key, dir_id: DirectoryId) {
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         if pending.get(key) == Some(&dir_id) {
             pending.remove(key);
         }
-    }
-
-    fn pending(&self) -> MutexGuard<'_, DirectoryMap> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -206,7 +199,7 @@ mod tests {
         let assignments = DirectoryAssignments::default();
         let dir_id = protocol::Uuid([1; 16]);
         let keys = (0..=ASSIGNMENTS_PER_REQUEST_MAX.get()).map(key);
-        assignments.pending().extend(keys.map(|key| (key, dir_id)));
+        assignments.pending.lock().extend(keys.map(|key| (key, dir_id)));
         let first = assignments.next_batch();
         assert_eq!(first.len(), ASSIGNMENTS_PER_REQUEST_MAX.get());
         first.iter().for_each(|(key, dir_id)| assignments.acknowledge(key, *dir_id));
@@ -218,7 +211,7 @@ mod tests {
     fn stale_response_keeps_the_newer_assignment() {
         let assignments = DirectoryAssignments::default();
         let [old_dir, new_dir] = [1, 2].map(|number| protocol::Uuid([number; 16]));
-        assignments.pending().insert(key(0), new_dir);
+        assignments.pending.lock().insert(key(0), new_dir);
         assignments.acknowledge(&key(0), old_dir);
         assert_eq!(assignments.next_batch(), DirectoryMap::from([(key(0), new_dir)]));
     }

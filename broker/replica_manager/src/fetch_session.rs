@@ -9,14 +9,14 @@ mod partitions;
 use std::{
     borrow::Cow,
     collections::{BTreeMap, btree_map::Entry},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use base::security::Principal;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, limit, rarely, sometimes,
-    variation::Limit,
+    sync::Mutex, variation::Limit,
 };
 use replica::ReadBounds;
 use tokio::time::Instant;
@@ -133,15 +133,11 @@ impl Session {
         forgotten: &[FetchKey],
         now: Instant,
     ) -> Source {
-        let mut partitions = lock(&self.partitions);
+        let mut partitions = self.partitions.lock();
         let request = partitions.begin_request(listed, forgotten, now);
         (self.size, self.last_used) = (partitions.len(), now);
         Source::Session { partitions: Arc::clone(&self.partitions), request }
     }
-}
-
-fn lock(partitions: &Mutex<SessionPartitions>) -> MutexGuard<'_, SessionPartitions> {
-    partitions.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The session fields of a Fetch request.
@@ -216,7 +212,7 @@ fn lock_for(
     partitions: &Mutex<SessionPartitions>,
     request: u64,
 ) -> Result<MutexGuard<'_, SessionPartitions>, ErrorCode> {
-    let locked = Some(lock(partitions)).filter(|partitions| partitions.is_latest(request));
+    let locked = Some(partitions.lock()).filter(|partitions| partitions.is_latest(request));
     locked.ok_or(ErrorCode::InvalidFetchSessionEpoch)
 }
 

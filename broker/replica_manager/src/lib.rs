@@ -27,7 +27,7 @@ mod storage_error;
 mod sync;
 pub mod throttle;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use base::{
     cluster::{BrokerChannel, ClusterView},
@@ -37,7 +37,7 @@ use base::{
     runtime::{Env, Shutdown, Supervisor},
 };
 use futures_util::future::BoxFuture;
-use protocol::{PartitionIndex, TopicId};
+use protocol::{PartitionIndex, TopicId, sync::Mutex};
 use tokio::task::JoinHandle;
 
 use alter_partition::AlterPartitionManager;
@@ -169,7 +169,7 @@ impl ReplicaManager {
     }
 
     pub fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessionCache> {
-        self.fetch_sessions.lock().expect("the fetch session cache does not panic")
+        self.fetch_sessions.lock()
     }
 
     /// Syncs and closes all logs, and writes the clean shutdown markers.

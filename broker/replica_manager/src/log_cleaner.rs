@@ -4,11 +4,7 @@
 //! dirty range and compacts it. A change of the settings takes effect at once, except that a log in
 //! progress keeps its cleaner and its offset map.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use base::{
     config::dynamic::{CleanerSettings, DynamicConfig},
@@ -19,6 +15,7 @@ use base::{
     },
 };
 use client::env::{Clock, Entropy};
+use protocol::sync::Mutex;
 use storage::LogToClean;
 use tokio::{
     task::JoinHandle,
@@ -152,7 +149,7 @@ impl LogCleaner {
                     "compaction failed; the log is uncleanable until the broker restarts"
                 );
                 let uncleanable = &self.metrics.uncleanable;
-                let mut uncleanable = uncleanable.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut uncleanable = uncleanable.lock();
                 uncleanable.insert(partition.key());
                 return;
             }
@@ -195,7 +192,7 @@ impl LogCleaner {
     }
 
     fn with_claimed<T>(&self, change: impl FnOnce(&mut BTreeSet<Key>) -> T) -> T {
-        change(&mut self.claimed.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.claimed.lock())
     }
 }
 

@@ -23,7 +23,7 @@ use std::{
     collections::BTreeSet,
     mem,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -41,6 +41,7 @@ use metadata::{ClusterImage, config::TopicConfig};
 use protocol::{
     BrokerEpoch, DirectoryId, ProducerStateEntry, TopicId, TopicPartition, limit,
     records::{BatchHeader, EndTransactionMarker},
+    sync::Mutex,
     variation::Limit,
 };
 use replica::ProducerStates;
@@ -214,7 +215,7 @@ impl LogManager {
 
     /// Whether any directory has a log for the partition.
     pub(crate) fn has_log(&self, partition: &TopicPartition) -> bool {
-        self.locations().contains_key(partition)
+        self.locations.lock().contains_key(partition)
     }
 
     /// The broker epoch of the last clean shutdown, or -1 unless every directory has its marker.
@@ -243,14 +244,15 @@ impl LogManager {
             found.is_some_and(|found| found.replicas.contains(&self.config.node_id))
         };
         for (index, handle) in self.dirs.iter().enumerate() {
-            handle.dir.forget_former_logs(|partition| match self.locations().get(partition) {
+            handle.dir.forget_former_logs(|partition| match self.locations.lock().get(partition) {
                 Some(location) => *location != index,
                 None => !belongs(partition),
             });
         }
-        let strays: Vec<_> = self.locations().keys().filter(|it| !belongs(it)).cloned().collect();
+        let strays: Vec<_> =
+            self.locations.lock().keys().filter(|it| !belongs(it)).cloned().collect();
         for partition in strays {
-            let Some(dir_index) = self.locations().remove(&partition) else { continue };
+            let Some(dir_index) = self.locations.lock().remove(&partition) else { continue };
             let renamed = self.dirs[dir_index].mark_stray(&partition, self.env.entropy.uuid());
             if let Err(error) = renamed {
                 error!(%partition, error = %error, "failed to rename a stray log");
@@ -261,8 +263,7 @@ impl LogManager {
     /// Keeps one log per partition and renames the other as stray. It prefers the log with the
     /// current topic id, then the one in the directory that the image names. Blocks.
     fn resolve_duplicate_logs(&self, image: &ClusterImage) {
-        let duplicates =
-            mem::take(&mut *self.duplicates.lock().unwrap_or_else(PoisonError::into_inner));
+        let duplicates = mem::take(&mut *self.duplicates.lock());
         for (partition, duplicate) in duplicates {
             let topic = image.topics().get(partition.topic.as_str());
             let known = topic.and_then(|topic| topic.partition(partition.partition));
@@ -275,7 +276,7 @@ impl LogManager {
                     known.and_then(|known| known.directory(self.config.node_id)) == Some(*id),
                 )
             };
-            let mut locations = self.locations();
+            let mut locations = self.locations.lock();
             let first = *locations.get(&partition).expect("a duplicate log has a first location");
             let (kept, other) =
                 if rank(duplicate) > rank(first) { (duplicate, first) } else { (first, duplicate) };
@@ -289,7 +290,7 @@ impl LogManager {
 
     /// Deletes the logs of partitions in parallel. Their files are removed in the background.
     pub(crate) async fn delete_all(self: &Arc<Self>, partitions: Vec<Arc<Partition>>) {
-        self.busy().extend(partitions.iter().map(|partition| partition.name().clone()));
+        self.busy.lock().extend(partitions.iter().map(|partition| partition.name().clone()));
         let mut by_dir: Vec<_> = self.dirs.iter().map(|dir| (dir, Vec::new())).collect();
         for partition in partitions {
             self.signals.forget(partition.key());
@@ -323,9 +324,9 @@ impl LogManager {
             // A log that could not be deleted keeps its location, so that the next topic with that
             // name finds it there, unless the directory is offline.
             if removal.is_some() || partition.log_dir().is_offline() {
-                self.locations().remove(partition.name());
+                self.locations.lock().remove(partition.name());
             }
-            self.busy().remove(partition.name());
+            self.busy.lock().remove(partition.name());
             if let Some(removal) = removal {
                 self.remove_files(removal);
             }
@@ -336,8 +337,8 @@ impl LogManager {
     /// the deletion frees space.
     pub(crate) async fn delete_unopened(&self, logs: Vec<OpenRequest>) {
         for OpenRequest { name, topic_id, .. } in logs {
-            let Some(dir_index) = self.locations().get(&name).copied() else { continue };
-            if self.busy().contains(&name) || self.dirs[dir_index].is_stalled() {
+            let Some(dir_index) = self.locations.lock().get(&name).copied() else { continue };
+            if self.busy.lock().contains(&name) || self.dirs[dir_index].is_stalled() {
                 continue;
             }
             let (dir, suffix) = (Arc::clone(&self.dirs[dir_index]), self.env.entropy.uuid());
@@ -346,14 +347,14 @@ impl LogManager {
                 blocking::spawn(move || dir.delete_unopened(&partition, topic_id, suffix)).await;
             match deleted.expect("deleting a log does not panic") {
                 Ok(Some(removal)) => {
-                    self.locations().remove(&name);
+                    self.locations.lock().remove(&name);
                     self.remove_files(removal);
                 }
                 Ok(None) => {}
                 Err(error) => {
                     error!(partition = %name, error = %error, "failed to delete the log");
                     if self.dirs[dir_index].is_offline() {
-                        self.locations().remove(&name);
+                        self.locations.lock().remove(&name);
                     }
                 }
             }
@@ -363,7 +364,7 @@ impl LogManager {
     /// Removes a deleted log's files in the background, one log at a time.
     fn remove_files(&self, removal: Removal) {
         let lock = Arc::clone(&self.removal_lock);
-        let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut removals = self.removals.lock();
         removals.retain(|removal| !removal.is_finished());
         removals.push(tokio::spawn(async move {
             let _guard = lock.lock().await;
@@ -386,7 +387,7 @@ impl LogManager {
     /// last marker. A negative epoch writes no marker, because this process never registered as a
     /// broker.
     pub(crate) async fn close(&self, hosted: Vec<Arc<Partition>>, epoch: BrokerEpoch) {
-        let mut open = self.locations().clone();
+        let mut open = self.locations.lock().clone();
         let closings = hosted.into_iter().map(|partition| async move {
             let closed = partition.close().await;
             (partition, closed)
@@ -421,19 +422,10 @@ impl LogManager {
         closed.await.expect("closing log directories does not panic");
         // Wait for removals last, as they may outlast the grace period before the process is
         // killed. The next start removes any remaining files.
-        let removals =
-            mem::take(&mut *self.removals.lock().unwrap_or_else(PoisonError::into_inner));
+        let removals = mem::take(&mut *self.removals.lock());
         for removal in removals {
             let _ended = removal.await;
         }
-    }
-
-    fn busy(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.busy.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn locations(&self) -> MutexGuard<'_, Locations> {
-        self.locations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

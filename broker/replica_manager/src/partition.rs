@@ -262,16 +262,12 @@ impl Partition {
     }
 
     pub(crate) fn state(&self) -> StateGuard<'_> {
-        let state = self.state.lock().unwrap_or_else(|poisoned| {
-            // A panic under the lock may have left the state inconsistent.
-            self.state.clear_poison();
-            let mut state = poisoned.into_inner();
+        let state = self.state.lock_or_reset(|state| {
             error!(
                 partition = %self.name,
                 "panic under the partition lock; the replica is offline until the broker restarts"
             );
             state.take_offline();
-            state
         });
         StateGuard { state, partition: self, _no_wait: NoWaitScope::enter() }
     }

@@ -3,12 +3,12 @@
 use std::{
     collections::BTreeMap,
     ops::Bound,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use arc_swap::ArcSwap;
 use metadata::ClusterImage;
-use protocol::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName};
+use protocol::{BrokerId, ErrorCode, PartitionIndex, TopicId, TopicName, sync::Mutex};
 
 use super::{
     Key,
@@ -113,6 +113,6 @@ impl Partitions {
     }
 
     pub(crate) fn missing(&self) -> MutexGuard<'_, BTreeMap<Key, (OpenRequest, Retry)>> {
-        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.missing.lock()
     }
 }

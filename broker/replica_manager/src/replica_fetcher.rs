@@ -9,13 +9,13 @@ pub(crate) mod session;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use base::{cluster::ClusterView, config::BrokerConfig, runtime::Supervisor};
 use client::{env::Clock, net::Net};
 use metadata::{ClusterImage, Delta};
-use protocol::{BrokerId, LeaderEpoch};
+use protocol::{BrokerId, LeaderEpoch, sync::Mutex};
 use tokio::task::JoinHandle;
 
 use super::{Key, partition::Partition, throttle::Throttles};
@@ -146,7 +146,7 @@ impl ReplicaFetcherManager {
     }
 
     fn state(&self) -> MutexGuard<'_, ManagerState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -11,7 +11,7 @@ use protocol::api::broker_heartbeat::LoadingPartition;
 use tokio::time::Instant;
 
 use super::{Key, partition::Partition};
-use crate::sync::{Mutex, MutexGuard, Notify};
+use crate::sync::{Mutex, Notify};
 
 /// A view counts as being rebuilt once it has been catching up with its log for this long.
 const VIEW_LAG_MAX: Duration = Duration::from_secs(2);
@@ -40,38 +40,38 @@ struct State {
 impl ReplicaSignals {
     /// Adds a partition that is not among [`ReplicaSignals::partitions_to_check`].
     pub(crate) fn request_checks(&self, partition: Weak<Partition>) {
-        self.state().to_check.push(partition);
+        self.state.lock().to_check.push(partition);
     }
 
     /// The partitions that may be offline, wait for a sync, or have a new high watermark.
     pub fn partitions_to_check(&self) -> Vec<Arc<Partition>> {
-        self.state().to_check.iter().filter_map(Weak::upgrade).collect()
+        self.state.lock().to_check.iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Removes the partitions that need no further check. Calls must not overlap.
     pub fn prune_partitions_to_check(&self) {
         // A partition's lock comes before this one. Additions meanwhile go to the end of the list.
-        let mut kept = self.state().to_check.clone();
+        let mut kept = self.state.lock().to_check.clone();
         let count = kept.len();
         kept.retain(|partition| partition.upgrade().is_some_and(|it| it.renew_check_request()));
-        self.state().to_check.splice(..count, kept);
+        self.state.lock().to_check.splice(..count, kept);
     }
 
     /// Wakes the repairer for a partition.
     pub(crate) fn request_work(&self, key: Key) {
-        self.state().with_work.insert(key);
+        self.state.lock().with_work.insert(key);
         self.has_work.notify_one();
     }
 
     /// Waits for the partitions that have requested work. Cancelling it loses none.
     pub(crate) async fn next_work(&self) -> BTreeSet<Key> {
         self.has_work.notified().await;
-        std::mem::take(&mut self.state().with_work)
+        std::mem::take(&mut self.state.lock().with_work)
     }
 
     /// Wakes the log reporter, because a partition's damage has changed.
     pub(crate) fn report_damage(&self, key: Key) {
-        self.state().damaged.insert(key);
+        self.state.lock().damaged.insert(key);
         self.damage_changed.notify_one();
     }
 
@@ -81,24 +81,24 @@ impl ReplicaSignals {
 
     /// The partitions that may be damaged.
     pub(crate) fn damaged(&self) -> BTreeSet<Key> {
-        self.state().damaged.clone()
+        self.state.lock().damaged.clone()
     }
 
     pub(crate) fn set_unreported(&self, key: Key, is_unreported: bool) {
         match is_unreported {
-            true => self.state().unreported.insert(key),
-            false => self.state().unreported.remove(&key),
+            true => self.state.lock().unreported.insert(key),
+            false => self.state.lock().unreported.remove(&key),
         };
     }
 
     /// Whether a replica could still be elected as a complete one, although it has lost records.
     pub fn has_unreported_loss(&self) -> bool {
-        !self.state().unreported.is_empty()
+        !self.state.lock().unreported.is_empty()
     }
 
     /// Records whether a coordinator's view is catching up with its log.
     pub fn set_view_loading(&self, key: Key, is_loading: bool) {
-        let views = &mut self.state().loading_views;
+        let views = &mut self.state.lock().loading_views;
         if is_loading {
             views.entry(key).or_insert_with(Instant::now);
         } else {
@@ -108,7 +108,7 @@ impl ReplicaSignals {
 
     /// The partitions whose view is being rebuilt.
     pub fn loading_views(&self) -> Vec<LoadingPartition> {
-        let state = self.state();
+        let state = self.state.lock();
         let loading =
             state.loading_views.iter().filter(|(_, since)| since.elapsed() >= VIEW_LAG_MAX);
         loading
@@ -118,12 +118,8 @@ impl ReplicaSignals {
 
     /// Forgets a partition that this broker no longer hosts.
     pub(crate) fn forget(&self, key: Key) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.damaged.remove(&key);
         state.unreported.remove(&key);
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,8 +6,9 @@ mod explored;
 
 #[cfg(not(test))]
 pub(crate) use {
+    protocol::sync::Mutex,
     std::sync::{
-        Mutex, MutexGuard,
+        MutexGuard,
         atomic::{AtomicBool, AtomicI64},
     },
     tokio::sync::Notify,

@@ -10,7 +10,7 @@ mod policy;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -19,7 +19,7 @@ use std::{
 use arc_swap::ArcSwap;
 use base::{config::BrokerConfig, metrics::count, runtime::log::info};
 use metadata::{ClusterImage, Delta, ResourceType};
-use protocol::{BrokerId, PartitionIndex, TopicId};
+use protocol::{BrokerId, PartitionIndex, TopicId, sync::Mutex};
 use tokio::time::Instant;
 
 use super::Key;
@@ -119,7 +119,7 @@ impl Throttles {
     /// As a leader: allows an adding replica the bytes produced since its previous fetch.
     pub fn credit_follower(&self, key: Key, follower: BrokerId, produced_total: u64) {
         let throttle = self.get(Side::Leader, ThrottleKind::Reassignment);
-        throttle.credit(lock(&self.meters).entry((key, follower)).or_default(), produced_total);
+        throttle.credit(self.meters.lock().entry((key, follower)).or_default(), produced_total);
     }
 
     /// Applies new metadata. It precedes the assignments, so that no new replica starts unthrottled.
@@ -151,7 +151,7 @@ impl Throttles {
                 None => policies.remove(&id),
             };
         }
-        lock(&self.meters).retain(|((topic, index), follower), _| {
+        self.meters.lock().retain(|((topic, index), follower), _| {
             let policy = policies.get(topic).and_then(|partitions| partitions.get(index));
             policy.is_some_and(|policy| policy.is_adding(*follower))
         });
@@ -179,7 +179,7 @@ impl Throttle {
 
     /// The rate in bytes per second, or `None` if it is unlimited.
     pub fn rate(&self) -> Option<u64> {
-        lock(&self.bucket).as_ref().map(TokenBucket::rate)
+        self.bucket.lock().as_ref().map(TokenBucket::rate)
     }
 
     /// The bytes that have counted against the rate since the process started.
@@ -215,7 +215,7 @@ impl Throttle {
     }
 
     fn set_rate(&self, rate: Option<u64>) {
-        let (mut bucket, now) = (lock(&self.bucket), self.created_at.elapsed());
+        let (mut bucket, now) = (self.bucket.lock(), self.created_at.elapsed());
         if bucket.as_ref().map(TokenBucket::rate) == rate {
             return;
         }
@@ -231,7 +231,7 @@ impl Throttle {
     }
 
     fn with_bucket<T>(&self, call: impl FnOnce(&mut TokenBucket, Duration) -> T) -> Option<T> {
-        lock(&self.bucket).as_mut().map(|bucket| call(bucket, self.created_at.elapsed()))
+        self.bucket.lock().as_mut().map(|bucket| call(bucket, self.created_at.elapsed()))
     }
 }
 
@@ -256,8 +256,4 @@ impl Drop for ThrottlePermit<'_> {
             self.throttle.with_bucket(|bucket, now| bucket.release(admission, now));
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,10 +10,11 @@ mod tests;
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
+use protocol::sync::Mutex;
 use serde::de::IgnoredAny;
 
 pub use self::settings::RegistrySettings;
@@ -55,11 +56,11 @@ impl Registry {
     /// The schema for decoding a record.
     pub(crate) fn schema(&self, id: SchemaId) -> Result<Arc<Schema>, Error> {
         let started = self.now();
-        if let Some(outcome) = self.cache().get(id, started) {
+        if let Some(outcome) = self.cache.lock().get(id, started) {
             return outcome;
         }
         let result = lookup::by_id(&self.http, id, started + self.timeout);
-        self.cache().insert(id, result, started, self.now())
+        self.cache.lock().insert(id, result, started, self.now())
     }
 
     /// The id and the schema of a subject's version, by default the latest. It bypasses the cache:
@@ -76,10 +77,6 @@ impl Registry {
 
     fn now(&self) -> Instant {
         (self.http.clock)()
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

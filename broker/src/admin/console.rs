@@ -31,10 +31,7 @@ mod source;
 mod topics;
 mod transactions;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use base::{
     runtime::build_info,
@@ -47,6 +44,7 @@ use hyper::{
         RETRY_AFTER, X_FRAME_OPTIONS,
     },
 };
+use protocol::sync::Mutex;
 use serde_json::{Value, json};
 use tokio::{sync::Semaphore, time::timeout};
 

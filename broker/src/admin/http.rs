@@ -1,9 +1,6 @@
 //! The requests and responses of the admin port, as its routes see them.
 
-use std::{
-    net::SocketAddr,
-    sync::{Mutex, PoisonError},
-};
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
@@ -13,6 +10,7 @@ use hyper::{
     header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS},
     http::request::Parts,
 };
+use protocol::sync::Mutex;
 
 const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
 
@@ -49,7 +47,7 @@ impl Body {
     /// Reads the whole body, once. One that announces more than the limit is refused unread.
     #[cfg_attr(not(feature = "cli"), allow(dead_code))]
     pub(super) async fn read(&self, bytes_max: usize) -> Result<Vec<u8>, BodyError> {
-        let incoming = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let incoming = self.0.lock().take();
         let (mut incoming, mut bytes) = (incoming.ok_or(BodyError::Incomplete)?, Vec::new());
         if incoming.size_hint().lower() > bytes_max as u64 {
             return Err(BodyError::TooLarge(bytes_max));

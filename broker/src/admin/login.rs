@@ -6,11 +6,7 @@
 
 mod limiter;
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use base::{
     network::ListenerKind,
@@ -23,7 +19,7 @@ use hyper::{
     StatusCode,
     header::{AUTHORIZATION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE},
 };
-use protocol::Secret;
+use protocol::{Secret, sync::Mutex};
 use sasl::scram::{self, Algorithm, Credential};
 use tokio::time::Instant;
 
@@ -137,7 +133,7 @@ impl Logins {
     ) -> Result<Principal, LoginError> {
         // The limit precedes every comparison: otherwise a refusal would mean "wrong password", and
         // guesses would be unlimited.
-        if !locked(&self.limiter).begin_attempt(host, Instant::now()) {
+        if !self.limiter.lock().begin_attempt(host, Instant::now()) {
             return Err(LoginError::TooMany);
         }
         let stored = self.scram_credentials(name);
@@ -149,7 +145,7 @@ impl Logins {
         if !is_valid {
             return Err(LoginError::Invalid);
         }
-        locked(&self.limiter).succeeded(host);
+        self.limiter.lock().succeeded(host);
         Ok(Principal::user(name))
     }
 
@@ -172,7 +168,7 @@ impl Logins {
         password: &Secret<String>,
         stored: &[(Algorithm, Option<Credential>)],
     ) -> bool {
-        let Some(known) = locked(&self.verified).get(name).cloned() else { return false };
+        let Some(known) = self.verified.lock().get(name).cloned() else { return false };
         let mut credentials = stored.iter().filter_map(|(_, credential)| credential.as_ref());
         credentials.any(|credential| fingerprint(credential, password) == known)
     }
@@ -187,7 +183,7 @@ impl Logins {
         if stored.is_empty() {
             return Ok(false);
         }
-        if !locked(&self.limiter).begin_derivation(Instant::now()) {
+        if !self.limiter.lock().begin_derivation(Instant::now()) {
             return Err(LoginError::TooMany);
         }
         let password = password.clone();
@@ -196,7 +192,7 @@ impl Logins {
             found.map(|credential| fingerprint(&credential, &password))
         });
         let Ok(Some(fingerprint)) = derived.await else { return Ok(false) };
-        let mut verified = locked(&self.verified);
+        let mut verified = self.verified.lock();
         if verified.len() >= VERIFIED_MAX {
             verified.pop_first();
         }
@@ -236,10 +232,6 @@ fn parse_basic(header: &[u8]) -> Option<(String, Secret<String>)> {
     let (name, password) = decoded.split_once(':')?;
     let is_valid = scheme.eq_ignore_ascii_case("basic") && !name.is_empty() && !password.is_empty();
     is_valid.then(|| (name.to_owned(), Secret::new(password.to_owned())))
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

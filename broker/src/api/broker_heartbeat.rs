@@ -19,8 +19,7 @@ pub(super) async fn handle(
     let result = result.await;
     if result.as_ref().is_ok_and(|response| response.error_code.is_none()) {
         // If this connection closes, the controller probes this broker.
-        let mut heartbeat_sender =
-            context.connection_state.heartbeat_sender.lock().expect("no panic under this lock");
+        let mut heartbeat_sender = context.connection_state.heartbeat_sender.lock();
         *heartbeat_sender = Some(sender);
     }
     result.unwrap_or_else(|error_code| BrokerHeartbeatResponse {

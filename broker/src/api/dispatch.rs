@@ -191,7 +191,7 @@ impl Handler for RequestHandler {
         if self.state.has_share_session.load(Ordering::Relaxed) {
             self.broker.shares.connection_closed(self.connection.sequence);
         }
-        let broker = *self.state.heartbeat_sender.lock().expect("no panic under this lock");
+        let broker = *self.state.heartbeat_sender.lock();
         if let (Some((id, epoch)), Ok(controller)) = (broker, self.broker.controller()) {
             controller.broker_disconnected(id, epoch);
         }

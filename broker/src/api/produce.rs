@@ -219,9 +219,7 @@ impl Appender<'_> {
             destination.partition,
             header.producer_id,
         );
-        let refused = || {
-            self.context.connection_state.refused_batches.lock().expect("no panic under this lock")
-        };
+        let refused = || self.context.connection_state.refused_batches.lock();
         let follows_refused = refused().has_earlier_rejection(&key, &header, Instant::now());
         let appended = self.try_append(destination, batch, verified, follows_refused).await;
         match &appended {

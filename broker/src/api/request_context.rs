@@ -2,12 +2,12 @@
 
 use std::{
     net::IpAddr,
-    sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
 };
 
 use ::metadata::config::ClientAttributes;
 use base::{cluster::Requester, network::ConnectionContext, runtime::Timer, security::Principal};
-use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid};
+use protocol::{ApiKey, BrokerEpoch, BrokerId, CorrelationId, RequestHeader, Uuid, sync::Mutex};
 
 use super::shared::{login::Login, refused_batches::RefusedBatches, throttling::PendingMute};
 

@@ -16,16 +16,12 @@ mod view;
 mod view_stores;
 mod view_update;
 
-use std::{
-    collections::BTreeMap,
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use arc_swap::ArcSwap;
 use base::runtime::blocking;
 use metadata::ClusterImage;
-use protocol::{ErrorCode, PartitionIndex, TopicName, TopicPartition};
+use protocol::{ErrorCode, PartitionIndex, TopicName, TopicPartition, sync::Mutex};
 use replica_manager::partition::Partition;
 use store::Stores;
 use tokio::task::JoinHandle;
@@ -105,7 +101,7 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
         let hosted = hosted.iter().filter(|partition| partition.topic().as_str() == M::TOPIC);
         let hosted: BTreeMap<_, _> =
             hosted.map(|partition| (partition.name().partition, partition)).collect();
-        let mut tasks = self.tasks();
+        let mut tasks = self.tasks.lock();
         if tasks.is_stopped {
             return;
         }
@@ -145,7 +141,7 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
     /// Stops all shards. Waiting requests fail with NOT_COORDINATOR.
     pub(super) async fn stop(&self) {
         let running = {
-            let mut tasks = self.tasks();
+            let mut tasks = self.tasks.lock();
             tasks.is_stopped = true;
             self.shards.swap(Arc::default()).values().for_each(|shard| shard.stop());
             std::mem::take(&mut tasks.running)
@@ -155,10 +151,6 @@ impl<M: StateMachine> CoordinatorRuntime<M> {
                 error!(partition = %shard.partition().name(), "coordinator task panicked");
             }
         }
-    }
-
-    fn tasks(&self) -> MutexGuard<'_, Tasks<M>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

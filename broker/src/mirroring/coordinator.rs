@@ -15,7 +15,7 @@ use protocol::{
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{Mirror, Problem, acls, lock, problem, promotion, topics};
+use super::{Mirror, Problem, acls, problem, promotion, topics};
 
 /// How often a broker checks whether it has become the coordinator, and the pause after a failed refresh.
 const ELECTION_INTERVAL: Duration = Duration::from_secs(1);
@@ -44,11 +44,11 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
             }
             if let Some(pattern) = &mirror.record.promotion {
                 let attempt = Box::pin(promotion::attempt(&mirror, pattern)).await;
-                (lock(&mirror.findings).promotion_waits, pause) = (attempt.waits, attempt.pause);
+                (mirror.findings.lock().promotion_waits, pause) = (attempt.waits, attempt.pause);
             }
             pause = pause.min(refresh_at.saturating_duration_since(Instant::now()));
         } else {
-            *lock(&mirror.findings) = Findings::default();
+            *mirror.findings.lock() = Findings::default();
         }
         sleep(pause).await;
     }
@@ -68,7 +68,7 @@ impl Mirror {
         let is_complete = copied.is_ok();
         let mut problems = copied.unwrap_or_else(|problem| vec![problem]);
         problems.truncate(PROBLEMS_MAX);
-        let mut findings = lock(&self.findings);
+        let mut findings = self.findings.lock();
         let is_due = !is_complete && warnings.are_due();
         for Problem { topic, cause, remedy } in
             problems.iter().filter(|it| is_due || (is_complete && !findings.problems.contains(it)))

@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::{Arc, Mutex, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -22,6 +22,7 @@ use protocol::{
     limit,
     records::gap_batches,
     sometimes,
+    sync::Mutex,
     variation::Limit,
 };
 use replica::FetchPosition;
@@ -36,7 +37,7 @@ use tokio::{
 use tracing::{info, warn};
 
 use super::{
-    Mirror, Problem, Task, lock,
+    Mirror, Problem, Task,
     partition_copy::{Link, PartitionCopy},
     problem,
     response::{self, Appends, Cursor},
@@ -100,7 +101,7 @@ impl FetcherHandle {
     }
 
     pub(super) fn add(&self, route: Arc<Route>) {
-        lock(&self.inbox.routes).insert(route.copy.partition.key(), route);
+        self.inbox.routes.lock().insert(route.copy.partition.key(), route);
         self.inbox.added.notify_one();
     }
 
@@ -151,7 +152,7 @@ impl Drop for Entry {
 
 impl Drop for Fetcher {
     fn drop(&mut self) {
-        lock(&self.inbox.routes).values().for_each(|route| route.end());
+        self.inbox.routes.lock().values().for_each(|route| route.end());
     }
 }
 
@@ -183,7 +184,7 @@ impl Fetcher {
     }
 
     async fn take_added(&mut self) {
-        let added = std::mem::take(&mut *lock(&self.inbox.routes));
+        let added = std::mem::take(&mut *self.inbox.routes.lock());
         let entries: Vec<_> =
             added.into_values().map(|it| Entry::open(&self.mirror, &self.link, it)).collect();
         let opened: Vec<_> = stream::iter(entries).buffered(DISK_WAITS_MAX.get()).collect().await;
@@ -266,7 +267,7 @@ impl Fetcher {
         self.process(&connection, responses, sent_at).await?;
         // A response under the source's quota is empty although there are records.
         if !is_throttled {
-            *lock(&self.link) = sent_at;
+            *self.link.lock() = sent_at;
         }
         Ok(())
     }
@@ -419,7 +420,7 @@ impl Entry {
             self.append(batches.clone()).await?;
             copy.set_last_timestamp(last.max_timestamp);
             let records = headers.iter().filter(|it| !it.attributes.is_control());
-            let mut totals = lock(&self.mirror.totals);
+            let mut totals = self.mirror.totals.lock();
             totals.copied_bytes += count(batches.len());
             totals.copied_records +=
                 records.map(|it| u64::from(it.record_count.unsigned_abs())).sum::<u64>();
@@ -471,7 +472,7 @@ impl Entry {
         sometimes!("the source's retention overtakes a mirror");
         let skipped = offsets.end.0 - offsets.start.0;
         self.route.copy.skipped(skipped);
-        let total = &mut lock(&self.mirror.totals).skipped_offsets;
+        let total = &mut self.mirror.totals.lock().skipped_offsets;
         *total = total.saturating_add(skipped.unsigned_abs());
         warn!(
             mirror,

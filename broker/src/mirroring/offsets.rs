@@ -5,18 +5,16 @@ mod members;
 mod round;
 mod source_groups;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use client::warnings::Warnings;
-use protocol::{GroupId, TopicId, api::copy_mirror_offsets::CopyMirrorOffsetsResponse};
+use protocol::{
+    GroupId, TopicId, api::copy_mirror_offsets::CopyMirrorOffsetsResponse, sync::Mutex,
+};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::{Mirror, Problem, lock};
+use super::{Mirror, Problem};
 use round::Round;
 
 /// The longest pause after a failed round, unless the mirror's interval is shorter.
@@ -41,7 +39,7 @@ struct Status {
 impl OffsetCopier {
     /// The age of the last complete copy, and the failure that persists since then.
     pub(super) fn status(&self) -> (Option<Duration>, Option<Problem>) {
-        let status = lock(&self.status);
+        let status = self.status.lock();
         (status.copied_at.map(|at| at.elapsed()), status.problem.clone())
     }
 }
@@ -53,13 +51,13 @@ pub(super) async fn run(mirror: Arc<Mirror>) {
         let started_at = Instant::now();
         let Some(problem) = Box::pin(Round::run(&mirror, None)).await.failure else {
             warnings.end();
-            *lock(&mirror.offsets.status) = Status { copied_at: Some(started_at), problem: None };
+            *mirror.offsets.status.lock() = Status { copied_at: Some(started_at), problem: None };
             sleep(interval).await;
             continue;
         };
         // An election in either cluster fails a single round, which is no problem to report.
         if warnings.are_due() {
-            let previous = lock(&mirror.offsets.status).problem.replace(problem.clone());
+            let previous = mirror.offsets.status.lock().problem.replace(problem.clone());
             if previous.is_none_or(|previous| previous.cause != problem.cause) {
                 let (name, cause) = (&mirror.record.name, &problem.cause);
                 warn!(mirror = %name, cause, "copy of group offsets is incomplete; retrying");

@@ -1,20 +1,18 @@
 //! The progress of one partition's copy during one leader epoch, from which its status follows.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use client::warnings::Warnings;
 use metadata::record::MirrorTopicRecord;
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp, TopicId, api::describe_mirrors::MirrorPartition,
+    sync::Mutex,
 };
 use replica_manager::partition::{MirrorLog, Partition};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::{Problem, lock, problem};
+use super::{Problem, problem};
 
 /// A partition that has all records counts as current for this long after the last response. An idle fetch takes
 /// `replica.fetch.wait.max.ms`.
@@ -56,7 +54,7 @@ struct Progress {
 
 impl Progress {
     fn contact(&self) -> Option<Instant> {
-        self.contact.max(self.link.as_ref().map(|link| *lock(link)))
+        self.contact.max(self.link.as_ref().map(|link| *link.lock()))
     }
 
     fn complete_at(&self) -> Option<Instant> {
@@ -95,15 +93,15 @@ impl PartitionCopy {
     /// An upper bound on the time for which the source may have had a tombstone of a copied key that the copy lacks.
     pub(super) fn behind(&self, now: Timestamp) -> Duration {
         let age = since(self.created_at, now);
-        lock(&self.progress).behind(now).map_or(age, |behind| behind.min(age))
+        self.progress.lock().behind(now).map_or(age, |behind| behind.min(age))
     }
 
     pub(super) fn has_had_contact(&self) -> bool {
-        lock(&self.progress).source_end.is_some()
+        self.progress.lock().source_end.is_some()
     }
 
     pub(super) fn set_last_timestamp(&self, timestamp: Timestamp) {
-        lock(&self.progress).last_timestamp = timestamp;
+        self.progress.lock().last_timestamp = timestamp;
     }
 
     /// Records a response that was applied. The fetcher's later responses count too, until [`Self::detach`].
@@ -114,7 +112,7 @@ impl PartitionCopy {
         sent_at: Instant,
         link: &Link,
     ) {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         progress.detach();
         if progress.source_end.is_none_or(|(known, _)| known != source_end) {
             progress.source_end = Some((source_end, Instant::now()));
@@ -126,7 +124,7 @@ impl PartitionCopy {
 
     /// Clears the problem.
     pub(super) fn succeeded(&self) {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         progress.problem = None;
         progress.warnings.end();
         if progress.logged.take().is_some() {
@@ -136,20 +134,20 @@ impl PartitionCopy {
 
     /// Records that a fetcher's responses no longer cover this partition.
     pub(super) fn detach(&self, link: &Link) {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         if progress.link.as_ref().is_some_and(|own| Arc::ptr_eq(own, link)) {
             progress.detach();
         }
     }
 
     pub(super) fn skipped(&self, offsets: i64) {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         progress.skipped_offsets = progress.skipped_offsets.saturating_add(offsets);
     }
 
     /// Records a failure. One that lasts is logged, unless `is_shared`: then its fetcher or router logs it once.
     pub(super) fn failed(&self, problem: Problem, is_shared: bool) {
-        let mut progress = lock(&self.progress);
+        let mut progress = self.progress.lock();
         let (partition, Problem { cause, remedy, .. }) = (self.partition.name(), &problem);
         if !is_shared && progress.logged.as_ref() != Some(cause) && progress.warnings.are_due() {
             warn!(%partition, cause, remedy, "mirror partition has failed; retrying");
@@ -162,7 +160,7 @@ impl PartitionCopy {
     pub(super) async fn abort_transactions(self: Arc<Self>, now: Timestamp) {
         loop {
             match self.partition.abort_mirrored_transaction(now).await {
-                Ok(true) => lock(&self.progress).aborted_transactions += 1,
+                Ok(true) => self.progress.lock().aborted_transactions += 1,
                 Ok(false) => return,
                 Err(error) => {
                     return debug!(partition = %self.partition.name(), %error, "cannot abort yet");
@@ -179,7 +177,7 @@ impl PartitionCopy {
         now: Timestamp,
     ) -> Option<MirrorPartition> {
         let log = self.log()?;
-        let progress = lock(&self.progress);
+        let progress = self.progress.lock();
         let (contact, source_end) = (progress.contact(), progress.source_end.map(|(end, _)| end));
         let copied = if is_stopped { log.copied_end } else { log.high_watermark };
         let lag = source_end.zip(copied).map(|(end, copied)| (end.0 - copied.0).max(0));

@@ -24,7 +24,6 @@ use tracing::warn;
 use super::{
     Mirror, Problem,
     fetcher::FetcherHandle,
-    lock,
     partition_copy::PartitionCopy,
     problem,
     response::COPY_AGAIN,
@@ -98,7 +97,7 @@ impl Router {
         let (mirror, context) = (&self.mirror, &self.mirror.context);
         let image = context.cluster.metadata.image();
         let mut previous = std::mem::take(&mut self.entries);
-        for (key, copy) in lock(&context.copies).iter() {
+        for (key, copy) in context.copies.lock().iter() {
             if mirror.read_only_topic(&image, key.0).is_none() {
                 continue;
             }

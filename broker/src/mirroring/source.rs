@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -22,10 +22,11 @@ use protocol::{
             MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
         },
     },
+    sync::Mutex,
 };
 use tokio::time::timeout;
 
-use super::{Context, Problem, lock, problem};
+use super::{Context, Problem, problem};
 
 /// The most brokers of a source.
 const BROKERS_MAX: usize = 1000;
@@ -94,12 +95,12 @@ impl Source {
 
     /// The shared connection to a broker.
     pub(super) async fn connection(&self, endpoint: &Endpoint) -> Result<Connection, Problem> {
-        let shared = lock(&self.brokers).get(endpoint).cloned().flatten();
+        let shared = self.brokers.lock().get(endpoint).cloned().flatten();
         if let Some(connection) = shared.filter(|it| it.ended().is_none()) {
             return Ok(connection);
         }
         let connection = self.connect(endpoint).await?;
-        if let Some(shared) = lock(&self.brokers).get_mut(endpoint) {
+        if let Some(shared) = self.brokers.lock().get_mut(endpoint) {
             *shared = Some(connection.clone());
         }
         Ok(connection)
@@ -123,7 +124,7 @@ impl Source {
         topics: Option<&[TopicName]>,
     ) -> Result<(Connection, MetadataResponse), Problem> {
         let (_, bootstrap) = self.access.as_ref().map_err(Clone::clone)?;
-        let mut candidates: Vec<_> = lock(&self.brokers).keys().cloned().collect();
+        let mut candidates: Vec<_> = self.brokers.lock().keys().cloned().collect();
         let first = self.turn.fetch_add(1, Ordering::Relaxed).checked_rem(candidates.len());
         candidates.rotate_left(first.unwrap_or(0));
         let others: Vec<_> = bootstrap.iter().filter(|it| !candidates.contains(it)).collect();
@@ -137,7 +138,7 @@ impl Source {
             match attempt.await {
                 Ok(responded) => return Ok(responded),
                 Err(problem) => {
-                    lock(&self.brokers).entry(endpoint.clone()).and_modify(|shared| *shared = None);
+                    self.brokers.lock().entry(endpoint.clone()).and_modify(|shared| *shared = None);
                     // A broker that is down must not hide a wrong password or a wrong cluster.
                     failure =
                         failure.filter(|it: &Problem| it.remedy != UNREACHABLE).or(Some(problem));
@@ -185,7 +186,7 @@ impl Source {
                 format!("Metadata from {address} has the error {error} and {brokers} brokers");
             return Err(problem(cause, UNREACHABLE));
         }
-        let mut brokers = lock(&self.brokers);
+        let mut brokers = self.brokers.lock();
         let listed = response.brokers.iter().map(endpoint);
         *brokers = listed.map(|it| (it.clone(), brokers.remove(&it).flatten())).collect();
         Ok(response)

@@ -10,7 +10,7 @@ use protocol::api::describe_mirrors::{
 use replica_manager::Key;
 use tokio::time::timeout;
 
-use super::{Context, Mirror, Mirrors, lock, partition_copy::millis, problem};
+use super::{Context, Mirror, Mirrors, partition_copy::millis, problem};
 
 /// The time limit for another broker's description. Its partitions then count as unknown.
 const DESCRIBE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -45,13 +45,13 @@ impl Context {
         let records = image.mirrors().iter().filter(|it| name.is_none_or(|name| it.name == name));
         let describe = |record: &std::sync::Arc<MirrorRecord>| {
             let mut described = outline(&image, record, |key, is_stopped| {
-                let copy = lock(&self.copies).get(&key).cloned()?;
+                let copy = self.copies.lock().get(&key).cloned()?;
                 copy.describe(self.cluster.node_id, is_stopped, now)
             });
             described.topics.retain(|topic| !topic.partitions.is_empty());
-            let running = lock(&self.running).get(&record.name).cloned();
+            let running = self.running.lock().get(&record.name).cloned();
             if let Some(mirror) = running.filter(|mirror| mirror.record.id == record.id) {
-                let (findings, (age, problem)) = (lock(&mirror.findings), mirror.offsets.status());
+                let (findings, (age, problem)) = (mirror.findings.lock(), mirror.offsets.status());
                 described.offsets_age_ms = age.map_or(-1, millis);
                 described.problems = findings.problems.iter().cloned().chain(problem).collect();
                 described.promotion_waits.clone_from(&findings.promotion_waits);

@@ -1,8 +1,9 @@
 //! Tasks whose failure stops the node.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base::error::Error;
+use protocol::sync::Mutex;
 use tokio::{sync::Notify, task::JoinHandle};
 
 /// Tasks that the node cannot run without. An error or a panic in one of them stops the process,
@@ -23,11 +24,7 @@ impl CriticalTasks {
         let running = tokio::spawn(future);
         tokio::spawn(async move {
             if let Err(error) = running.await.unwrap_or(Err(Error::Bug(task))) {
-                critical_tasks
-                    .failure
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .get_or_insert(error);
+                critical_tasks.failure.lock().get_or_insert(error);
                 critical_tasks.wake.notify_one();
             }
         })
@@ -36,8 +33,7 @@ impl CriticalTasks {
     /// Waits for the first failure, and returns it to one caller.
     pub(super) async fn failed(&self) -> Error {
         loop {
-            if let Some(error) = self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
-            {
+            if let Some(error) = self.failure.lock().take() {
                 return error;
             }
             self.wake.notified().await;

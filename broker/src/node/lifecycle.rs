@@ -312,8 +312,7 @@ impl Lifecycle {
         let must_report = self.state == State::Starting
             && !self.was_unfenced
             && self.log_dirs.signals.has_unreported_loss();
-        let purged_remote_logs =
-            self.cluster.purged_remote_logs.lock().expect("no panic under this lock").clone();
+        let purged_remote_logs = self.cluster.purged_remote_logs.lock().clone();
         let request = BrokerHeartbeatRequest {
             broker_id: self.cluster.node_id,
             broker_epoch: self.cluster.broker_epoch(),

@@ -76,7 +76,7 @@ impl Purger {
 
     fn report(&self) {
         let purged = &self.broker.cluster.purged_remote_logs;
-        *purged.lock().expect("no panic under this lock") = self.schedule.purged();
+        *purged.lock() = self.schedule.purged();
     }
 
     async fn purge(&mut self, purge: &Purge) {

@@ -1,21 +1,19 @@
 //! A loaded share-partition: its state machine under a lock, and the requests that wait for it. It lasts
 //! for one leader epoch at most.
 
-use std::{
-    pin::pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use coordinator::share::{DeliveryConfig, SharePartition};
-use protocol::{ErrorCode, GroupId, LeaderEpoch, Offset, bug, share_record::ShareSnapshotKey};
+use protocol::{
+    ErrorCode, GroupId, LeaderEpoch, Offset, bug, share_record::ShareSnapshotKey, sync::Mutex,
+};
 use replica_manager::partition::{FetchIsolation, FetchWaiter, FetchWaiters, Partition};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
 };
 
-use super::{SharePartitionManager, lock};
+use super::SharePartitionManager;
 use crate::coordinators::runtime::Lease;
 
 #[derive(Debug)]
@@ -105,7 +103,7 @@ impl SharePartitionHandle {
         &self,
         read: impl FnOnce(&SharePartition) -> R,
     ) -> Result<Option<R>, ErrorCode> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.closed.map_or_else(|| Ok(state.machine.as_ref().map(read)), Err)
     }
 
@@ -116,7 +114,7 @@ impl SharePartitionHandle {
         config: &DeliveryConfig,
         change: impl FnOnce(&mut SharePartition, Duration) -> R,
     ) -> Result<Option<R>, ErrorCode> {
-        let State { machine, closed, wake_at, waiters, .. } = &mut *lock(&self.state);
+        let State { machine, closed, wake_at, waiters, .. } = &mut *self.state.lock();
         closed.map_or(Ok(()), Err)?;
         let Some(machine) = machine else { return Ok(None) };
         let next = |machine: &SharePartition| machine.next_read(1, config).map(|read| read.start);
@@ -149,13 +147,13 @@ impl SharePartitionHandle {
     /// Whether no successor had loaded this share-partition at `instant`. A later write shows that, since
     /// the load would have fenced it, so a fetch with acknowledgements needs no further confirmation.
     pub(super) async fn confirm_since(&self, instant: Instant) -> bool {
-        let is_written = lock(&self.state).written_at.is_some_and(|at| at >= instant);
+        let is_written = self.state.lock().written_at.is_some_and(|at| at >= instant);
         is_written || self.lease.confirm_since(instant).await
     }
 
     /// Wakes `waiter` when there may be more to acquire, other than by an append.
     pub(super) fn watch(&self, waiter: &Arc<FetchWaiter>) {
-        lock(&self.state).waiters.register(waiter);
+        self.state.lock().waiters.register(waiter);
     }
 
     /// Fails all waiting and further requests.
@@ -170,7 +168,7 @@ impl Attachment {
     /// `None` if the share-partition is closed, or about to be.
     pub(super) fn new(handle: &Arc<SharePartitionHandle>) -> Option<Self> {
         let is_leader = handle.partition.is_leader_in(handle.leader_epoch);
-        let mut state = lock(&handle.state);
+        let mut state = handle.state.lock();
         if state.closed.is_some() || !is_leader {
             return None;
         }
@@ -186,7 +184,7 @@ impl Attachment {
 
 impl Drop for Attachment {
     fn drop(&mut self) {
-        lock(&self.handle.state).attachments -= 1;
+        self.handle.state.lock().attachments -= 1;
         self.handle.timers_changed.notify_one();
     }
 }
@@ -201,7 +199,7 @@ impl PendingWrite {
             let mut stored = pin!(self.handle.stored.notified());
             stored.as_mut().enable();
             {
-                let state = lock(&self.handle.state);
+                let state = self.handle.state.lock();
                 // The share-partition may have been unloaded since.
                 if state.machine.as_ref().is_some_and(|it| it.is_stored(self.version))
                     || bug!(ShareAckBeforeStore)

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -14,9 +14,10 @@ use protocol::{
     ErrorCode, GroupId, MemberId,
     api::share_fetch::{SESSION_EPOCH_FINAL, SESSION_EPOCH_INITIAL},
     bug, rarely,
+    sync::Mutex,
 };
 
-use super::{Attachment, PartitionKey, SharePartitionManager, lock};
+use super::{Attachment, PartitionKey, SharePartitionManager};
 
 /// The limit on the partitions of all sessions. They need not exist, so nothing else bounds them.
 const PARTITIONS_MAX: usize = 500_000;
@@ -116,7 +117,7 @@ impl ShareSessions {
         }
         entry.next_epoch = request.epoch.checked_add(1).unwrap_or(1);
         entry.connection = connection;
-        let mut partitions = lock(&entry.session.partitions);
+        let mut partitions = entry.session.partitions.lock();
         request.added.iter().for_each(|key| _ = partitions.entry(*key).or_default());
         request.forgotten.iter().for_each(|key| drop(partitions.remove(key)));
         self.partition_count = self.partition_count + partitions.len() - entry.partition_count;
@@ -146,7 +147,7 @@ impl ShareSessions {
 
 impl ShareSession {
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
-        lock(&self.partitions).keys().copied().collect()
+        self.partitions.lock().keys().copied().collect()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -154,7 +155,7 @@ impl ShareSession {
     }
 
     fn count_new(&self, keys: &[PartitionKey]) -> usize {
-        let partitions = lock(&self.partitions);
+        let partitions = self.partitions.lock();
         keys.iter().filter(|key| !partitions.contains_key(key)).count()
     }
 
@@ -164,7 +165,7 @@ impl ShareSession {
         manager: &Arc<SharePartitionManager>,
         key: PartitionKey,
     ) -> Result<Arc<Attachment>, ErrorCode> {
-        let mut partitions = lock(&self.partitions);
+        let mut partitions = self.partitions.lock();
         let slot = partitions.get_mut(&key).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let attachment = match slot.take().filter(|it| it.handle.inspect(|_| ()).is_ok()) {
             Some(attachment) => attachment,

@@ -17,7 +17,7 @@ use replica_manager::{
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
-use super::{SharePartitionHandle, SharePartitionManager, dead_letters, lock};
+use super::{SharePartitionHandle, SharePartitionManager, dead_letters};
 
 /// The pause before a retry. New metadata ends it early.
 const RETRY_BACKOFF: Backoff =
@@ -40,7 +40,7 @@ pub(super) async fn run(manager: Arc<SharePartitionManager>, handle: Arc<SharePa
         () = task.fire_timers_until_idle() => RELOAD,
         Err(error) = dead_letters::copy_all(&task) => error,
     };
-    handle.close(&mut lock(&handle.state), error);
+    handle.close(&mut handle.state.lock(), error);
 }
 
 pub(super) struct Task<'a> {
@@ -55,8 +55,8 @@ impl Drop for Unload<'_> {
     fn drop(&mut self) {
         let Task { manager, handle } = self.0;
         let key = (handle.key.group_id.clone(), handle.partition.key());
-        let mut loaded = lock(&manager.loaded);
-        handle.close(&mut lock(&handle.state), RELOAD);
+        let mut loaded = manager.loaded.lock();
+        handle.close(&mut handle.state.lock(), RELOAD);
         if loaded.get(&key).is_some_and(|current| Arc::ptr_eq(current, handle)) {
             loaded.remove(&key);
         }
@@ -95,7 +95,7 @@ impl Task<'_> {
             if version == 0 {
                 handle.version_raised.notified().await;
             } else {
-                lock(&handle.state).written_at = Some(started_at);
+                handle.state.lock().written_at = Some(started_at);
                 self.stored(version);
             }
         }
@@ -116,7 +116,7 @@ impl Task<'_> {
         let mut machine =
             SharePartition::load(start_offset, &stored.state_batches, &settings.delivery);
         let version = machine.request_write();
-        lock(&self.handle.state).machine = Some(machine);
+        self.handle.state.lock().machine = Some(machine);
         // A new start offset is stored before the first response. Kafka resolves `latest` again if an
         // idle consumer reconnects, and skips the records in between.
         if !is_new || bug!(LatestStartOffsetNotStored) {
@@ -143,7 +143,7 @@ impl Task<'_> {
     }
 
     fn stored(&self, version: u64) {
-        let mut state = lock(&self.handle.state);
+        let mut state = self.handle.state.lock();
         let awaited = state.awaited_version;
         let Some(machine) = &mut state.machine else { return };
         let was_awaited = !machine.is_stored(awaited);
@@ -203,7 +203,7 @@ impl Task<'_> {
         let (handle, mut timer) = (self.handle, Timer::default());
         loop {
             let wake_at = {
-                let mut state = lock(&handle.state);
+                let mut state = handle.state.lock();
                 if state.attachments == 0
                     && state.machine.as_ref().is_none_or(SharePartition::is_idle)
                 {

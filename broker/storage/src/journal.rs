@@ -18,10 +18,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     mem,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
-use protocol::{Offset, TopicPartition, limit, rarely, sometimes, variation::Limit};
+use protocol::{Offset, TopicPartition, limit, rarely, sometimes, sync::Mutex, variation::Limit};
 
 use crate::{Error, LogDir, disk::Disk, no_wait::assert_may_wait};
 use entry::JournalEntry;
@@ -100,49 +100,49 @@ impl Journal {
 
     /// Limits the size of the files. At 0, the initial value, the journal takes no append.
     pub fn set_bytes_max(&self, bytes_max: u64) {
-        lock(&self.state).bytes_max = bytes_max;
+        self.state.lock().bytes_max = bytes_max;
     }
 
     /// Whether the journal may take appends.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
-        lock(&self.state).bytes_max > 0
+        self.state.lock().bytes_max > 0
     }
 
     /// Whether the journal has files, or is about to create one.
     #[must_use]
     pub fn has_files(&self) -> bool {
-        lock(&self.state).has_files
+        self.state.lock().has_files
     }
 
     /// Retires the active file with the next round, if the other one is drained.
     pub fn request_switch(&self) {
-        lock(&self.state).is_switch_requested = true;
+        self.state.lock().is_switch_requested = true;
     }
 
     /// Whether the retired file waits for the syncs of [`Journal::logs_of_retired_file`].
     #[must_use]
     pub fn needs_drain(&self) -> bool {
-        !lock(&self.state).retired().is_empty()
+        !self.state.lock().retired().is_empty()
     }
 
     /// Whether the active file is halfway to its retirement, which needs the other one drained.
     #[must_use]
     pub fn is_drain_urgent(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.turn_bytes >= state.bytes_max / 8
     }
 
     /// The logs that need a sync before the retired file can be reused.
     #[must_use]
     pub fn logs_of_retired_file(&self) -> BTreeSet<TopicPartition> {
-        lock(&self.state).retired().keys().cloned().collect()
+        self.state.lock().retired().keys().cloned().collect()
     }
 
     /// The logs that depend on either file.
     #[must_use]
     pub fn logs(&self) -> BTreeSet<TopicPartition> {
-        lock(&self.state).unsynced.iter().flat_map(BTreeMap::keys).cloned().collect()
+        self.state.lock().unsynced.iter().flat_map(BTreeMap::keys).cloned().collect()
     }
 
     /// Adds an entry that ends at the offset `end`. Returns the round that will sync it, or `None` if
@@ -154,7 +154,7 @@ impl Journal {
         end: Offset,
     ) -> Option<u64> {
         let size = entry.size()?;
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         state.switch_if_due();
         let turn_bytes = state.turn_bytes.saturating_add(size as u64);
         if turn_bytes > state.bytes_max / 2
@@ -171,12 +171,12 @@ impl Journal {
     }
 
     pub(crate) fn rounds(&self) -> Rounds {
-        lock(&self.state).rounds
+        self.state.lock().rounds
     }
 
     /// Records that a log's segments are synced up to `end`.
     pub(crate) fn release(&self, partition: &TopicPartition, end: Offset) {
-        for logs in &mut lock(&self.state).unsynced {
+        for logs in &mut self.state.lock().unsynced {
             if logs.get(partition).is_some_and(|last| *last <= end) {
                 logs.remove(partition);
             }
@@ -185,14 +185,14 @@ impl Journal {
 
     /// Records that a log needs none of its entries.
     pub(crate) fn release_all(&self, partition: &TopicPartition) {
-        lock(&self.unreplayed).forget(partition);
+        self.unreplayed.lock().forget(partition);
         self.release(partition, Offset(i64::MAX));
     }
 
     /// The holder of this lock may be waiting for the device.
     fn writer(&self) -> MutexGuard<'_, Writer> {
         assert_may_wait();
-        lock(&self.writer)
+        self.writer.lock()
     }
 }
 
@@ -223,7 +223,7 @@ impl JournalSync {
     /// Ends the round, whether or not it failed. Each log then learns the outcome through
     /// [`Log::update_durable_end`](crate::Log::update_durable_end).
     pub fn finish(mut self) {
-        let mut state = lock(&self.dir.journal().state);
+        let mut state = self.dir.journal().state.lock();
         state.rounds.finished += 1;
         if !self.is_durable {
             state.rounds.last_failed = state.rounds.finished;
@@ -239,7 +239,7 @@ impl LogDir {
     /// # Panics
     /// If the last round is not finished.
     pub fn begin_journal_sync(self: &Arc<Self>) -> Option<JournalSync> {
-        let state = &mut *lock(&self.journal().state);
+        let state = &mut *self.journal().state.lock();
         assert_eq!(state.rounds.started, state.rounds.finished, "a journal sync is in progress");
         if state.buffer.is_empty() {
             return None;
@@ -263,7 +263,7 @@ impl LogDir {
         self.ensure_online()?;
         let mut writer = self.journal().writer();
         {
-            let mut state = lock(&self.journal().state);
+            let mut state = self.journal().state.lock();
             if !state.has_files || state.unsynced.iter().any(|logs| !logs.is_empty()) {
                 return Ok(());
             }
@@ -273,9 +273,4 @@ impl LogDir {
         *writer = Writer::default();
         FILE_NAMES.iter().try_for_each(|it| self.remove_if_exists(&self.path().join(it)).map(drop))
     }
-}
-
-/// Ignores poisoning: no update can panic halfway.
-fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -16,13 +16,14 @@ use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
 
 use protocol::{
     BrokerEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid, bug,
+    sync::Mutex,
 };
 
 use crate::{
@@ -622,7 +623,7 @@ impl LogDir {
         if !marked.load(Ordering::Acquire) {
             return Ok(());
         }
-        let _removing = removing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _removing = removing.lock();
         if marked.load(Ordering::Acquire) {
             let path = self.path.join(clean_shutdown::FILE_NAME);
             self.check(&path, self.disk.remove_file(&path))?;

@@ -7,12 +7,9 @@
 //! that could bring a page back from the device first looks for evicted pages in its reach, and
 //! forgets them: a read with its read-ahead, and an append to a partly filled page.
 
-use std::{
-    ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{ops::Range, sync::MutexGuard};
 
-use protocol::bug;
+use protocol::{bug, sync::Mutex};
 
 use crate::{disk::File, range_set::RangeSet};
 
@@ -106,6 +103,6 @@ impl PageTracker {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

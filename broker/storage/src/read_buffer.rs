@@ -10,11 +10,12 @@ use std::{
     collections::VecDeque,
     mem::take,
     ops::{Deref, DerefMut, Range},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
 };
 
 use bytes::Bytes;
 use memmap2::MmapMut;
+use protocol::sync::Mutex;
 
 /// The largest buffer that comes from the allocator.
 const ALLOCATED_BYTES_MAX: usize = 64 << 10;
@@ -76,7 +77,7 @@ impl BufferPool {
     }
 
     fn pooled(&self) -> MutexGuard<'_, Pooled> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -19,7 +19,7 @@ use std::{
     fmt,
     process::ExitStatus,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, MutexGuard, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     thread,
@@ -27,6 +27,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use protocol::sync::Mutex;
 use serde_json::{Value, json};
 use system_tokio::runtime::{Builder, Handle};
 
@@ -163,7 +164,7 @@ impl Supervisor {
             self.poll_nodes(&mut state)?;
             if state.running.is_empty() && state.restarts_at.is_empty() {
                 if self.is_stopping() {
-                    return locked(&self.failure).take().map_or(Ok(()), Err);
+                    return self.failure.lock().take().map_or(Ok(()), Err);
                 }
                 // With a control port, a request may start them again.
                 if self.faults.get().is_none() {
@@ -226,7 +227,7 @@ impl Supervisor {
     /// Stops the cluster with an error, unless that error is the result of a stop.
     fn fail(&self, error: anyhow::Error) {
         if !self.is_stopping() {
-            locked(&self.failure).get_or_insert(error);
+            self.failure.lock().get_or_insert(error);
             self.stop();
         }
     }
@@ -328,7 +329,7 @@ impl Supervisor {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.state)
+        self.state.lock()
     }
 }
 
@@ -362,8 +363,4 @@ impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options").finish_non_exhaustive()
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use protocol::{
             ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
         },
     },
+    sync::Mutex,
 };
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -73,7 +74,7 @@ impl BestEffort {
     /// A request that has timed out still occupies its connection.
     pub(crate) fn restart(&mut self, cluster: &Cluster) {
         self.deadline = self.deadline.max(Instant::now() + self.wait_max);
-        let failed = std::mem::take(&mut *self.failed());
+        let failed = std::mem::take(&mut *self.failed.lock());
         if !failed.is_empty() {
             self.pool = Pool::new(cluster.clone());
         }
@@ -119,18 +120,14 @@ impl BestEffort {
         deadline: Instant,
         exchange: impl Future<Output = Result<T, client::Error>>,
     ) -> Option<T> {
-        if self.failed().contains(&id) {
+        if self.failed.lock().contains(&id) {
             return None;
         }
         let result = timeout_at(deadline, Box::pin(exchange)).await.ok().and_then(Result::ok);
         if result.is_none() {
-            self.failed().insert(id);
+            self.failed.lock().insert(id);
         }
         result
-    }
-
-    fn failed(&self) -> MutexGuard<'_, BTreeSet<BrokerId>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The offsets for ListOffsets' `EARLIEST` or `LATEST`, with one request for each leader.

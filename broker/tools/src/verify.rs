@@ -2,14 +2,11 @@
 
 mod flags;
 
-use std::{
-    future, mem,
-    path::PathBuf,
-    sync::{Mutex, PoisonError},
-};
+use std::{future, mem, path::PathBuf};
 
 use clap::{Args, builder::PossibleValuesParser, builder::TypedValueParser as _};
 use jepsen::{AnomalyKind, Validity};
+use protocol::sync::Mutex;
 use runner::{Checked, Event};
 use serde_json::{Value, json};
 
@@ -83,10 +80,10 @@ impl Verify {
         options.command_config = self.connect.command_config().map(PathBuf::from);
         let context = Mutex::new(context);
         let observer = |event| {
-            self.on_event(&mut context.lock().unwrap_or_else(PoisonError::into_inner), event);
+            self.on_event(&mut context.lock(), event);
         };
         let outcome = Box::pin(runner::run(cluster, options, stop, &observer)).await?;
-        let mut context = context.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut context = context.into_inner();
         self.print(&mut context, &outcome.checked, Some(outcome.acknowledged))?;
         match outcome.failure {
             // An anomaly stands, whatever ended the run.

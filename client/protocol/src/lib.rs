@@ -22,6 +22,8 @@ mod scram_mechanism;
 mod secret;
 pub mod share_record;
 mod sink;
+#[doc(hidden)]
+pub mod sync;
 #[cfg(test)]
 mod tests;
 mod transaction_protocol;

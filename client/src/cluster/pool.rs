@@ -1,17 +1,12 @@
 //! A pool with one lazily opened connection per broker.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, Shared},
 };
-use protocol::{BrokerId, ErrorCode};
+use protocol::{BrokerId, ErrorCode, sync::Mutex};
 
 use super::{Cluster, spawn_detached, unavailable};
 use crate::{
@@ -78,8 +73,7 @@ impl Pool {
             unavailable(format!("broker {id}"))
         })?;
         let result = {
-            let mut last_attempts =
-                self.last_attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last_attempts = self.last_attempts.lock();
             let last = last_attempts.get(&id);
             match last.filter(|last| last.endpoint == endpoint && last.is_usable()) {
                 Some(last) => last.result.clone(),
@@ -115,7 +109,7 @@ impl Pool {
             () = self.cluster.wait_until_fenced(id, requested_wait) => {}
         }
         // The later requests on the connection fail too, so that their retries keep their order.
-        let last = self.last_attempts.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        let last = self.last_attempts.lock().remove(&id);
         if let Some(Ok(connection)) = last.as_ref().and_then(|last| last.result.peek()) {
             connection.abandon();
         }
@@ -132,8 +126,7 @@ impl Pool {
         let cluster = self.cluster.clone();
         let opening = spawn_detached(async move {
             let opened = open_broker(&cluster, id, &endpoint).await;
-            let warnings =
-                || cluster.shared.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+            let warnings = || cluster.shared.warnings.lock();
             match &opened {
                 Ok(_) => drop(warnings().remove(&id)),
                 Err(error) => {

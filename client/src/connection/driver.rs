@@ -3,16 +3,11 @@
 mod renewal;
 
 use std::{
-    collections::VecDeque,
-    future::poll_fn,
-    pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Poll,
-    time::Duration,
+    collections::VecDeque, future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration,
 };
 
 use bytes::Bytes;
-use protocol::{CorrelationId, Reader, Wire};
+use protocol::{CorrelationId, Reader, Wire, sync::Mutex};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     select,
@@ -106,11 +101,11 @@ where
         if pending.expects_response {
             in_flight.push(pending);
         } else {
-            *in_flight.oneway() = Some(pending);
+            *in_flight.oneway.lock() = Some(pending);
         }
         match in_flight.throttle.limit(deadline, after, write_frame(stream, &chunks)).await {
             Some(Ok(())) => {
-                if let Some(oneway) = in_flight.oneway().take() {
+                if let Some(oneway) = in_flight.oneway.lock().take() {
                     oneway.complete(Ok(Bytes::new()));
                 }
             }
@@ -157,7 +152,7 @@ impl<'a> InFlight<'a> {
     }
 
     fn push(&self, request: PendingRequest) {
-        self.pending().push_back(request);
+        self.pending.lock().push_back(request);
     }
 
     /// Removes the oldest request if `received` is its correlation id.
@@ -168,7 +163,7 @@ impl<'a> InFlight<'a> {
         &self,
         received: CorrelationId,
     ) -> Result<PendingRequest, Option<CorrelationId>> {
-        let mut pending = self.pending();
+        let mut pending = self.pending.lock();
         let expected = pending.front().map(|request| request.correlation_id);
         if expected != Some(received) {
             return Err(expected);
@@ -178,23 +173,15 @@ impl<'a> InFlight<'a> {
 
     /// The earliest deadline, and the disconnect reason to report when it passes.
     fn earliest(&self) -> Option<(Instant, Disconnect)> {
-        let pending = self.pending();
+        let pending = self.pending.lock();
         let request = pending.iter().min_by_key(|request| self.deadline(request))?;
         let reason = Disconnect::TimedOut { api: request.api, after: request.timeout };
         Some((self.deadline(request), reason))
     }
 
     fn take_all(&self) -> VecDeque<PendingRequest> {
-        let mut all = std::mem::take(&mut *self.pending());
-        all.extend(self.oneway().take());
+        let mut all = std::mem::take(&mut *self.pending.lock());
+        all.extend(self.oneway.lock().take());
         all
-    }
-
-    fn oneway(&self) -> MutexGuard<'_, Option<PendingRequest>> {
-        self.oneway.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn pending(&self) -> MutexGuard<'_, VecDeque<PendingRequest>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

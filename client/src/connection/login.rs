@@ -5,11 +5,7 @@
 //! answers them first. An idle connection is left alone, since a broker accepts a handshake after
 //! the session has ended.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -17,6 +13,7 @@ use protocol::{
     ApiKey, Chunks, CorrelationId, ErrorCode, Message, Reader, Request, RequestHeader,
     ResponseHeader,
     api::{sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest},
+    sync::Mutex,
 };
 use sasl::{Client, ClientStep};
 use tokio::{
@@ -80,7 +77,7 @@ impl Connection {
             renewal: Mutex::default(),
         };
         session.authenticate(state, &mut Queued(self)).await?;
-        if session.renewal().is_some() {
+        if session.renewal.lock().is_some() {
             state.session.get_or_init(|| session);
         }
         Ok(())
@@ -96,7 +93,7 @@ impl Connection {
 
 impl Session {
     pub(super) fn is_due(&self) -> bool {
-        self.renewal().is_some_and(|renewal| Instant::now() >= renewal.due_at)
+        self.renewal.lock().is_some_and(|renewal| Instant::now() >= renewal.due_at)
     }
 
     /// Runs one whole exchange.
@@ -105,7 +102,7 @@ impl Session {
         state: &ConnectionState,
         exchange: &mut dyn Exchange,
     ) -> Result<(), Error> {
-        let allowed_at = self.renewal().map(|renewal| renewal.allowed_at);
+        let allowed_at = self.renewal.lock().map(|renewal| renewal.allowed_at);
         if let Some(allowed_at) = allowed_at.filter(|at| Instant::now() < *at) {
             sleep_until(allowed_at).await;
         }
@@ -152,7 +149,7 @@ impl Session {
             match step.map_err(|error| refused(None, error.to_string()))? {
                 ClientStep::Send(next) => auth_bytes = next,
                 ClientStep::Done => {
-                    *self.renewal() = Renewal::of(sent_at, response.session_lifetime_ms);
+                    *self.renewal.lock() = Renewal::of(sent_at, response.session_lifetime_ms);
                     return Ok(());
                 }
             }
@@ -179,10 +176,6 @@ impl Session {
         ResponseHeader::read::<R::Response>(&mut from, version)
             .and_then(|_| R::Response::read(&mut from, version))
             .map_err(|source| state.malformed::<R::Response>(version, source))
-    }
-
-    fn renewal(&self) -> MutexGuard<'_, Option<Renewal>> {
-        self.renewal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

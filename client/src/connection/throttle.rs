@@ -3,12 +3,9 @@
 //! A response's `throttle_time_ms` says how long the broker will leave this connection's further
 //! requests unread. The client sends none meanwhile, and that time counts towards no request's timeout.
 
-use std::{
-    pin::pin,
-    sync::{Mutex, OnceLock, PoisonError},
-    time::Duration,
-};
+use std::{pin::pin, sync::OnceLock, time::Duration};
 
+use protocol::sync::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Connection;
@@ -30,13 +27,13 @@ impl Throttle {
         if let Ok(millis @ 1..) = u64::try_from(millis) {
             let new_end = Instant::now() + Duration::from_millis(millis).min(THROTTLE_TIME_MAX);
             let end = self.end.get_or_init(|| Mutex::new(new_end));
-            let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut end = end.lock();
             *end = new_end.max(*end);
         }
     }
 
     fn end(&self) -> Option<Instant> {
-        self.end.get().map(|end| *end.lock().unwrap_or_else(PoisonError::into_inner))
+        self.end.get().map(|end| *end.lock())
     }
 
     /// Waits until requests may be sent.

@@ -59,7 +59,7 @@ impl GroupConsumer {
     /// As [`GroupConsumer::commit`], for errors that are known without a request.
     pub fn commit_async(&self) -> Result<(), Error> {
         let positions = self.positions();
-        self.shared.membership().commit_async(positions)?;
+        self.shared.membership.lock().commit_async(positions)?;
         self.shared.wake_task.notify_one();
         Ok(())
     }
@@ -151,7 +151,7 @@ impl GroupConsumer {
     pub fn positions(&self) -> Offsets {
         // A cancelled poll may have left the assignment of some partitions unfinished.
         let mut positions = positions(&self.consumer);
-        let membership = self.shared.membership();
+        let membership = self.shared.membership.lock();
         positions.retain(|partition, _| membership.consuming().contains(partition));
         positions
     }
@@ -177,13 +177,13 @@ impl Shared {
         let mut retries = self.cluster.retries(self.cluster.options().retry_for);
         let started_at = Instant::now();
         while !offsets.is_empty() {
-            let request = &self.membership().commit(offsets)?;
+            let request = &self.membership.lock().commit(offsets)?;
             let committing = self
                 .coordinator
                 .call(|connection| async move { commit(&connection, request).await });
             let Err(error) = committing.await else { break };
             let generation_id = request.generation_id_or_member_epoch.into();
-            let is_rebalancing = self.membership().on_commit_error(generation_id, &error);
+            let is_rebalancing = self.membership.lock().on_commit_error(generation_id, &error);
             self.state_changed.notify_one();
             match error.code() {
                 // The rebalance completes in the background, and the member keeps its partitions.

@@ -100,7 +100,7 @@ impl Rebalance<'_> {
     /// As [`GroupConsumer::group_metadata`](super::GroupConsumer::group_metadata).
     #[must_use]
     pub fn group_metadata(&self) -> GroupMetadata {
-        self.shared.membership().metadata().clone()
+        self.shared.membership.lock().metadata().clone()
     }
 
     /// As [`GroupConsumer::seek`](super::GroupConsumer::seek).

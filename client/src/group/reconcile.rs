@@ -41,7 +41,7 @@ impl GroupConsumer {
                     self.assign_partitions(start_offsets).await
                 }
             };
-            self.shared.membership().on_update_applied(update);
+            self.shared.membership.lock().on_update_applied(update);
             self.shared.wake_task.notify_one();
             result?;
         }
@@ -52,7 +52,7 @@ impl GroupConsumer {
     /// Unassigns partitions whose `assigned` callback was cancelled with its poll. They may have
     /// moved to another member; if not, they are assigned again.
     pub(super) fn drop_unfinished_assignments(&mut self) {
-        let consuming = self.shared.membership().consuming().clone();
+        let consuming = self.shared.membership.lock().consuming().clone();
         if !self.consumer.assignment().eq(&consuming) {
             self.consumer.assign(consuming);
         }
@@ -64,7 +64,7 @@ impl GroupConsumer {
         if partitions.is_empty() {
             return Ok(());
         }
-        let is_member = self.shared.membership().is_member();
+        let is_member = self.shared.membership.lock().is_member();
         self.revoke(&partitions, if is_member { Change::Revoked } else { Change::Lost }).await
     }
 
@@ -115,6 +115,6 @@ impl GroupConsumer {
 
 impl Shared {
     fn next_update(&self) -> Option<AssignmentUpdate> {
-        self.membership().next_update()
+        self.membership.lock().next_update()
     }
 }

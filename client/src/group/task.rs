@@ -21,7 +21,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     let options = shared.cluster.options();
     let mut failures = 0;
     loop {
-        let step = shared.membership().next(Instant::now());
+        let step = shared.membership.lock().next(Instant::now());
         if let Step::Wait(until) = step {
             wait(&shared, until).await;
             continue;
@@ -33,7 +33,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         };
         shared.coordinator.handle_error(&error);
         tracing::debug!(group = %shared.options.group_id, %error, "group request failed");
-        let must_back_off = shared.membership().on_error(error);
+        let must_back_off = shared.membership.lock().on_error(error);
         shared.state_changed.notify_one();
         if must_back_off {
             failures += 1;
@@ -61,31 +61,31 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
     match step {
         Step::Join(request) => {
             let response = coordinator.call_delayed(&request, options.max_poll_interval).await?;
-            shared.membership().on_join_response(response, Instant::now())
+            shared.membership.lock().on_join_response(response, Instant::now())
         }
         Step::FetchMetadata(topics) => {
             let age_max = shared.cluster.options().metadata_age_max;
-            if !shared.membership().has_all_topic_names() {
+            if !shared.membership.lock().has_all_topic_names() {
                 // The cache may hold the old id of a re-created topic.
                 topics.iter().flatten().for_each(|topic| shared.cluster.invalidate(topic));
             }
             let existing = fetch_metadata(shared, topics).await?;
-            shared.membership().on_metadata(&existing, age_max, Instant::now())
+            shared.membership.lock().on_metadata(&existing, age_max, Instant::now())
         }
         Step::Sync(request) => {
             let response = coordinator.call_delayed(&request, options.max_poll_interval).await?;
-            shared.membership().on_sync_response(response, Instant::now())
+            shared.membership.lock().on_sync_response(response, Instant::now())
         }
         Step::Heartbeat(request) => {
             let response =
                 coordinator.call(async |connection| connection.call(&request).await).await?;
-            shared.membership().on_heartbeat_response(&response)
+            shared.membership.lock().on_heartbeat_response(&response)
         }
         Step::Commit => {
             let mut generation_id = None;
             let committing = coordinator.call(async |connection| {
                 // Build the request late: a synchronous commit may supersede it during the lookup.
-                let Some(request) = shared.membership().pending_commit_request() else {
+                let Some(request) = shared.membership.lock().pending_commit_request() else {
                     return Ok(());
                 };
                 generation_id = Some(request.generation_id_or_member_epoch.into());
@@ -94,7 +94,7 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
             if let Err(error) = committing.await {
                 tracing::warn!(group = %options.group_id, %error, "asynchronous offset commit failed");
                 if let Some(generation_id) = generation_id {
-                    shared.membership().on_commit_error(generation_id, &error);
+                    shared.membership.lock().on_commit_error(generation_id, &error);
                 }
             }
             Ok(())
@@ -104,13 +104,13 @@ async fn perform(shared: &Shared, step: Step) -> Result<(), Error> {
                 fetch(&connection, &options.group_id, Some(&partitions), Pending::Refuse).await
             });
             let offsets = fetching.await?;
-            shared.membership().on_committed_offsets(offsets);
+            shared.membership.lock().on_committed_offsets(offsets);
             Ok(())
         }
         Step::ConsumerHeartbeat(request) => {
             let response =
                 coordinator.call(async |connection| connection.call(&request).await).await?;
-            shared.membership().on_consumer_heartbeat_response(response, Instant::now())
+            shared.membership.lock().on_consumer_heartbeat_response(response, Instant::now())
         }
         Step::Leave(request) => {
             // If this fails, the session timeout removes the member.

@@ -92,12 +92,12 @@ impl RecordingListener {
         rebalance: &Rebalance<'a>,
     ) -> ListenerFuture<'a> {
         let partitions = rebalance.partitions().iter().map(|at| (change, at.partition.0));
-        self.0.lock().unwrap().extend(partitions);
+        self.0.lock().extend(partitions);
         Box::pin(std::future::ready(Ok(())))
     }
 
     fn take(&self) -> Vec<(&'static str, i32)> {
-        std::mem::take(&mut *self.0.lock().unwrap())
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
@@ -482,7 +482,7 @@ async fn removed_member_keeps_its_identity_until_it_polls() {
         poll_until_assigned([&mut consumer], [1]).await;
         let identity = consumer.group_metadata();
         sleep(max_poll_interval * 2).await;
-        assert!(!consumer.shared.membership().is_member());
+        assert!(!consumer.shared.membership.lock().is_member());
         assert_eq!(consumer.group_metadata(), identity);
     }
 }

@@ -7,10 +7,11 @@ use std::{
     num::NonZeroUsize,
     ops::Range,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     task::{Context, Poll, ready},
 };
 
+use protocol::sync::Mutex;
 use socket2::SockRef;
 use system_tokio::{
     io::{AsyncRead, AsyncWrite, Interest, ReadBuf},
@@ -32,7 +33,7 @@ struct SharedSocket(Arc<Mutex<TcpStream>>);
 
 impl SharedSocket {
     fn stream(&self) -> MutexGuard<'_, TcpStream> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn poll_send(

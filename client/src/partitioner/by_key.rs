@@ -1,11 +1,8 @@
 //! Kafka's default partitioner: hashing for keyed records, sticky partitioning for keyless ones.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
-use protocol::{PartitionIndex, TopicName};
+use protocol::{PartitionIndex, TopicName, sync::Mutex};
 
 use super::{PartitionContext, Partitioner, murmur2};
 
@@ -53,8 +50,7 @@ impl Partitioner for ByKey {
             return Some(partition_of(key, topic.partitions.len()));
         }
         let bytes = record.size_in_bytes_max();
-        let mut sticky_partitions =
-            self.sticky_partitions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sticky_partitions = self.sticky_partitions.lock();
         if let Some(sticky) = sticky_partitions.get_mut(&topic.name)
             && sticky.bytes < batch_bytes
             && topic.leader(sticky.partition).is_some()

@@ -1,12 +1,8 @@
 //! The round-robin partitioner.
 
-use std::{
-    collections::BTreeMap,
-    ops::Bound,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, ops::Bound};
 
-use protocol::{PartitionIndex, TopicName};
+use protocol::{PartitionIndex, TopicName, sync::Mutex};
 
 use super::{PartitionContext, Partitioner};
 
@@ -24,7 +20,7 @@ impl Partitioner for RoundRobin {
         &self,
         PartitionContext { topic, .. }: &PartitionContext<'_>,
     ) -> Option<PartitionIndex> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         let before = last.get(&topic.name).copied().unwrap_or(PartitionIndex(-1));
         let following = topic.partitions.range((Bound::Excluded(before), Bound::Unbounded));
         let rotation = || following.clone().chain(&topic.partitions);

@@ -1,12 +1,9 @@
 //! Reports delivery results to callers. All records of a batch share one result, or one per part if
 //! the batch was split.
 
-use std::{
-    ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{ops::Range, sync::Arc};
 
-use protocol::{Timestamp, TopicPartition};
+use protocol::{Timestamp, TopicPartition, sync::Mutex};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
 use super::{
@@ -43,7 +40,7 @@ impl DeliveryFuture {
 
     /// The record's result, if it has been reported.
     fn try_delivery(&self) -> Option<Result<Delivery, Error>> {
-        let state = self.batch.state();
+        let state = self.batch.state.lock();
         let (part, outcome) = state.outcomes.iter().find(|(part, _)| part.contains(&self.index))?;
         let delivery = |appended: &Appended| Delivery {
             topic: self.batch.partition.topic.clone(),
@@ -72,12 +69,6 @@ struct State {
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl BatchResult {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Reports a batch's result to its records' futures. Dropping it releases their buffer space and
 /// fails those without a result with [`Error::Closed`].
 #[derive(Debug)]
@@ -96,7 +87,7 @@ impl DeliveryNotifier {
         timestamp: Timestamp,
         permit: OwnedSemaphorePermit,
     ) -> DeliveryFuture {
-        match &mut self.0.state().permit {
+        match &mut self.0.state.lock().permit {
             Some(held) => held.merge(permit),
             first => *first = Some(permit),
         }
@@ -105,7 +96,7 @@ impl DeliveryNotifier {
 
     /// Reports the outcome of a range of records.
     pub(super) fn complete(&self, records: Range<i32>, outcome: Outcome) {
-        self.0.state().outcomes.push((records, outcome));
+        self.0.state.lock().outcomes.push((records, outcome));
         self.0.changed.notify_waiters();
     }
 }
@@ -114,6 +105,6 @@ impl Drop for DeliveryNotifier {
     fn drop(&mut self) {
         // Outcomes that were reported earlier take precedence over this one.
         self.complete(0..i32::MAX, Err(Error::Closed));
-        self.0.state().permit = None;
+        self.0.state.lock().permit = None;
     }
 }

@@ -123,9 +123,9 @@ impl Sender {
     /// time.
     fn run_once(&mut self) -> Instant {
         let now = Instant::now();
-        self.shared.accumulator().expire(now);
+        self.shared.accumulator.lock().expire(now);
         loop {
-            let ready = self.shared.accumulator().ready(now);
+            let ready = self.shared.accumulator.lock().ready(now);
             ready.into_iter().for_each(|partition| self.enqueue(partition));
             if !self.start_requests(now) {
                 break;
@@ -134,7 +134,7 @@ impl Sender {
         self.report_results();
         let transaction_due = self.drive_transaction(now);
         // A transactional producer gets its epochs from the transaction manager.
-        if self.transactions.is_none() && self.shared.accumulator().needs_producer_id() {
+        if self.transactions.is_none() && self.shared.accumulator.lock().needs_producer_id() {
             self.maybe_init_producer_id(now);
         }
         if self.leaderless.is_empty() {
@@ -142,7 +142,7 @@ impl Sender {
         } else {
             self.maybe_refresh_metadata(now);
         }
-        let due = self.shared.accumulator().wake_at();
+        let due = self.shared.accumulator.lock().wake_at();
         let throttle =
             [self.producer_id_throttle.wake_at(now), self.metadata_throttle.wake_at(now)];
         throttle
@@ -204,7 +204,7 @@ impl Sender {
                     if !self.admit(&partition) {
                         continue;
                     }
-                    let mut accumulator = self.shared.accumulator();
+                    let mut accumulator = self.shared.accumulator.lock();
                     if !batches.is_empty() && accumulator.next_bytes(&partition) > bytes_left {
                         drop(accumulator);
                         self.broker_queue(broker).waiting.push_front(partition);
@@ -237,7 +237,7 @@ impl Sender {
 
     fn maybe_init_producer_id(&mut self, now: Instant) {
         if self.producer_id_throttle.try_start(now) {
-            let current = self.shared.accumulator().producer_id();
+            let current = self.shared.accumulator.lock().producer_id();
             let cluster = self.shared.cluster.clone();
             let request =
                 async move { Event::ProducerIdReceived(init_producer_id(&cluster, current).await) };
@@ -277,7 +277,7 @@ impl Sender {
             Event::CoordinatorResponded(result) => self.on_coordinator_response(result),
             Event::MetadataRefreshed(result) => {
                 self.metadata_throttle.finish(not_before(&self.metadata_throttle));
-                let mut accumulator = self.shared.accumulator();
+                let mut accumulator = self.shared.accumulator.lock();
                 for partition in std::mem::take(&mut self.leaderless) {
                     accumulator.put_back(&partition);
                 }
@@ -292,7 +292,7 @@ impl Sender {
     }
 
     fn on_producer_id(&self, result: Result<ProducerIdAndEpoch, Error>) {
-        let mut accumulator = self.shared.accumulator();
+        let mut accumulator = self.shared.accumulator.lock();
         match result {
             Ok(identity) => accumulator.set_producer_id(Some(identity)),
             Err(error) if error.is_retriable() => {
@@ -328,7 +328,7 @@ impl Sender {
                 tracing::debug!(%partition, %error, "produce attempt failed");
             }
             let entropy = &*cluster.env().entropy;
-            self.shared.accumulator().handle_result(&partition, id, outcome, now, entropy);
+            self.shared.accumulator.lock().handle_result(&partition, id, outcome, now, entropy);
         }
     }
 
@@ -371,7 +371,7 @@ impl Sender {
 
     /// Reports the results of completed batches.
     fn report_results(&self) {
-        let completed = self.shared.accumulator().take_completed();
+        let completed = self.shared.accumulator.lock().take_completed();
         if completed.is_empty() {
             return;
         }

@@ -12,10 +12,10 @@ pub(super) mod requests;
 use std::{
     fmt,
     pin::pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
-use protocol::{ProducerEpoch, ProducerId, TransactionProtocol};
+use protocol::{ProducerEpoch, ProducerId, TransactionProtocol, sync::Mutex};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -69,7 +69,7 @@ pub(super) struct Transactions {
 
 impl Transactions {
     pub(super) fn manager(&self) -> MutexGuard<'_, TransactionManager> {
-        self.manager.lock().unwrap_or_else(PoisonError::into_inner)
+        self.manager.lock()
     }
 }
 
@@ -179,7 +179,7 @@ impl TransactionalProducer {
     /// [`TransactionError`] says whether the transaction may be committed, and what to call next.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
         self.manager().commit()?;
-        self.producer.shared.accumulator().flush();
+        self.producer.shared.accumulator.lock().flush();
         self.end().await
     }
 

@@ -1,15 +1,10 @@
 //! The disk usage that brokers have reported to this controller.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use metadata::{ClusterImage, DiskUsage};
-use protocol::{ErrorCode, api::report_disk_usage::ReportDiskUsageRequest};
+use protocol::{ErrorCode, api::report_disk_usage::ReportDiskUsageRequest, sync::Mutex};
 use tokio::time::Instant;
-
-use crate::controller::locked;
 
 /// The interval at which the entries of deleted topics are dropped.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
@@ -35,7 +30,7 @@ impl UsageReports {
         image: &ClusterImage,
         report: &ReportDiskUsageRequest,
     ) -> Result<(), ErrorCode> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         state.take_if(|state| state.term < term);
         let now = Instant::now();
         let state =
@@ -50,7 +45,7 @@ impl UsageReports {
 
     /// The usage in `term`, which is `None` on a standby controller.
     pub(crate) fn current(&self, term: Option<u64>) -> Arc<DiskUsage> {
-        let state = locked(&self.state);
+        let state = self.state.lock();
         let current = state.as_ref().filter(|state| Some(state.term) == term);
         current.map(|state| state.usage.clone()).unwrap_or_default()
     }

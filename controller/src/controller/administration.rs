@@ -25,7 +25,7 @@ use protocol::{
 
 use tokio::time::Instant;
 
-use super::{Controller, locked, voters::outcome};
+use super::{Controller, voters::outcome};
 use crate::{QuorumInfo, QuorumVoter, VoterKey};
 
 impl Controller {
@@ -204,7 +204,7 @@ impl Controller {
         let to_timestamp = |instant: Instant| before(now, instant_now - instant);
         let is_controller =
             |id| info.voters.keys().chain(info.observers.keys()).any(|key| key.node_id == id);
-        let mut sessions = locked(&self.sessions);
+        let mut sessions = self.sessions.lock();
         sessions.update_term(Some(term), &self.image(), instant_now);
         let observers = sessions.heartbeats().filter(|(id, ..)| !is_controller(*id));
         let brokers = observers.map(|(id, last_heartbeat, progress)| QuorumReplica {

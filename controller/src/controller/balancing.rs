@@ -11,7 +11,7 @@ use protocol::{
     },
 };
 
-use super::{Controller, locked};
+use super::Controller;
 
 impl Controller {
     /// Handles ReportDiskUsage.
@@ -32,13 +32,13 @@ impl Controller {
     /// The state of automatic balancing. It is off on a standby controller.
     #[must_use]
     pub fn balancer_status(&self) -> BalancerStatus {
-        locked(&self.balancing.status).clone()
+        self.balancing.status.lock().clone()
     }
 
     /// The number of reassignments that this node's balancer has started.
     #[must_use]
     pub fn balancer_moves_started(&self) -> u64 {
-        *locked(&self.balancing.moves_started)
+        *self.balancing.moves_started.lock()
     }
 
     /// Handles DescribeBalancer.

@@ -3,7 +3,7 @@
 use metadata::{Refusal, record::QuorumGeneration};
 use protocol::{ErrorCode, Timestamp};
 
-use super::{Controller, locked};
+use super::Controller;
 use crate::{
     VoterKey,
     disaster_recovery::{
@@ -57,7 +57,7 @@ impl Controller {
         &self,
         request: &ManageRecoveryRequest,
     ) -> Result<ManageRecoveryResponse, ErrorCode> {
-        let (mut actions, reports) = (request.actions(), locked(&self.log_reports).clone());
+        let (mut actions, reports) = (request.actions(), self.log_reports.lock().clone());
         let result = match actions.pop() {
             Some(_) if !actions.is_empty() => return Err(ErrorCode::InvalidRequest),
             Some(action) => {

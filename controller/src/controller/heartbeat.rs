@@ -7,7 +7,7 @@ use protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Controller, locked};
+use super::Controller;
 use crate::failure_detection::{HUNG_AFTER, STALLED_AFTER};
 
 impl Controller {
@@ -27,7 +27,7 @@ impl Controller {
         let (id, epoch) = (request.broker_id, request.broker_epoch);
         if let Some(broker) = image.brokers().get(id).filter(|broker| broker.epoch == epoch) {
             let now = Instant::now();
-            let mut sessions = locked(&self.sessions);
+            let mut sessions = self.sessions.lock();
             sessions.update_term(Some(term), &image, now);
             sessions.touch(id, epoch, now);
             sessions.slow_disks.record_report(broker, &request.log_dir_latencies, now);
@@ -38,7 +38,7 @@ impl Controller {
         let image = self.image();
         let is_full = !request.full_log_dirs.is_empty();
         let lag = BrokerLag {
-            metadata: locked(&self.sessions).has_lagging_metadata(id),
+            metadata: self.sessions.lock().has_lagging_metadata(id),
             views: request.loading_partitions.clone(),
         };
         let decision = image.heartbeat(&request, &self.settings);
@@ -62,7 +62,7 @@ impl Controller {
     /// Removes the broker from the ISRs of its replicas on file systems that hang.
     async fn leave_hung_log_dirs(&self, id: BrokerId) -> Result<(), ErrorCode> {
         let (hung, stalled) = {
-            let slow_disks = &locked(&self.sessions).slow_disks;
+            let slow_disks = &self.sessions.lock().slow_disks;
             (
                 slow_disks.slower_than(HUNG_AFTER, Some(id)),
                 slow_disks.slower_than(STALLED_AFTER, None),
@@ -84,7 +84,7 @@ impl Controller {
 
     /// Moves leadership off the broker's full log directories.
     async fn move_leaders_off_full_dirs(&self, id: BrokerId) -> Result<(), ErrorCode> {
-        let full = locked(&self.sessions).full_log_dirs().clone();
+        let full = self.sessions.lock().full_log_dirs().clone();
         if self.image().move_leaders_off_full_dirs(id, &full).response > 0 {
             let partitions =
                 self.decide(move |image, _| image.move_leaders_off_full_dirs(id, &full)).await?;

@@ -15,7 +15,7 @@ use protocol::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{Controller, locked};
+use super::Controller;
 use crate::disaster_recovery::generation::ReportLogsRequest;
 
 /// The key for how long an election waits for a replica that may hold more records.
@@ -70,7 +70,7 @@ impl Controller {
             })
             .await?;
         }
-        locked(&self.log_reports).insert(id, epoch, logs);
+        self.log_reports.lock().insert(id, epoch, logs);
         let reports = self.log_reports();
         if !self.image().apply_log_reports(&reports, &self.settings).records.is_empty() {
             let reports = reports.clone();
@@ -82,9 +82,9 @@ impl Controller {
 
     async fn elect_from_reports(&self, term: u64, reports: LogReports) -> Result<(), ErrorCode> {
         let (image, now) = (self.image(), Instant::now());
-        let overdue = locked(&self.election_waits).overdue(term, self.report_timeout(&image), now);
+        let overdue = self.election_waits.lock().overdue(term, self.report_timeout(&image), now);
         let decision = image.elect_from_reports(&reports, &overdue, &self.settings);
-        locked(&self.election_waits).update(&decision.response, now);
+        self.election_waits.lock().update(&decision.response, now);
         if !decision.records.is_empty() {
             self.decide(move |image, context| {
                 image.elect_from_reports(&reports, &overdue, context.settings)
@@ -125,6 +125,6 @@ impl Controller {
     }
 
     fn log_reports(&self) -> LogReports {
-        locked(&self.log_reports).clone()
+        self.log_reports.lock().clone()
     }
 }

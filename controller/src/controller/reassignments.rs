@@ -13,7 +13,7 @@ use protocol::{
     },
 };
 
-use super::{Controller, locked};
+use super::Controller;
 
 impl Controller {
     /// Starts, changes or cancels reassignments.
@@ -25,7 +25,7 @@ impl Controller {
         request: AlterPartitionReassignmentsRequest,
     ) -> Result<AlterPartitionReassignmentsResponse, ErrorCode> {
         let usage = self.disk_usage();
-        let full = locked(&self.sessions).full_log_dirs().clone();
+        let full = self.sessions.lock().full_log_dirs().clone();
         self.decide(move |image, context| {
             image.alter_partition_reassignments(&request, &usage, &full, context.settings)
         })

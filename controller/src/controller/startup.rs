@@ -1,13 +1,14 @@
 //! The start of a controller: it opens the store, starts Raft, and spawns the tasks.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use metadata::Decision;
+use protocol::sync::Mutex;
 use store::Store;
 use tokio::sync::mpsc;
 
-use super::{Controller, ControllerConfig, ControllerEnv, credentials, locked};
+use super::{Controller, ControllerConfig, ControllerEnv, credentials};
 use crate::{
     Error, Format, Formatted,
     auto_balancer::AutoBalancer,
@@ -132,7 +133,7 @@ impl Controller {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        locked(&self.tasks).push(tokio::spawn(task));
+        self.tasks.lock().push(tokio::spawn(task));
     }
 
     fn spawn_failure_detection(

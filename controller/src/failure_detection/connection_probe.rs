@@ -17,12 +17,7 @@
 //! A newly active controller probes every broker that has not sent it a heartbeat, and afterwards
 //! those that miss heartbeats.
 
-use std::{
-    collections::BTreeSet,
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use client::net::Net;
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -30,7 +25,7 @@ use metadata::{
     Decision,
     record::{BrokerEndpoint, FenceReason},
 };
-use protocol::{BrokerEpoch, BrokerId};
+use protocol::{BrokerEpoch, BrokerId, sync::Mutex};
 use tokio::{
     io::AsyncReadExt as _,
     sync::mpsc,
@@ -38,7 +33,7 @@ use tokio::{
 };
 
 use super::sessions::Sessions;
-use crate::{controller::locked, published::Published, quorum_loop::Proposer, raft::Quorum};
+use crate::{published::Published, quorum_loop::Proposer, raft::Quorum};
 
 /// The maximum number of queued disconnects. Beyond it, brokers are probed when they miss
 /// heartbeats.
@@ -104,7 +99,7 @@ impl Prober {
 
     async fn probe_while_active(&mut self, term: u64) {
         let image = self.published.current().image.clone();
-        locked(&self.sessions).update_term(Some(term), &image, Instant::now());
+        self.sessions.lock().update_term(Some(term), &image, Instant::now());
         let quorum = self.quorum.clone();
         let mut deposed = std::pin::pin!(quorum.wait_for_leadership_loss());
         let mut probes = Probes::new();
@@ -124,7 +119,7 @@ impl Prober {
                 () = sleep_until(next_check) => {
                     next_check = Instant::now() + self.heartbeat_interval;
                     let missed = self.heartbeat_interval * HEARTBEATS_MISSED;
-                    let silent = locked(&self.sessions).overdue_by(missed, Instant::now());
+                    let silent = self.sessions.lock().overdue_by(missed, Instant::now());
                     for target in silent {
                         self.probe(target, ProbeReason::MissedHeartbeats, &mut in_flight, &probes);
                     }
@@ -173,7 +168,7 @@ impl Prober {
         let ProbeResult { target: (id, epoch), refused: Some(attempted_at) } = *result else {
             return;
         };
-        if locked(&self.sessions).has_heartbeat_since(id, epoch, attempted_at) {
+        if self.sessions.lock().has_heartbeat_since(id, epoch, attempted_at) {
             return;
         }
         tracing::info!(
@@ -183,7 +178,7 @@ impl Prober {
         let sessions = self.sessions.clone();
         let fenced = self.proposer.submit(move |image, context| {
             // A heartbeat arrived while this decision was queued.
-            if locked(&sessions).has_heartbeat_since(id, epoch, attempted_at) {
+            if sessions.lock().has_heartbeat_since(id, epoch, attempted_at) {
                 return Decision::unchanged(());
             }
             image.fence_broker(id, epoch, FenceReason::Gone, context.settings)

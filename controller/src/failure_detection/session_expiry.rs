@@ -2,18 +2,15 @@
 //! controller. [`super::connection_probe`] detects dead broker processes sooner, and
 //! `unresponsive` frozen and unreachable ones.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use client::net::Net;
 use metadata::{ClusterImage, DecideContext, Decision, record::FenceReason};
-use protocol::{BrokerEpoch, BrokerId};
+use protocol::{BrokerEpoch, BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep};
 
 use super::{connection_probe::probe_endpoints, sessions::Sessions};
-use crate::{controller::locked, published::Published, quorum_loop::Proposer, raft::Quorum};
+use crate::{published::Published, quorum_loop::Proposer, raft::Quorum};
 
 /// The logger of this module, whose name operators use to set its level.
 const LOGGER: &str = "controller::fencing";
@@ -43,7 +40,7 @@ pub(crate) struct BrokerFencer {
 impl BrokerFencer {
     pub(crate) async fn run(self) {
         let _panic_guard = self.quorum.panic_guard("the broker fencing task");
-        let interval = locked(&self.sessions).check_interval();
+        let interval = self.sessions.lock().check_interval();
         let mut handled_term = None;
         let (mut may_resign_at, mut backoff) = (Instant::now(), RESIGN_BACKOFF);
         loop {
@@ -69,7 +66,7 @@ impl BrokerFencer {
                 }
             }
             let expired = self.expired_sessions(term);
-            if locked(&self.sessions).has_heartbeat_from_other(self.node) {
+            if self.sessions.lock().has_heartbeat_from_other(self.node) {
                 backoff = RESIGN_BACKOFF;
             }
             if term.is_some() && may_resign_at <= Instant::now() && self.is_unreachable().await {
@@ -86,7 +83,7 @@ impl BrokerFencer {
                 let (sessions, detected_at) = (self.sessions.clone(), Instant::now());
                 let fenced = self.proposer.submit(move |image, context| {
                     // A heartbeat arrived while this decision was queued.
-                    if locked(&sessions).has_heartbeat_since(id, epoch, detected_at) {
+                    if sessions.lock().has_heartbeat_since(id, epoch, detected_at) {
                         return Decision::unchanged(());
                     }
                     image.fence_broker(id, epoch, FenceReason::Silent, context.settings)
@@ -99,7 +96,7 @@ impl BrokerFencer {
             sleep(interval).await;
             if asleep_since.elapsed() > PROCESS_PAUSE_MIN.max(2 * interval) {
                 // The process was paused, so the missing heartbeats are not the brokers' fault.
-                locked(&self.sessions).mark_inactive_since(asleep_since);
+                self.sessions.lock().mark_inactive_since(asleep_since);
             }
         }
     }
@@ -108,7 +105,7 @@ impl BrokerFencer {
     /// endpoints refuse connections.
     async fn is_unreachable(&self) -> bool {
         let image = self.published.current().image.clone();
-        let is_isolated = locked(&self.sessions).all_others_silent(
+        let is_isolated = self.sessions.lock().all_others_silent(
             self.node,
             &image,
             self.isolation_timeout,
@@ -124,7 +121,7 @@ impl BrokerFencer {
 
     fn expired_sessions(&self, term: Option<u64>) -> Vec<(BrokerId, BrokerEpoch)> {
         let (image, now) = (&self.published.current().image, Instant::now());
-        let mut sessions = locked(&self.sessions);
+        let mut sessions = self.sessions.lock();
         sessions.update_term(term, image, now);
         sessions.expire(image, now)
     }

@@ -1,13 +1,10 @@
 //! The task that records slow log directories and moves leadership off them. The rules are in
 //! [`super::slow_disks`].
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use metadata::{FullLogDirs, Settings};
-use protocol::BrokerId;
+use protocol::{BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep};
 
 use super::sessions::Sessions;
@@ -15,7 +12,7 @@ use super::{
     FailoverConfig,
     slow_disks::{Change, Limits},
 };
-use crate::{controller::locked, published::Published, quorum_loop::Proposer, raft::Quorum};
+use crate::{published::Published, quorum_loop::Proposer, raft::Quorum};
 
 /// How often the reports are evaluated.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -40,7 +37,7 @@ impl SlowDiskDetector {
     pub(crate) async fn run(self) {
         let _panic_guard = self.quorum.panic_guard("the detection of slow disks");
         while self.quorum.wait_for_leadership().await.is_ok() {
-            locked(&self.sessions).slow_disks.restart_observation();
+            self.sessions.lock().slow_disks.restart_observation();
             let mut search_at = Instant::now();
             while self.quorum.leading_term().is_some() {
                 if let Some(change) = self.next_change() {
@@ -59,7 +56,7 @@ impl SlowDiskDetector {
         let config = FailoverConfig::resolve(&image, self.node, &self.settings.static_config);
         let heartbeat_interval = self.heartbeat_interval;
         let limits = Limits { latency_min: config.slow_latency_min, heartbeat_interval };
-        locked(&self.sessions).slow_disks.next_change(&image, limits, Instant::now())
+        self.sessions.lock().slow_disks.next_change(&image, limits, Instant::now())
     }
 
     async fn propose(&self, Change { broker, epoch, slow_log_dirs, demoted }: Change) {
@@ -70,7 +67,7 @@ impl SlowDiskDetector {
         match (changing.await, demoted) {
             (Ok(None), _) => {}
             (Ok(Some(partitions)), Some((directory, latency, peers))) => {
-                locked(&self.sessions).slow_disks.record_demotion(broker, Instant::now());
+                self.sessions.lock().slow_disks.record_demotion(broker, Instant::now());
                 tracing::warn!(
                     %broker, %directory, partitions,
                     latency = ?latency.recent, baseline = ?latency.baseline, ?peers,
@@ -97,6 +94,6 @@ impl SlowDiskDetector {
     }
 
     fn full_log_dirs(&self) -> FullLogDirs {
-        locked(&self.sessions).full_log_dirs().clone()
+        self.sessions.lock().full_log_dirs().clone()
     }
 }

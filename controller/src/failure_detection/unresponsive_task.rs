@@ -1,16 +1,11 @@
 //! The task that probes overdue brokers and fences the unresponsive ones. The rules are in
 //! [`super::unresponsive`].
 
-use std::{
-    future::pending,
-    pin::pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use metadata::{ClusterImage, Decision, EarlyFencing, Settings};
-use protocol::{BrokerEpoch, BrokerId};
+use protocol::{BrokerEpoch, BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::sessions::Sessions;
@@ -19,9 +14,7 @@ use super::{
     probe_broker::{self, ProbeBrokerRequest, sleep_and_check_running},
     unresponsive::{Declined, Reports, Verdict},
 };
-use crate::{
-    BrokerAccess, controller::locked, published::Published, quorum_loop::Proposer, raft::Quorum,
-};
+use crate::{BrokerAccess, published::Published, quorum_loop::Proposer, raft::Quorum};
 
 /// Witnesses are asked only if the controller's own probe has had no response for this long. A new
 /// controller probes every broker, and nearly all respond at once.
@@ -75,7 +68,7 @@ impl UnresponsiveBrokerDetector {
 
     fn next_check(&self) -> Duration {
         let image = self.published.current().image.clone();
-        locked(&self.sessions).liveness.next_check(&image, self.node, Instant::now())
+        self.sessions.lock().liveness.next_check(&image, self.node, Instant::now())
     }
 
     fn due_rounds(&self) -> Vec<Round> {
@@ -86,7 +79,7 @@ impl UnresponsiveBrokerDetector {
             return Vec::new();
         };
         let started_at = Instant::now();
-        let due = locked(&self.sessions).liveness.start_probes(&image, self.node, started_at);
+        let due = self.sessions.lock().liveness.start_probes(&image, self.node, started_at);
         let round = |(target, epoch)| Round { term, target, epoch, started_at, probe_timeout };
         due.into_iter().map(round).collect()
     }
@@ -111,13 +104,13 @@ impl UnresponsiveBrokerDetector {
             sleep_until(round.started_at + round.probe_timeout).await;
             self.fence(round, &witnesses).await;
         }
-        locked(&self.sessions).liveness.finish_probes(round.target, Instant::now());
+        self.sessions.lock().liveness.finish_probes(round.target, Instant::now());
     }
 
     async fn collect_reports(&self, image: &ClusterImage, round: Round) -> Option<Verdict> {
         sleep(WITNESS_DELAY).await;
         let (peers, now) = (image.isr_peers(round.target), Instant::now());
-        let witnesses = locked(&self.sessions).liveness.witnesses(image, round.target, &peers, now);
+        let witnesses = self.sessions.lock().liveness.witnesses(image, round.target, &peers, now);
         let mut reports = Reports::new(self.node, peers, witnesses.len());
         let limit = round.probe_timeout + WITNESS_GRACE;
         let mut calls = FuturesUnordered::new();
@@ -163,7 +156,7 @@ impl UnresponsiveBrokerDetector {
             }
             let Decision { records, response } =
                 image.fence_unresponsive_broker(target, epoch, context.settings);
-            let (mut sessions, now) = (locked(&sessions), Instant::now());
+            let (mut sessions, now) = (sessions.lock(), Instant::now());
             let timeout = sessions.timeout();
             let checked = sessions.liveness.check_fencing(image, target, started_at, timeout, now);
             Decision::unchanged(match (response, checked) {

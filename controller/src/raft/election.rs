@@ -24,7 +24,6 @@ use super::{
     runtime::Runtime,
     type_config::{TypeConfig, Vote},
 };
-use crate::controller::locked;
 
 impl Quorum {
     /// Campaigns whenever the election timer expires, until the quorum stops.
@@ -40,7 +39,7 @@ impl Quorum {
             }
             let _exclusive = self.ballot_lock.write().await;
             if self.time_to_campaign(jitter).is_zero() {
-                locked(&self.timer).voted(Instant::now());
+                self.timer.lock().voted(Instant::now());
                 if self.raft.trigger().elect(false).await.is_err() {
                     return;
                 }
@@ -81,7 +80,7 @@ impl Quorum {
             return self.config.election_timeout;
         }
         let step = self.step_latency();
-        locked(&self.timer).campaign_at(step, jitter).saturating_duration_since(Instant::now())
+        self.timer.lock().campaign_at(step, jitter).saturating_duration_since(Instant::now())
     }
 
     /// Waits until a quorum grants a pre-vote. Each voter is polled repeatedly and independently,
@@ -156,7 +155,7 @@ impl Quorum {
         // The flag skips openraft's own lease check, which is replaced by the one above.
         let response = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await?;
         if response.vote_granted {
-            locked(&self.timer).voted(Instant::now());
+            self.timer.lock().voted(Instant::now());
         }
         Ok(response)
     }
@@ -166,13 +165,13 @@ impl Quorum {
             return false;
         }
         let (step, now) = (self.step_latency(), Instant::now());
-        let timer = locked(&self.timer);
+        let timer = self.timer.lock();
         if is_pre_vote { timer.may_pre_vote(step, now) } else { timer.may_vote(now) }
     }
 
     /// When this node last acknowledged a leader.
     pub(crate) fn last_leader_contact(&self) -> Option<Instant> {
-        locked(&self.timer).leader_contact
+        self.timer.lock().leader_contact
     }
 
     pub(super) fn voter_endpoints(&self) -> Vec<(VoterKey, VoterEndpoint)> {

@@ -14,7 +14,6 @@ use super::{
     Quorum,
     type_config::{Vote, VoterKey},
 };
-use crate::controller::locked;
 
 /// The time limit of each step, in addition to the quorum's recent latency.
 const STEP_TIME_MAX: Duration = Duration::from_millis(100);
@@ -85,7 +84,7 @@ impl Quorum {
         if self.raft.metrics().borrow_watched().vote != vote {
             return;
         }
-        locked(&self.timer).leader_resigned(vote.leader_id().term, Instant::now());
+        self.timer.lock().leader_resigned(vote.leader_id().term, Instant::now());
         if successor == self.config.key && !self.is_catching_up() && !self.is_stopping() {
             let _stopped = self.raft.trigger().elect(false).await;
         }

@@ -1,8 +1,6 @@
 //! Handlers for the other voters' Raft requests. They check the target and the content, apply the
 //! lease and newcomer rules, and delegate to openraft.
 
-use std::sync::PoisonError;
-
 use openraft::{
     errors::{Fatal, RaftError},
     raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest},
@@ -23,7 +21,7 @@ use super::{
     stored::{Position, decode_entry},
     type_config::{Entry, LogId, Snapshot, SnapshotMeta, TypeConfig, Vote, VoterKey},
 };
-use crate::{blocking, controller::locked};
+use crate::blocking;
 
 impl Quorum {
     pub(crate) async fn append(&self, request: RaftAppendRequest) -> RaftAppendResponse {
@@ -64,7 +62,8 @@ impl Quorum {
         let _shared = self.ballot_lock.read().await;
         let response = self.raft.append_entries(request).await.map_err(unavailable)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            locked(&self.timer)
+            self.timer
+                .lock()
                 .acknowledged_leader(Vote::from(ballot).leader_id().term, Instant::now());
             if let Some(newcomer) = &self.newcomer {
                 newcomer.record_leader();
@@ -123,7 +122,7 @@ impl Quorum {
         let checked = self.receiver().check_snapshot(request.ballot, &request.description);
         checked.map_err(|refusal| self.refuse(refusal))?;
         let complete = {
-            let mut incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut incoming = self.incoming.lock();
             incoming.add_chunk(&request)?
         };
         let mut response = RaftSnapshotResponse { ballot: request.ballot, ..Default::default() };
@@ -139,7 +138,7 @@ impl Quorum {
             let installed = self.raft.install_full_snapshot(vote, snapshot).await;
             let own_vote = installed.map_err(unavailable_core)?.vote;
             if own_vote == vote {
-                locked(&self.timer).acknowledged_leader(vote.leader_id().term, Instant::now());
+                self.timer.lock().acknowledged_leader(vote.leader_id().term, Instant::now());
             }
             response.ballot = (&own_vote).into();
         }
@@ -155,7 +154,7 @@ impl Quorum {
 
     /// The sender retries many times per second, so a reason is logged only when it changes.
     fn refuse(&self, Refusal { error, reason }: Refusal) -> ErrorCode {
-        let mut last = locked(&self.last_refusal);
+        let mut last = self.last_refusal.lock();
         if *last != reason {
             tracing::error!(reason, "refused a Raft request");
             *last = reason;
@@ -185,7 +184,7 @@ impl Quorum {
         };
         // The leader retries many times per second, so log only when the target changes.
         let misdirected = Some((cluster_id.to_owned(), target));
-        let mut last = self.last_misdirected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_misdirected.lock();
         if *last != misdirected {
             *last = misdirected;
             tracing::warn!(cluster_id, %target, "rejected a Raft request addressed to another voter or cluster");

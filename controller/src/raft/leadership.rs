@@ -16,7 +16,7 @@ use super::{
     Quorum, RuntimeInstant,
     membership::{is_sole_voter, may_lead},
 };
-use crate::{Error, controller::locked};
+use crate::Error;
 
 /// How many election timeouts a proposal waits on a leader without a quorum. The other voters have
 /// elected a new leader by then.
@@ -60,7 +60,7 @@ impl Quorum {
             (metrics.vote.leader_id().term, voters, acknowledged, is_removed)
         };
         let (step, now) = (self.step_latency(), Instant::now());
-        let (latencies, mut timer) = (locked(&self.latencies), locked(&self.timer));
+        let (latencies, mut timer) = (self.latencies.lock(), self.timer.lock());
         let ago = acknowledged.map(|at| at.elapsed());
         let without_quorum_for = timer.without_quorum_for(term, ago, step, now);
         let is_hung =
@@ -134,7 +134,7 @@ impl Quorum {
             let elected = self.elected();
             let is_due =
                 elected.is_some_and(|Elected { without_quorum_for, is_resigning, .. }| {
-                    let probes = |time| locked(&self.timer).probes(time, step);
+                    let probes = |time| self.timer.lock().probes(time, step);
                     !is_resigning && without_quorum_for.is_none_or(probes)
                 });
             if is_due && self.raft.trigger().heartbeat().await.is_err() {
@@ -144,7 +144,7 @@ impl Quorum {
             self.lease_term();
             let acknowledged_ago = elected.and_then(|it| it.acknowledged).map(|at| at.elapsed());
             let interval = self.config.heartbeat_interval;
-            let pause = locked(&self.timer).heartbeat_pause(interval, acknowledged_ago, step);
+            let pause = self.timer.lock().heartbeat_pause(interval, acknowledged_ago, step);
             sleep(pause).await;
         }
     }
@@ -161,7 +161,7 @@ impl Quorum {
 
     /// The recent latency of one local sync or one quorum round trip.
     pub(crate) fn step_latency(&self) -> Duration {
-        locked(&self.latencies).step_latency(self.voter_count(), Instant::now())
+        self.latencies.lock().step_latency(self.voter_count(), Instant::now())
     }
 
     fn voter_count(&self) -> usize {

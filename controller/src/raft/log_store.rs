@@ -14,7 +14,7 @@ use std::{
     fmt::Debug,
     io,
     ops::{Bound, Range, RangeBounds},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use openraft::{
     OptionalSend, RaftLogReader,
     storage::{IOFlushed, LogState, RaftLogStorage},
 };
-use protocol::{BrokerId, DecodeError, Stored, bug, limit, variation::Limit};
+use protocol::{BrokerId, DecodeError, Stored, bug, limit, sync::Mutex, variation::Limit};
 use store::{Batch, Durability, Order, Store};
 use tokio::sync::Notify;
 
@@ -33,7 +33,7 @@ use super::{
     type_config::{Entry, LogId, Payload, TypeConfig, Vote},
     writer::{Write, Writer},
 };
-use crate::{Error, HardState, Milestone, Observer, blocking, controller::locked, keys};
+use crate::{Error, HardState, Milestone, Observer, blocking, keys};
 
 /// The limits on the number and the approximate size of entries in one message to a follower.
 const ENTRIES_PER_MESSAGE_MAX: Limit<u64> = limit!(256, 1..=8);
@@ -98,15 +98,15 @@ pub(crate) struct LogEnd(Arc<Mutex<State>>);
 
 impl LogEnd {
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
-        locked(&self.0).last
+        self.0.lock().last
     }
 
     /// Waits until an entry of the log is durable.
     pub(crate) async fn wait_for_durable(&self, index: u64) {
-        let durable = Arc::clone(&locked(&self.0).durable);
+        let durable = Arc::clone(&self.0.lock().durable);
         loop {
             let moved = durable.notified();
-            let State { durable_end, last, .. } = *locked(&self.0);
+            let State { durable_end, last, .. } = *self.0.lock();
             if !(durable_end..index_after(last)).contains(&index) {
                 return;
             }
@@ -143,7 +143,7 @@ impl LogStore {
         let vote = vote.map(|stored| Vote::from(stored.ballot));
         let (committed, purged) = (this.position(keys::COMMITTED)?, this.position(keys::PURGED)?);
         let last = this.last()?.or(purged);
-        *locked(&this.state) = State {
+        *this.state.lock() = State {
             vote,
             committed,
             purged,
@@ -162,7 +162,7 @@ impl LogStore {
     /// # Errors
     /// A store error, an entry that cannot be decoded, or a gap in the log.
     async fn entries(&self, indexes: Range<u64>) -> Result<Vec<Entry>, Error> {
-        let (stored, cached) = locked(&self.state).split(&indexes);
+        let (stored, cached) = self.state.lock().split(&indexes);
         if stored.is_empty() {
             return Ok(cached);
         }
@@ -203,11 +203,11 @@ impl LogStore {
     }
 
     pub(crate) fn has_voted(&self) -> bool {
-        locked(&self.state).vote.is_some()
+        self.state.lock().vote.is_some()
     }
 
     pub(crate) fn committed(&self) -> Option<LogId> {
-        locked(&self.state).committed
+        self.state.lock().committed
     }
 
     pub(crate) fn end(&self) -> LogEnd {
@@ -297,10 +297,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let truncations = locked(&self.state).truncations;
+        let truncations = self.state.lock().truncations;
         let mut entries =
             self.entries(start..end.min(start + ENTRIES_PER_MESSAGE_MAX.get())).await?;
-        if locked(&self.state).truncations != truncations {
+        if self.state.lock().truncations != truncations {
             // The caller has lost leadership, and must not send the next leader's entries under its
             // own vote.
             return Ok(Vec::new());
@@ -315,7 +315,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(locked(&self.state).vote)
+        Ok(self.state.lock().vote)
     }
 }
 
@@ -323,7 +323,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
-        let State { purged, last, .. } = *locked(&self.state);
+        let State { purged, last, .. } = *self.state.lock();
         Ok(LogState { last_purged_log_id: purged, last_log_id: last })
     }
 
@@ -337,7 +337,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let durability =
             if bug!(VoteBeforeSync) { Durability::Buffered } else { Durability::Synced };
         self.writer.write(self.write(batch, durability, Some(vote_state(vote)))).await?;
-        locked(&self.state).vote = Some(*vote);
+        self.state.lock().vote = Some(*vote);
         Ok(())
     }
 
@@ -348,7 +348,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             None => batch.delete(keys::COMMITTED),
         };
         self.writer.submit(self.write(batch, Durability::Buffered, None), drop).await;
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         state.committed = committed;
         state.report_committed(&*self.observer, self.node);
         Ok(())
@@ -369,7 +369,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let (mut batch, mut last) = (Batch::new(), None);
         {
-            let mut state = locked(&self.state);
+            let mut state = self.state.lock();
             for entry in entries {
                 batch.put(keys::log(entry.log_id.index), encode_entry(&entry));
                 last = Some(entry.log_id);
@@ -386,7 +386,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let (state, observer, node) = (self.state.clone(), self.observer.clone(), self.node);
         let done = move |written: Result<(), Error>| {
             if let (Ok(()), Some(last)) = (&written, last) {
-                let mut state = locked(&state);
+                let mut state = state.lock();
                 state.written_up_to(last.index);
                 state.report_committed(&*observer, node);
             }
@@ -403,7 +403,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut batch = Batch::new();
         batch.delete_range(removed.start, removed.end);
         {
-            let mut state = locked(&self.state);
+            let mut state = self.state.lock();
             state.tail.retain(|entry| entry.log_id.index < index_after(last));
             if index_after(last) < index_after(state.last) {
                 state.last = last.max(state.purged);
@@ -412,7 +412,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let end = last.map_or(HardState::LogEnd { term: 0, end: 0 }, log_end_state);
         self.writer.write(self.write(batch, Durability::Synced, Some(end))).await?;
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         state.durable_end = index_after(state.last);
         Ok(())
     }
@@ -424,7 +424,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         batch.put(keys::PURGED, position(upto));
         batch.delete_range(removed.start, removed.end);
         {
-            let mut state = locked(&self.state);
+            let mut state = self.state.lock();
             state.tail.retain(|entry| entry.log_id.index > upto.index);
             state.purged = Some(upto);
             // The snapshot has made these entries durable.

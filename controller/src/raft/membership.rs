@@ -16,7 +16,6 @@ use super::{
     network::Moved,
     type_config::{Membership, Payload, TypeConfig},
 };
-use crate::controller::locked;
 
 /// One change of the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,13 +76,13 @@ impl Quorum {
 
     /// Contacts a member at `to` for as long as the log has `from`.
     pub(crate) fn record_move(&self, key: VoterKey, from: VoterEndpoint, to: VoterEndpoint) {
-        locked(&self.network.moved).insert(key, Moved { from, to });
+        self.network.moved.lock().insert(key, Moved { from, to });
     }
 
     /// The recorded moves that the log still lacks. Forgets the others.
     pub(crate) fn pending_moves(&self) -> Vec<(VoterKey, VoterEndpoint)> {
         let info = self.info();
-        let mut moved = locked(&self.network.moved);
+        let mut moved = self.network.moved.lock();
         moved.retain(|key, moved| info.member(key).is_some_and(|it| it.endpoint == moved.from));
         moved.iter().map(|(key, moved)| (*key, moved.to.clone())).collect()
     }

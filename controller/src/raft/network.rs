@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     future::Future,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -18,7 +18,7 @@ use openraft::{
     },
 };
 use openraft_rt::{Instant as _, WatchReceiver};
-use protocol::{BrokerId, ErrorCode, Request, limit, variation::Limit};
+use protocol::{BrokerId, ErrorCode, Request, limit, sync::Mutex, variation::Limit};
 
 use super::{
     RuntimeInstant,
@@ -34,7 +34,7 @@ use super::{
     type_config::{LogId, Snapshot, TypeConfig, Vote, VoterEndpoint, VoterKey},
     watch::Receiver,
 };
-use crate::{controller::locked, published::Published};
+use crate::published::Published;
 
 /// The size of a snapshot chunk.
 const SNAPSHOT_CHUNK_BYTES: Limit = limit!(1 << 20, 256..=4096);
@@ -73,7 +73,7 @@ impl Network {
         let initial = &self.published.current().initial_voters;
         let is_initial = initial.is_empty() || initial.contains(&key);
         let listed = self.listed.get(&key.node_id).filter(|_| is_initial);
-        let moved = locked(&self.moved);
+        let moved = self.moved.lock();
         let moved = moved.get(&key).filter(|moved| moved.from == *in_log).map(|moved| &moved.to);
         listed.or(moved).unwrap_or(in_log).clone()
     }

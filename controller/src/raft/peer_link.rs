@@ -8,18 +8,17 @@ use std::{
     collections::{BTreeMap, VecDeque},
     future::poll_fn,
     io,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     task::Poll,
     time::Duration,
 };
 
 use client::{Connection, ConnectionOptions, net::Net};
 use futures_util::{FutureExt, future::BoxFuture};
-use protocol::{ErrorCode, Request, bug};
+use protocol::{ErrorCode, Request, bug, sync::Mutex};
 use tokio::time::{Instant, sleep};
 
 use super::{RuntimeInstant, VoterEndpoint, VoterKey, latency::Latencies};
-use crate::controller::locked;
 
 /// The maximum wait for a response, including all hedges.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(60);
@@ -101,8 +100,8 @@ impl Links {
 
     /// Forgets the nodes for which `is_member` does not hold.
     pub(super) fn retain(&self, is_member: impl Fn(&VoterKey) -> bool) {
-        locked(&self.open).retain(|key, _| is_member(key));
-        locked(&self.unreachable).retain(|key, _| is_member(key));
+        self.open.lock().retain(|key, _| is_member(key));
+        self.unreachable.lock().retain(|key, _| is_member(key));
     }
 
     /// Sends a request, and returns the response with the link that carried it.
@@ -112,7 +111,7 @@ impl Links {
         R::Response: Send,
     {
         let started_at = Instant::now();
-        let cached = locked(&self.open).get(&call.target).cloned();
+        let cached = self.open.lock().get(&call.target).cloned();
         let cached = cached.filter(|link| link.connection.ended().is_none());
         let mut attempts: VecDeque<BoxFuture<'_, CallResult<R>>> = VecDeque::new();
         attempts.push_back(self.attempt(&call, cached).boxed());
@@ -140,8 +139,8 @@ impl Links {
         };
         self.log_reachability(&call, result.as_ref().err());
         match &result {
-            Ok((link, _)) => locked(&self.open).insert(call.target, Arc::clone(link)),
-            Err(_) => locked(&self.open).remove(&call.target),
+            Ok((link, _)) => self.open.lock().insert(call.target, Arc::clone(link)),
+            Err(_) => self.open.lock().remove(&call.target),
         };
         result
     }
@@ -169,7 +168,7 @@ impl Links {
             return Err(CallError::WrongPeer(error));
         }
         if call.is_voter {
-            locked(&self.latencies).responded(call.target, started_at, Instant::now());
+            self.latencies.lock().responded(call.target, started_at, Instant::now());
         }
         Ok((link, response))
     }
@@ -178,7 +177,7 @@ impl Links {
     fn log_reachability<R: Request>(&self, call: &Call<'_, R>, error: Option<&CallError>) {
         let (voter, endpoint) = (call.target.node_id, call.endpoint);
         let role = if call.is_voter { "voter" } else { "observer" };
-        let mut unreachable = locked(&self.unreachable);
+        let mut unreachable = self.unreachable.lock();
         let Some(error) = error else {
             if unreachable.remove(&call.target).is_some() {
                 tracing::info!(%voter, %endpoint, "{role} is reachable again");

@@ -108,6 +108,6 @@ impl Quorum {
     /// Whether this follower has heard from a leader recently.
     pub(crate) fn has_live_leader(&self) -> bool {
         let has_leader = self.raft.metrics().borrow_watched().current_leader.is_some();
-        has_leader && !crate::controller::locked(&self.timer).may_vote(tokio::time::Instant::now())
+        has_leader && !self.timer.lock().may_vote(tokio::time::Instant::now())
     }
 }

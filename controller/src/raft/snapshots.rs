@@ -1,12 +1,12 @@
 //! Snapshot storage and encoding. A snapshot is the image at one log entry, encoded as records.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use metadata::{
     ClusterImage, MetadataRecord, MetadataVersion, RecordBatch, record::FeatureLevelRecord,
 };
-use protocol::Stored;
+use protocol::{Stored, sync::Mutex};
 use store::{Batch, Durability, Store};
 
 use super::{
@@ -59,7 +59,7 @@ impl Snapshots {
     }
 
     fn save_if_later(&self, meta: &SnapshotMeta, image: Bytes) -> Result<(), Error> {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         if self.load()?.is_some_and(|current| current.meta.last_log_id > meta.last_log_id) {
             return Ok(());
         }

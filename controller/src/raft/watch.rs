@@ -6,13 +6,14 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll, Waker},
 };
 
 use openraft_rt::{OptionalSend, OptionalSync, RecvError, watch::SendError};
+use protocol::sync::Mutex;
 
 /// The watch implementation for openraft.
 #[derive(Debug)]
@@ -48,10 +49,6 @@ struct Waiting {
 }
 
 impl<T> Shared<T> {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read(&self) -> RwLockReadGuard<'_, T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -62,7 +59,7 @@ impl<T> Shared<T> {
 
     fn publish(&self) {
         let wakers = {
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             waiting.version += 1;
             std::mem::take(&mut waiting.wakers)
         };
@@ -72,7 +69,7 @@ impl<T> Shared<T> {
 
 impl<T> Receiver<T> {
     fn poll_changed(&mut self, cx: &Context<'_>) -> Poll<Result<(), RecvError>> {
-        let mut waiting = self.shared.waiting();
+        let mut waiting = self.shared.waiting.lock();
         if waiting.version != self.seen {
             self.seen = waiting.version;
             return Poll::Ready(Ok(()));
@@ -127,7 +124,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchSender<FifoWatch, T> for 
 
     fn subscribe(&self) -> Receiver<T> {
         self.shared.receivers.fetch_add(1, Ordering::SeqCst);
-        Receiver { shared: self.shared.clone(), seen: self.shared.waiting().version }
+        Receiver { shared: self.shared.clone(), seen: self.shared.waiting.lock().version }
     }
 }
 
@@ -143,7 +140,7 @@ impl<T: OptionalSend + OptionalSync> openraft_rt::WatchReceiver<FifoWatch, T> fo
     fn borrow_and_update(&mut self) -> RwLockReadGuard<'_, T> {
         // Lock the value first: a version newer than the value read would hide the next change.
         let value = self.shared.value.read().unwrap_or_else(PoisonError::into_inner);
-        self.seen = self.shared.waiting().version;
+        self.seen = self.shared.waiting.lock().version;
         value
     }
 }
@@ -158,7 +155,7 @@ impl<T> Clone for Sender<T> {
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
         if self.shared.senders.fetch_sub(1, Ordering::SeqCst) == 1 {
-            let wakers = std::mem::take(&mut self.shared.waiting().wakers);
+            let wakers = std::mem::take(&mut self.shared.waiting.lock().wakers);
             wakers.into_iter().for_each(Waker::wake);
         }
     }
@@ -193,7 +190,7 @@ mod tests {
                 let (mut receiver, woken) = (receiver.clone(), woken.clone());
                 tokio::spawn(async move {
                     receiver.changed().await.unwrap();
-                    woken.lock().unwrap().push(number);
+                    woken.lock().push(number);
                 })
             })
             .collect();
@@ -202,6 +199,6 @@ mod tests {
         for task in tasks {
             task.await.unwrap();
         }
-        assert!(woken.lock().unwrap().iter().copied().eq(0..20));
+        assert!(woken.lock().iter().copied().eq(0..20));
     }
 }

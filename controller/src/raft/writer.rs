@@ -1,8 +1,9 @@
 //! Writes to the store in order, on the blocking pool, so that openraft's core keeps running during
 //! a sync. Writes that queue up meanwhile share the next sync.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use protocol::sync::Mutex;
 use store::{Batch, Durability, Store};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot},
@@ -10,7 +11,7 @@ use tokio::{
 };
 
 use super::{fault_handler::FaultHandler, latency::Latencies};
-use crate::{Error, blocking, controller::locked};
+use crate::{Error, blocking};
 
 /// How many writes may be queued or running. The next one waits.
 const WRITES_PENDING_MAX: usize = 1024;
@@ -58,7 +59,7 @@ impl Writer {
     ) {
         let permit =
             Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
-        let mut queue = locked(&self.queue);
+        let mut queue = self.queue.lock();
         queue.writes.push((write, (Box::new(done), permit)));
         if !std::mem::replace(&mut queue.is_flushing, true) {
             tokio::spawn(Arc::clone(self).flush());
@@ -78,7 +79,7 @@ impl Writer {
         let _panic_guard = self.fault_handler.panic_guard("the Raft log writer".to_owned());
         loop {
             let (writes, completions): (Vec<_>, Vec<_>) = {
-                let mut queue = locked(&self.queue);
+                let mut queue = self.queue.lock();
                 queue.is_flushing = !queue.writes.is_empty();
                 queue.writes.drain(..).unzip()
             };
@@ -101,7 +102,7 @@ impl Writer {
         let is_synced = writes.iter().any(|write| write.durability == Durability::Synced);
         let durability = if is_synced { Durability::Synced } else { Durability::Buffered };
         let started = Instant::now();
-        locked(&self.latencies).write_started(started);
+        self.latencies.lock().write_started(started);
         let result = blocking::run(move || {
             let (mut batch, mut hooks) = (Batch::new(), vec![]);
             for write in writes {
@@ -113,9 +114,9 @@ impl Writer {
             Ok(())
         });
         let result = result.await;
-        locked(&self.latencies).write_ended(Instant::now());
+        self.latencies.lock().write_ended(Instant::now());
         if is_synced {
-            locked(&self.latencies).record_sync(started.elapsed());
+            self.latencies.lock().record_sync(started.elapsed());
         }
         result.inspect_err(|error: &Error| self.fault_handler.raise(error.clone()))
     }

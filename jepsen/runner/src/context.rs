@@ -5,13 +5,11 @@ use std::{
     fmt,
     io::Write,
     pin::pin,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use jepsen::{History, Recorder};
+use protocol::sync::Mutex;
 use tokio::{sync::Notify, time::Instant};
 
 use crate::{
@@ -20,10 +18,6 @@ use crate::{
     options::{Options, Workload},
     session::{Client, Session},
 };
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A condition that becomes true once.
 #[derive(Debug, Default)]
@@ -117,7 +111,7 @@ impl Context {
 
     /// Adds to the history. The time is read under the lock, so it never decreases in the history.
     pub(crate) fn record<T>(&self, add: impl FnOnce(&mut Recorder, i64) -> T) -> T {
-        let mut recorder = lock(&self.recorder);
+        let mut recorder = self.recorder.lock();
         add(&mut recorder, self.time_of(Instant::now()))
     }
 
@@ -125,7 +119,7 @@ impl Context {
     pub(crate) fn log(&self, text: impl fmt::Display) {
         let text = text.to_string().replace(char::is_control, " ");
         let line = format!("{:9.3} {text}\n", self.started_at.elapsed().as_secs_f64());
-        let _ = lock(&self.log).write_all(line.as_bytes());
+        let _ = self.log.lock().write_all(line.as_bytes());
     }
 
     /// Records a reason why the history cannot be valid.
@@ -147,11 +141,11 @@ impl Context {
     pub(crate) fn fail(&self, error: String) {
         self.log(format_args!("error: {error}"));
         self.cancel(&error);
-        lock(&self.failure).get_or_insert(error);
+        self.failure.lock().get_or_insert(error);
     }
 
     pub(crate) fn failure(&self) -> Option<Error> {
-        lock(&self.failure).clone().map(Error::Run)
+        self.failure.lock().clone().map(Error::Run)
     }
 
     /// Ends the history. Operations that are still open become indeterminate.

@@ -3,18 +3,15 @@
 //! A Jepsen process is one session. The worker replaces its session after an indeterminate
 //! operation, and records a crash if it replaces the session for any other reason.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use jepsen::{Action, Pending, Thread};
+use protocol::sync::Mutex;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use tokio::time::timeout;
 
 use crate::{
-    context::{Context, lock},
+    context::Context,
     options::Workload,
     session::{Failure, Reply, Request, Session, Settings, Severity},
 };
@@ -133,7 +130,7 @@ impl Worker {
             Err(Failure::indeterminate(format_args!("no result within {CALL_TIME_MAX:?}")))
         });
         match &result {
-            Ok(_) => _ = lock(&self.outcomes).succeeded.insert(name),
+            Ok(_) => _ = self.outcomes.lock().succeeded.insert(name),
             Err(failure) => self.report(name, failure),
         }
         result
@@ -144,7 +141,7 @@ impl Worker {
         let (workload, thread) = (self.workload, self.thread.0);
         let error = format!("{request}: {}", failure.message);
         self.context.log(format_args!("{workload} thread {thread}: {error}"));
-        let mut outcomes = lock(&self.outcomes);
+        let mut outcomes = self.outcomes.lock();
         match failure.severity {
             Severity::Fatal => self.context.fail(failure.message.clone()),
             Severity::Refused if !outcomes.succeeded.contains(request) => {

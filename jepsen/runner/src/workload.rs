@@ -9,7 +9,7 @@ mod transactions;
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -17,12 +17,13 @@ use std::{
 
 use futures_util::future::{join, join_all};
 use jepsen::{Guarantee, Thread};
+use protocol::sync::Mutex;
 use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::{registers::Registers, share::Share, topic::Topic};
 use crate::{
-    context::{Context, lock},
+    context::Context,
     event::{Event, Observer},
     names, nemesis,
     options::Workload,
@@ -258,7 +259,7 @@ impl Driver {
     }
 
     fn inconclusive(&self, problem: &str) {
-        let error = lock(&self.outcomes).last_error.clone();
+        let error = self.outcomes.lock().last_error.clone();
         let cause = error.map_or_else(String::new, |error| format!("; last error: {error}"));
         self.context.inconclusive(&format!("{}: {problem}{cause}", self.workload));
     }

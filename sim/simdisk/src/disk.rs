@@ -7,9 +7,10 @@ use std::{
     io::{self, ErrorKind},
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
+use protocol::sync::Mutex;
 use storage::disk::{Disk, Entry, File, HeldFile, Lock, Mode, Pin, Space};
 
 use crate::{
@@ -81,7 +82,7 @@ impl SimDisk {
 
     /// Crashes the machine, and cancels the injected faults that have not fired yet.
     pub fn crash(&self, crash: Crash) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         let State { tree, rng, .. } = &mut *state;
         if crash == Crash::Power {
             tree.lose_power(rng);
@@ -97,7 +98,7 @@ impl SimDisk {
     /// Restarts the machine if it is down, and returns a handle for its current process.
     #[must_use]
     pub fn reopen(&self) -> Self {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.incarnation += state.incarnation % 2;
         Self { state: Arc::clone(&self.state), incarnation: state.incarnation }
     }
@@ -105,27 +106,27 @@ impl SimDisk {
     /// Whether the machine is down.
     #[must_use]
     pub fn is_down(&self) -> bool {
-        self.lock_state().incarnation % 2 == 1
+        self.state.lock().incarnation % 2 == 1
     }
 
     /// The number of mutating calls so far: every call except reads.
     #[must_use]
     pub fn changes(&self) -> u64 {
-        self.lock_state().changes
+        self.state.lock().changes
     }
 
     /// Crashes the machine during a mutating call, after `changes` more have completed. The caller
     /// must then call [`SimDisk::crash`], which decides whether power is lost too.
     pub fn crash_after(&self, changes: u64) {
-        self.lock_state().faults.crash_after(changes);
+        self.state.lock().faults.crash_after(changes);
     }
 
     /// Runs `operations` without a crash, and returns the states that a crash may have left before
     /// any of their mutating calls, or after the last.
     pub fn crash_outcomes(&self, operations: impl FnOnce()) -> Vec<CrashOutcome> {
-        self.lock_state().crash_points = Some(Vec::new());
+        self.state.lock().crash_points = Some(Vec::new());
         operations();
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         let mut points = state.crash_points.take().unwrap_or_default();
         points.push(state.tree.fork());
         crash_points::outcomes(points, state.rng.clone())
@@ -134,42 +135,42 @@ impl SimDisk {
     /// Fails one call of this kind with `EIO`, after `calls` more have succeeded. As on Linux, a
     /// failed sync loses the unsynced data.
     pub fn fail_after(&self, call: Call, calls: u64) {
-        self.lock_state().faults.fail(call, calls, device_error);
+        self.state.lock().faults.fail(call, calls, device_error);
     }
 
     /// Like [`SimDisk::fail_after`], with `ENOSPC`, which some file systems report only on sync.
     pub fn lack_space_after(&self, call: Call, calls: u64) {
-        self.lock_state().faults.fail(call, calls, || ErrorKind::StorageFull.into());
+        self.state.lock().faults.fail(call, calls, || ErrorKind::StorageFull.into());
     }
 
     /// Whether an injected error has fired since the last crash or [`SimDisk::clear_faults`].
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        self.lock_state().faults.has_fired
+        self.state.lock().faults.has_fired
     }
 
     /// Cancels the injected faults that have not fired yet, and restores the default capacity.
     pub fn clear_faults(&self) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.faults = Faults::default();
         state.capacity_bytes = CAPACITY_BYTES;
     }
 
     /// Shrinks the capacity so that only `bytes` are free.
     pub fn limit_free_space(&self, bytes: u64) {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         state.tree.collect_garbage();
         state.capacity_bytes = state.tree.used_bytes() + bytes;
     }
 
     /// Restores the default capacity.
     pub fn restore_capacity(&self) {
-        self.lock_state().capacity_bytes = CAPACITY_BYTES;
+        self.state.lock().capacity_bytes = CAPACITY_BYTES;
     }
 
     /// Marks all files as not cached, so that their next read would block.
     pub fn evict(&self) {
-        self.lock_state().tree.evict();
+        self.state.lock().tree.evict();
     }
 
     /// Flips one bit of a file on the device, and evicts its page.
@@ -177,7 +178,7 @@ impl SimDisk {
     /// # Errors
     /// `NotFound`.
     pub fn flip_bit(&self, path: &Path, bit: usize) -> io::Result<()> {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         let id = state.tree.find(path)?;
         state.tree.file_mut(id)?.flip_bit(bit);
         Ok(())
@@ -188,7 +189,7 @@ impl SimDisk {
     /// # Errors
     /// `NotFound`.
     pub fn damage_next_write(&self, path: &Path) -> io::Result<()> {
-        let mut state = self.lock_state();
+        let mut state = self.state.lock();
         let id = state.tree.find(path)?;
         state.tree.file_mut(id)?.damage_next_write();
         Ok(())
@@ -201,7 +202,7 @@ impl SimDisk {
         dir: &Path,
         look: impl FnOnce(&mut dyn DoubleEndedIterator<Item = &str>) -> T,
     ) -> Option<T> {
-        let state = self.lock_state();
+        let state = self.state.lock();
         let directory = state.tree.directory(state.tree.find(dir).ok()?).ok()?;
         Some(look(&mut directory.names().map(|(name, _)| name.as_str())))
     }
@@ -210,7 +211,7 @@ impl SimDisk {
     /// fault.
     #[must_use]
     pub fn look_at(&self, path: &Path) -> Option<Vec<u8>> {
-        let state = self.lock_state();
+        let state = self.state.lock();
         let (image, _) = state.tree.file(state.tree.find(path).ok()?).ok()?;
         Some(image.bytes().to_vec())
     }
@@ -218,19 +219,14 @@ impl SimDisk {
     /// A file's synced content; `None` if its directory entry is not durable.
     #[must_use]
     pub fn durable(&self, path: &Path) -> Option<Vec<u8>> {
-        let state = self.lock_state();
+        let state = self.state.lock();
         let (image, _) = state.tree.file(state.tree.find_durable(path).ok()?).ok()?;
         Some(image.durable().to_vec())
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, State> {
-        // Ignore poisoning: a panic in test code leaves the disk's state valid.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Locks the state. Fails if this handle's process has crashed.
     fn lock_if_alive(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = self.lock_state();
+        let state = self.state.lock();
         if state.incarnation == self.incarnation { Ok(state) } else { Err(machine_is_down()) }
     }
 

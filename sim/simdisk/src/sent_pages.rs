@@ -8,8 +8,10 @@ use std::{
     any::Any,
     io,
     ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, MutexGuard, Weak},
 };
+
+use protocol::sync::Mutex;
 
 use crate::{disk::SimFile, tree::InodeId};
 
@@ -71,5 +73,5 @@ impl References {
 }
 
 fn lock(bytes: &Mutex<Vec<u8>>) -> MutexGuard<'_, Vec<u8>> {
-    bytes.lock().unwrap_or_else(PoisonError::into_inner)
+    bytes.lock()
 }

@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
@@ -14,6 +14,7 @@ use std::{
 
 use client::net::{FileSender, Stream};
 use futures_util::future::try_join;
+use protocol::sync::Mutex;
 use tokio::{
     io::{
         AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf, ReadHalf,
@@ -136,7 +137,7 @@ impl Connection {
 
     /// Applies the faults of a request's API, as the request reaches the server.
     fn on_request(&self, network: &Network, request: Request, is_duplicate: bool) {
-        let mut next = self.next_response();
+        let mut next = self.next_response.lock();
         next.is_lost |= network.loses_response(&request);
         let stalled_api = request.api_key().filter(|key| network.stalls_responses(*key));
         next.stalled_api = stalled_api.or(next.stalled_api);
@@ -150,17 +151,13 @@ impl Connection {
     /// Records that the server has responded or closed its end, and waits if that is stalled.
     async fn on_response(&self, network: &Network) {
         let stalled_api = {
-            let mut next = self.next_response();
+            let mut next = self.next_response.lock();
             next.end_txns.drain(..).for_each(|index| network.record_end_txn_response(index));
             next.stalled_api.take()
         };
         if let Some(api_key) = stalled_api {
             network.wait_while_stalled(api_key).await;
         }
-    }
-
-    fn next_response(&self) -> MutexGuard<'_, NextResponse> {
-        self.next_response.lock().expect("the lock is not poisoned")
     }
 
     fn is_forgotten_by(&self, address: IpAddr) -> bool {
@@ -232,7 +229,7 @@ async fn carry_one_way(
                     connection.on_request(network, request, first_sent_at.is_some());
                 });
             }
-            None if connection.next_response().is_lost => return Err(Reset),
+            None if connection.next_response.lock().is_lost => return Err(Reset),
             None => connection.responses.deliver(&mut buffer[..read]),
         }
         network.count_bytes(service, read);

@@ -7,11 +7,12 @@ use std::{
     fmt, io,
     ops::Range,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
 use client::net::{FileSender, Stream};
+use protocol::sync::Mutex;
 use simdisk::SentPages;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -32,7 +33,7 @@ struct Queued {
 impl SendQueue {
     /// Updates the next segment of the stream with the current content of its pages.
     pub(super) fn deliver(&self, segment: &mut [u8]) {
-        let mut queued = lock(&self.0);
+        let mut queued = self.0.lock();
         let (start, end) = (queued.delivered, queued.delivered + segment.len());
         for (sent, pages) in queued.files.iter().take_while(|(sent, _)| sent.start < end) {
             let (from, to) = (sent.start.max(start), sent.end.min(end));
@@ -58,8 +59,8 @@ impl ServerEnd {
 
     /// Writes a prefix of the bytes, and returns its positions in the stream.
     fn poll_queue(&self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<Range<usize>>> {
-        let written = ready!(Pin::new(&mut *lock(&self.stream)).poll_write(cx, bytes))?;
-        let mut queued = lock(&self.queue.0);
+        let written = ready!(Pin::new(&mut *self.stream.lock()).poll_write(cx, bytes))?;
+        let mut queued = self.queue.0.lock();
         queued.written += written;
         Poll::Ready(Ok(queued.written - written..queued.written))
     }
@@ -88,7 +89,7 @@ impl FileSender for ServerEnd {
         })?;
         let sent = ready!(self.poll_queue(cx, &pages.bytes()))?;
         let len = sent.len();
-        lock(&self.queue.0).files.push_back((sent, pages));
+        self.queue.0.lock().files.push_back((sent, pages));
         Poll::Ready(Ok(len))
     }
 }
@@ -99,7 +100,7 @@ impl AsyncRead for ServerEnd {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut *lock(&self.stream)).poll_read(cx, buffer)
+        Pin::new(&mut *self.stream.lock()).poll_read(cx, buffer)
     }
 }
 
@@ -113,11 +114,11 @@ impl AsyncWrite for ServerEnd {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *lock(&self.stream)).poll_flush(cx)
+        Pin::new(&mut *self.stream.lock()).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *lock(&self.stream)).poll_shutdown(cx)
+        Pin::new(&mut *self.stream.lock()).poll_shutdown(cx)
     }
 }
 
@@ -125,8 +126,4 @@ impl fmt::Debug for ServerEnd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ServerEnd")
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("the lock is not poisoned")
 }

@@ -1,15 +1,12 @@
 //! Scenarios of zombie group members, which have been removed without noticing, and of an idle
 //! member.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{ConsumerOptions, Error, GroupConsumer, GroupOptions, OffsetReset, Offsets};
 use madsim::runtime::{Handle, NodeHandle};
-use protocol::{ErrorCode, Offset};
+use protocol::{ErrorCode, Offset, sync::Mutex};
 use tokio::time::{sleep, timeout};
 
 use super::group_fixture::{GroupFixture, require, three_nodes_with_groups};
@@ -138,7 +135,7 @@ impl Member {
         let (world, at) = (fixture.world.clone(), fixture.partition.clone());
         let shared = Arc::clone(&mailbox);
         node.spawn(async move {
-            let mailbox = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let mailbox = || shared.lock();
             let Ok(cluster) = world.client().await else { return };
             let mut member = GroupConsumer::new(cluster, options);
             member.subscribe([at.topic.clone()]);
@@ -165,10 +162,6 @@ impl Member {
         Self { node, mailbox }
     }
 
-    fn mailbox(&self) -> std::sync::MutexGuard<'_, Mailbox> {
-        self.mailbox.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until the member owns the partition.
     pub(super) async fn wait_for_assignment(&self) -> Result<()> {
         let assigned = timeout(REBALANCE_TIMEOUT, async {
@@ -181,12 +174,12 @@ impl Member {
 
     /// Whether the partition is in the member's own view of its assignment.
     pub(super) fn owns_partition(&self) -> bool {
-        self.mailbox().owns_partition
+        self.mailbox.lock().owns_partition
     }
 
     /// Makes the member commit an offset, and returns the result.
     pub(super) async fn commit(&self, offset: Offset) -> Result<Result<(), Error>> {
-        self.mailbox().to_commit = Some(offset);
+        self.mailbox.lock().to_commit = Some(offset);
         self.commit_result().await
     }
 
@@ -194,7 +187,7 @@ impl Member {
     async fn commit_result(&self) -> Result<Result<(), Error>> {
         let committing = timeout(REBALANCE_TIMEOUT, async {
             loop {
-                if let Some(committed) = self.mailbox().committed.take() {
+                if let Some(committed) = self.mailbox.lock().committed.take() {
                     return committed;
                 }
                 sleep(Duration::from_millis(20)).await;
@@ -205,7 +198,7 @@ impl Member {
 
     /// Makes the member leave its group.
     pub(super) fn leave(&self) {
-        self.mailbox().should_leave = true;
+        self.mailbox.lock().should_leave = true;
     }
 
     pub(super) fn pause(&self) {
@@ -218,7 +211,7 @@ impl Member {
 
     /// Resumes the process, which commits before it can notice that it was removed.
     fn resume_and_commit(&self, offset: Offset) {
-        self.mailbox().to_commit = Some(offset);
+        self.mailbox.lock().to_commit = Some(offset);
         self.resume();
     }
 

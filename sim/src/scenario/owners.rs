@@ -3,14 +3,14 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
 use client::{GroupConsumer, GroupOptions, ListenerFuture, Rebalance, RebalanceListener};
 use futures_util::future::ready;
-use protocol::{ApiKey, TopicName, TopicPartition};
+use protocol::{ApiKey, TopicName, TopicPartition, sync::Mutex};
 use tokio::time::{sleep, timeout};
 
 use super::{group_fixture::require, three_nodes};
@@ -163,7 +163,7 @@ struct Ownership {
 
 impl Owners {
     fn lock(&self) -> MutexGuard<'_, Ownership> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

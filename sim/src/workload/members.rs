@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -15,7 +15,7 @@ use client::{
 };
 use futures_util::future::ready;
 use madsim::runtime::{Handle, NodeHandle};
-use protocol::{ErrorCode, GenerationId, GroupId, Offset, TopicName, TopicPartition};
+use protocol::{ErrorCode, GenerationId, GroupId, Offset, TopicName, TopicPartition, sync::Mutex};
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
@@ -183,7 +183,7 @@ impl SharedEventLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, EventLog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -375,7 +375,7 @@ impl Slot {
 
     fn start(&self) -> Process {
         let consumer = {
-            let mut consumers = self.consumers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut consumers = self.consumers.lock();
             *consumers += 1;
             ConsumerId(*consumers)
         };
@@ -486,7 +486,7 @@ impl Process {
     /// Shuts the consumer down cleanly, and kills the process if that takes too long.
     async fn leave(&self) {
         self.stop.stop();
-        let reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let reading = self.reading.lock().take();
         if let Some(reading) = reading
             && timeout(LEAVE_TIME_MAX, reading).await.is_err()
         {

@@ -1,9 +1,10 @@
 //! Records the polls of group members in the history, so that the checker treats them like any
 //! other consumer.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use client::{ConsumerRecord, Error};
+use protocol::sync::Mutex;
 
 use super::consume::polled;
 use crate::history::{ClientAction, History, Kind, ProcessId, Reason};
@@ -26,7 +27,7 @@ impl PollRecorder {
 
     /// Switches to a new process, because the assignment or the positions have changed.
     pub fn start_new_process(&self) {
-        *self.process() = self.history.new_process();
+        *self.process.lock() = self.history.new_process();
     }
 
     /// Runs a poll and records its result.
@@ -37,11 +38,11 @@ impl PollRecorder {
         &self,
         poll: impl Future<Output = Result<Vec<ConsumerRecord>, Error>>,
     ) -> Result<Vec<ConsumerRecord>, Error> {
-        let invoker = *self.process();
+        let invoker = *self.process.lock();
         let empty_poll = || ClientAction::Poll { records: Vec::new() };
         self.history.record(invoker, Kind::Invoke, empty_poll());
         let result = poll.await;
-        let current = *self.process();
+        let current = *self.process.lock();
         match &result {
             Ok(records) if current == invoker => {
                 self.history.record(invoker, Kind::Ok, polled(records))
@@ -53,9 +54,5 @@ impl PollRecorder {
             Err(error) => self.history.record(invoker, Kind::Fail(Reason::of(error)), empty_poll()),
         }
         result
-    }
-
-    fn process(&self) -> MutexGuard<'_, ProcessId> {
-        self.process.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

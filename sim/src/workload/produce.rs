@@ -1,16 +1,11 @@
 //! Producer workloads. Each writer sends numbered records and tracks their acknowledgements.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use client::{Acks, Delivery, ProducerOptions, ProducerRecord, partitioner::partition_of};
-use protocol::{Offset, Timestamp, TopicPartition, records::Compression};
+use protocol::{Offset, Timestamp, TopicPartition, records::Compression, sync::Mutex};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -192,7 +187,7 @@ impl ProducerWorkload {
     /// The number of records acknowledged so far.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        let sends = self.sends.lock().unwrap_or_else(PoisonError::into_inner);
+        let sends = self.sends.lock();
         sends.values().filter(|sent| sent.acknowledged.is_some()).count()
     }
 
@@ -208,7 +203,7 @@ impl ProducerWorkload {
         }
         // Let acks=0 records arrive, so that the logs no longer grow when they are read.
         sleep(ARRIVAL_TIME).await;
-        Ok(std::mem::take(&mut self.sends.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut self.sends.lock()))
     }
 }
 
@@ -258,7 +253,7 @@ impl WriterTask {
             partition: partition.clone(),
             acknowledged: None,
         };
-        self.sends().insert(id, sent);
+        self.sends.lock().insert(id, sent);
         match sender.queue(record, partition).await {
             Err(error) => self.world.trace.note(format_args!("{id} not queued: {error}")),
             Ok(sending) => {
@@ -281,15 +276,11 @@ impl WriterTask {
                 let power_losses = self.world.power_losses_of_sender();
                 let acknowledged =
                     Acknowledged { partition, offset, timestamp, at: now(), power_losses };
-                let mut sends = self.sends();
+                let mut sends = self.sends.lock();
                 let sent = sends.get_mut(&id).expect("the record was inserted before it was sent");
                 sent.acknowledged = Some(acknowledged);
             }
         }
-    }
-
-    fn sends(&self) -> std::sync::MutexGuard<'_, Sends> {
-        self.sends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

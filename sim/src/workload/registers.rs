@@ -2,14 +2,11 @@
 //! manual assignment. For each group one client commits increasing offsets and another fetches
 //! them. Some groups stop committing early, and their offsets must still be there much later.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use client::{Admin, Cluster, Error, Offsets};
-use protocol::{GroupId, Offset, TopicPartition};
+use protocol::{GroupId, Offset, TopicPartition, sync::Mutex};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -131,8 +128,7 @@ impl Registers {
             let ended = timeout(SETTLE_TIME_MAX, task).await;
             ended.context("timed out waiting for an offset request")?.context("cancelled")?;
         }
-        let mut attempts =
-            std::mem::take(&mut *self.attempts.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut attempts = std::mem::take(&mut *self.attempts.lock());
         for group in groups() {
             let started_at = now();
             let request = fetch_offset(cluster, &group, &self.partition);
@@ -183,7 +179,7 @@ impl RegisterClient {
         self.world.trace.note(format_args!("{}: {outcome:?}", self.group));
         let attempt =
             Attempt { group: self.group.clone(), began: started_at, ended: now(), outcome };
-        self.attempts.lock().unwrap_or_else(PoisonError::into_inner).push(attempt);
+        self.attempts.lock().push(attempt);
     }
 }
 

@@ -4,16 +4,12 @@
 //! Each request is sent once, but a broker may forward it twice, as in Kafka, and the first copy
 //! may arrive last. The workload therefore uses only requests whose late duplicates change nothing.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use client::{Admin, NewTopic};
 use jepsen::linearizability::Call;
-use protocol::{ErrorCode, TopicName};
+use protocol::{ErrorCode, TopicName, sync::Mutex};
 use tokio::{
     task::JoinHandle,
     time::{sleep, timeout},
@@ -100,7 +96,7 @@ impl ConcurrentAdmins {
             let ended = timeout(SETTLE_TIME_MAX, task).await;
             ended.context("timed out waiting for an admin request")?.context("cancelled")?;
         }
-        Ok(std::mem::take(&mut *self.operations.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut *self.operations.lock()))
     }
 }
 
@@ -124,12 +120,7 @@ async fn run_admin(
         let operation = Operation { answer: outcome.unwrap_or(operation.answer), ..operation };
         let call = Call { operation, began: started_at, ended: outcome.map(|_| now()) };
         world.trace.note(format_args!("topic {topic}: {call:?}"));
-        operations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(topic)
-            .or_default()
-            .push(call);
+        operations.lock().entry(topic).or_default().push(call);
         sleep(Duration::from_millis(task_rng().gen_range(5..400))).await;
     }
 }

@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -16,6 +16,7 @@ use protocol::{
         StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, Subtopology, TaskIds,
         TopicInfo, Topology,
     },
+    sync::Mutex,
 };
 use tokio::time::sleep;
 
@@ -109,7 +110,7 @@ impl StreamsApp {
 
     /// The claims of all members, in the order of their times.
     pub(crate) fn claims(&self) -> MutexGuard<'_, Vec<Claim>> {
-        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+        self.claims.lock()
     }
 
     async fn run(self, instance: Instance) -> Result<()> {
@@ -145,7 +146,7 @@ impl StreamsApp {
     }
 
     fn next_member(&self) -> ConsumerId {
-        let mut started = self.members_started.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut started = self.members_started.lock();
         *started += 1;
         ConsumerId(*started)
     }

@@ -6,12 +6,9 @@
 //! leader, but may be stale: such a hint is used only if its term is newer than that of every
 //! earlier hint.
 
-use std::{
-    sync::{Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{sync::MutexGuard, time::Duration};
 
-use protocol::BrokerId;
+use protocol::{BrokerId, sync::Mutex};
 use tokio::{sync::Notify, time::Instant};
 
 use super::refused_voters::RefusedVoters;
@@ -47,17 +44,17 @@ struct State {
 impl ActiveController {
     /// The address of the active controller, and its generation.
     pub fn address(&self) -> (Option<Address>, u64) {
-        let state = self.state();
+        let state = self.state.lock();
         (state.address.clone(), state.generation)
     }
 
     /// The addresses of the voters, if they may differ from the configured ones.
     pub(crate) fn voters(&self) -> Vec<Address> {
-        self.state().voters.clone()
+        self.state.lock().voters.clone()
     }
 
     pub(crate) fn set_voters(&self, voters: Vec<Address>) {
-        self.state().voters = voters;
+        self.state.lock().voters = voters;
     }
 
     pub fn refused_voters(&self) -> &RefusedVoters {
@@ -66,17 +63,17 @@ impl ActiveController {
 
     /// The node id of the leader in the latest hint.
     pub fn leader(&self) -> Option<BrokerId> {
-        self.state().leader
+        self.state.lock().leader
     }
 
     /// The term of the latest hint.
     pub fn term(&self) -> i64 {
-        self.state().term
+        self.state.lock().term
     }
 
     /// Records that the controller at `address` has served a request as the active controller.
     pub(crate) fn confirm(&self, address: &Address) {
-        let state = self.state();
+        let state = self.state.lock();
         if state.address.as_ref() != Some(address) {
             self.set_address(state, address);
         }
@@ -85,7 +82,7 @@ impl ActiveController {
     /// Records that the local metadata includes everything that the active controller had committed
     /// when a request was sent to it at `sent_at`.
     pub(crate) fn mark_caught_up(&self, sent_at: Instant) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.caught_up_as_of = state.caught_up_as_of.max(Some(sent_at));
         drop(state);
         self.caught_up.notify_waiters();
@@ -94,7 +91,7 @@ impl ActiveController {
     /// Whether the local metadata was up to date at most `max_age` ago. A heartbeat response is not
     /// enough: after a pause, it can arrive before the metadata that fenced this broker.
     pub fn is_caught_up_within(&self, max_age: Duration) -> bool {
-        self.state().caught_up_as_of.is_some_and(|at| at.elapsed() <= max_age)
+        self.state.lock().caught_up_as_of.is_some_and(|at| at.elapsed() <= max_age)
     }
 
     /// Waits until the local metadata includes everything that was committed before `instant`.
@@ -103,7 +100,7 @@ impl ActiveController {
             let mut caught_up = std::pin::pin!(self.caught_up.notified());
             caught_up.as_mut().enable();
             {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 if state.caught_up_as_of >= Some(instant) {
                     return;
                 }
@@ -122,13 +119,13 @@ impl ActiveController {
     }
 
     fn is_catch_up_requested(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         state.requested_as_of > state.caught_up_as_of
     }
 
     /// Records a controller's report of the leader of a term, unless the term is not newer.
     pub fn hint(&self, term: i64, leader: BrokerId, address: &Address) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if term <= state.term {
             return;
         }
@@ -161,10 +158,6 @@ impl ActiveController {
     /// Waits until the active controller changes or is re-elected.
     pub async fn wait_for_change(&self) {
         self.changed.notified().await;
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no panic under this lock")
     }
 }
 

@@ -5,15 +5,11 @@
 //!
 //! Each log directory has a copy. It is written in the background, so that no election waits for it.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use client::warnings::Warnings;
 use metadata::{HistoryPosition, record::QuorumGeneration};
-use protocol::{bug, records::crc32c};
+use protocol::{bug, records::crc32c, sync::Mutex};
 use storage::{
     disk::{Disk, read_file, replace_file_unsynced},
     properties,
@@ -56,18 +52,18 @@ impl AppliedPosition {
             parse(&properties::decode(&read_file(&*disk, &dir.join(FILE_NAME)).ok()??))
         };
         let reading = blocking::spawn(move || dirs.into_iter().filter_map(read).max_by_key(order));
-        self.state().latest = reading.await.expect("reading a file doesn't panic");
+        self.state.lock().latest = reading.await.expect("reading a file doesn't panic");
     }
 
     /// The position, if it is in this quorum generation. A disaster recovery starts another log.
     pub(super) fn get(&self, generation: QuorumGeneration) -> Option<HistoryPosition> {
         // An older generation lacks the position, which would hide that bug.
-        let latest = self.state().latest.filter(|_| !bug!(BrokerAcceptsOlderGeneration));
+        let latest = self.state.lock().latest.filter(|_| !bug!(BrokerAcceptsOlderGeneration));
         latest.filter(|(own, _)| *own == generation).map(|(_, position)| position)
     }
 
     pub(super) fn advance(&self, generation: QuorumGeneration, position: HistoryPosition) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.latest.as_ref().map(order) < Some(order(&(generation, position))) {
             state.latest = Some((generation, position));
             self.changed.notify_waiters();
@@ -76,11 +72,11 @@ impl AppliedPosition {
 
     /// Whether the active controller lacks the position.
     pub fn is_controller_stale(&self) -> bool {
-        self.state().is_controller_stale
+        self.state.lock().is_controller_stale
     }
 
     pub(super) fn set_controller_stale(&self, is_stale: bool) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.is_controller_stale = is_stale;
         if is_stale && state.warnings.are_due() {
             let applied_index = state.latest.map(|(_, position)| position.index);
@@ -94,7 +90,7 @@ impl AppliedPosition {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
-            let latest = self.state().latest;
+            let latest = self.state.lock().latest;
             if let Some(stored) =
                 latest.filter(|_| std::mem::replace(&mut written, latest) != latest)
             {
@@ -114,10 +110,6 @@ impl AppliedPosition {
                 () = shutdown.requested() => return,
             }
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,14 +3,10 @@
 //! A connection carries one request at a time. Responses arrive in request order, so on a shared
 //! connection a request that waits for one slow partition would delay all others.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use client::{Connection, ConnectionOptions, net::Net};
-use protocol::{BrokerEpoch, BrokerId, Request};
+use protocol::{BrokerEpoch, BrokerId, Request, sync::Mutex};
 use tokio::{sync::Semaphore, time::sleep};
 
 use super::ClusterView;
@@ -86,7 +82,7 @@ impl BrokerChannel {
         };
         if result.is_err() {
             // The idle connections may be half-open too, and each would cost another timeout.
-            lock(&pool.idle).clear();
+            pool.idle.lock().clear();
         }
         result
     }
@@ -98,7 +94,7 @@ impl BrokerChannel {
         request: &R,
     ) -> Result<R::Response, client::Error> {
         let _permit = pool.permits.acquire().await.expect("the semaphore is never closed");
-        let idle = std::iter::from_fn(|| lock(&pool.idle).pop()).find(|it| it.ended().is_none());
+        let idle = std::iter::from_fn(|| pool.idle.lock().pop()).find(|it| it.ended().is_none());
         let connection = match idle {
             Some(connection) => connection,
             None => {
@@ -107,7 +103,7 @@ impl BrokerChannel {
             }
         };
         let response = connection.call(request).await?;
-        lock(&pool.idle).push(connection);
+        pool.idle.lock().push(connection);
         Ok(response)
     }
 
@@ -130,7 +126,7 @@ impl BrokerChannel {
 
     fn pool(&self, broker: BrokerId) -> Option<Arc<Pool>> {
         let image = self.cluster.metadata.image();
-        let mut pools = lock(&self.pools);
+        let mut pools = self.pools.lock();
         pools.retain(|id, pool| {
             image.brokers().get(*id).is_some_and(|it| it.epoch == pool.broker_epoch)
         });
@@ -147,8 +143,4 @@ impl BrokerChannel {
         });
         Some(Arc::clone(pool))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

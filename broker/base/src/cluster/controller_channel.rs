@@ -6,16 +6,12 @@
 //! Responses on a connection arrive in order, so a request that may wait long needs its own
 //! channel: see [`ControllerChannels::open`].
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use client::{Connection, ConnectionOptions, net::Net, warnings::Warnings};
 use controller::metadata_poll::{MetadataPollRequest, MetadataPollResponse};
 use futures_util::future::BoxFuture;
-use protocol::{ErrorCode, Request};
+use protocol::{ErrorCode, Request, sync::Mutex};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -209,7 +205,7 @@ impl ControllerChannel {
         // The active controller's address may have led to a standby, through a stale DNS record. That one
         // never responds with NOT_CONTROLLER, so only a new connection finds the right node.
         if !response.is_active && self.active.address().0.as_ref() == Some(&controller.address) {
-            self.state().connection = None;
+            self.state.lock().connection = None;
         }
         Ok(response)
     }
@@ -240,7 +236,7 @@ impl ControllerChannel {
         match &result {
             Ok(response) if error_of(response) != ErrorCode::NotController => {
                 let has_voters = !self.active.voters().is_empty();
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.last_failure = None;
                 // The next search starts with the voters: a configured host may be gone for good.
                 if has_voters {
@@ -271,7 +267,7 @@ impl ControllerChannel {
         Box::pin(async move {
             let (active, generation) = self.active.address();
             let (attempt, address) = {
-                let state = self.state();
+                let state = self.state.lock();
                 let active = state.unless_just_failed(active, generation);
                 if let Some((address, connection)) = state.open()
                     && active.as_ref().is_none_or(|active| active == address)
@@ -304,7 +300,7 @@ impl ControllerChannel {
             self.active.refused_voters().record(&address, is_refused && is_voter);
             match opened {
                 Ok((connection, quorum)) => {
-                    let mut state = self.state();
+                    let mut state = self.state.lock();
                     if state.attempt == attempt {
                         state.connection = Some((address.clone(), connection.clone()));
                         state.quorum = quorum.clone();
@@ -312,9 +308,7 @@ impl ControllerChannel {
                     Ok(ControllerConnection { connection, address, attempt, generation, quorum })
                 }
                 Err(error) => {
-                    if error.is_security_failure()
-                        && self.refusals.lock().expect("no panic under this lock").are_due()
-                    {
+                    if error.is_security_failure() && self.refusals.lock().are_due() {
                         crate::runtime::log::warn!(%error, "cannot connect to a controller; retrying");
                     }
                     self.rotate(attempt, &address, generation);
@@ -330,7 +324,7 @@ impl ControllerChannel {
         host: &str,
         port: u16,
     ) -> Result<(Connection, Admission), client::Error> {
-        let next_timeout = || self.connect_timeout.lock().expect("no panic under this lock");
+        let next_timeout = || self.connect_timeout.lock();
         let connect_timeout = self.options.connect_timeout.min(*next_timeout());
         let options = ConnectionOptions { connect_timeout, ..self.options.clone() };
         let started_at = tokio::time::Instant::now();
@@ -355,7 +349,7 @@ impl ControllerChannel {
     /// known active controller is tried out of order, possibly on every other attempt, and its
     /// failures must not skip another controller.
     fn rotate(&self, attempt: usize, from: &Address, generation: u64) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.attempt == attempt {
             let was_candidate = self.candidate(&state) == *from;
             *state = ChannelState {
@@ -373,10 +367,6 @@ impl ControllerChannel {
         let others = self.controllers.iter().filter(|address| !voters.contains(address));
         let all: Vec<_> = voters.iter().chain(others).collect();
         all[state.next % all.len()].clone()
-    }
-
-    fn state(&self) -> MutexGuard<'_, ChannelState> {
-        self.state.lock().expect("no panic under this lock")
     }
 }
 
@@ -420,10 +410,10 @@ mod tests {
         let channel = channel(&controllers, &Arc::default());
         for (attempt, from, next) in [(0, "a", "b"), (0, "a", "b"), (1, "b", "a")] {
             channel.rotate(attempt, &at(from), 0);
-            let state = channel.state();
+            let state = channel.state.lock();
             assert_eq!(channel.candidate(&state), at(next));
         }
-        assert_eq!(channel.state().attempt, 2);
+        assert_eq!(channel.state.lock().attempt, 2);
     }
 
     #[test]
@@ -432,7 +422,7 @@ mod tests {
         active.set_voters(vec![at("c"), at("b")]);
         let channel = channel(&[at("a"), at("b")], &active);
         for (attempt, expected) in ["c", "b", "a", "c"].into_iter().enumerate() {
-            assert_eq!(channel.candidate(&channel.state()), at(expected));
+            assert_eq!(channel.candidate(&channel.state.lock()), at(expected));
             channel.rotate(attempt, &at(expected), 0);
         }
     }
@@ -448,7 +438,7 @@ mod tests {
             for attempt in 0..6 {
                 let (last_active, generation) = active.address();
                 let address = {
-                    let state = channel.state();
+                    let state = channel.state.lock();
                     let last_active = state.unless_just_failed(last_active, generation);
                     last_active.unwrap_or_else(|| channel.candidate(&state))
                 };
@@ -466,7 +456,7 @@ mod tests {
         let channel = channel(&[one.clone(), at("b")], &active);
         let preferred = || {
             let (last_active, generation) = active.address();
-            channel.state().unless_just_failed(last_active, generation)
+            channel.state.lock().unless_just_failed(last_active, generation)
         };
         channel.rotate(0, &one, active.address().1);
         assert_eq!(preferred(), None);

@@ -10,7 +10,7 @@ use std::{
     cmp::Reverse,
     collections::BTreeMap,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use client::{
     net::{Listener, Login, Net, Stream},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::active_controller::Address;
@@ -104,7 +105,7 @@ impl ControllerNet {
     }
 
     fn found(&self) -> MutexGuard<'_, BTreeMap<Address, Found>> {
-        self.0.found.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.found.lock()
     }
 }
 

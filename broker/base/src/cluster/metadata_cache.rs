@@ -3,7 +3,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicI64, Ordering},
     },
     time::Duration,
@@ -12,6 +12,7 @@ use std::{
 use arc_swap::{ArcSwap, Guard};
 use controller::failure_detection::METADATA_LAG_MAX;
 use metadata::ClusterImage;
+use protocol::sync::Mutex;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout},
@@ -72,21 +73,17 @@ impl MetadataCache {
 
     /// Records that the broker has begun to apply the next image.
     pub(super) fn begin_applying(&self) {
-        *self.applying_since() = Some(Instant::now());
+        *self.applying_since.lock() = Some(Instant::now());
     }
 
     /// Whether the next image has been waiting for longer than [`METADATA_LAG_MAX`].
     pub fn is_lagging(&self) -> bool {
-        self.applying_since().is_some_and(|since| since.elapsed() >= METADATA_LAG_MAX)
-    }
-
-    fn applying_since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.applying_since.lock().unwrap_or_else(PoisonError::into_inner)
+        self.applying_since.lock().is_some_and(|since| since.elapsed() >= METADATA_LAG_MAX)
     }
 
     /// Makes an image visible to requests. The broker's replicas must already reflect it.
     pub fn publish(&self, image: Arc<ClusterImage>, index: i64) {
-        *self.applying_since() = None;
+        *self.applying_since.lock() = None;
         self.image.store(image);
         self.index.store(index, Ordering::SeqCst);
         self.changed.notify_waiters();

@@ -5,14 +5,10 @@
 //! of its initial voters, however its voters have changed since. A stranger is reported, and the next
 //! attempt resolves the address again. It never stops a broker that has been part of a quorum.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use controller::VoterKey;
-use protocol::{DirectoryId, bug};
+use protocol::{DirectoryId, bug, sync::Mutex};
 use tokio::time::Instant;
 
 /// For how long every configured controller must belong to another cluster, before a new broker
@@ -42,12 +38,12 @@ pub(super) fn directories(voters: &[VoterKey]) -> Vec<DirectoryId> {
 
 impl OwnQuorum {
     pub(super) fn initial_voters(&self) -> Vec<DirectoryId> {
-        self.state().initial_voters.clone()
+        self.state.lock().initial_voters.clone()
     }
 
     /// Takes these initial voters for the broker's own, unless it has some.
     pub fn adopt(&self, voters: &[VoterKey]) {
-        let own = &mut self.state().initial_voters;
+        let own = &mut self.state.lock().initial_voters;
         if own.is_empty() {
             *own = directories(voters);
         }
@@ -55,7 +51,7 @@ impl OwnQuorum {
 
     /// Whether these initial voters are certainly those of another quorum.
     pub(crate) fn is_other(&self, voters: &[DirectoryId]) -> bool {
-        let own = &self.state().initial_voters;
+        let own = &self.state.lock().initial_voters;
         !bug!(BrokerFollowsOtherQuorum)
             && !own.is_empty()
             && !voters.is_empty()
@@ -77,7 +73,7 @@ impl OwnQuorum {
 
     /// Records whether the controller at an address belongs to another cluster, and the reason.
     pub(super) fn record_cluster(&self, address: &str, refusal: Option<&str>) {
-        let others = &mut self.state().other_clusters;
+        let others = &mut self.state.lock().other_clusters;
         match refusal {
             None => drop(others.remove(address)),
             Some(_) if others.len() == ADDRESSES_MAX => {}
@@ -91,17 +87,13 @@ impl OwnQuorum {
     /// The reason to give up, if this broker has never reached a quorum, and all of its `configured`
     /// controllers belong to another cluster.
     pub fn wrong_cluster_id(&self, configured: &[(String, u16)]) -> Option<String> {
-        let state = self.state();
+        let state = self.state.lock();
         let refusal = |(host, port): &(String, u16)| {
             let (since, reason) = state.other_clusters.get(&format!("{host}:{port}"))?;
             (since.elapsed() >= WRONG_CLUSTER_ID_AFTER).then(|| reason.clone())
         };
         let refusals: Option<Vec<_>> = configured.iter().map(refusal).collect();
         refusals?.pop().filter(|_| state.initial_voters.is_empty())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

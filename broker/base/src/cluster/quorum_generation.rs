@@ -9,13 +9,13 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use client::{Connection, warnings::Warnings};
 use controller::disaster_recovery::generation::QuorumGenerationRequest;
 use metadata::record::QuorumGeneration;
-use protocol::{DirectoryId, ErrorCode, bug};
+use protocol::{DirectoryId, ErrorCode, bug, sync::Mutex};
 use storage::{
     disk::{Disk, read_file, replace_file},
     properties,
@@ -101,7 +101,7 @@ impl GenerationGate {
     }
 
     pub fn accepted(&self) -> QuorumGeneration {
-        *locked(&self.accepted)
+        *self.accepted.lock()
     }
 
     /// Takes the newest generation of the log directories, and stores it in the others.
@@ -115,7 +115,7 @@ impl GenerationGate {
     ) -> Result<(), Error> {
         let gate = Arc::clone(self);
         let loaded = blocking::spawn(move || {
-            let mut dirs = locked(&gate.dirs);
+            let mut dirs = gate.dirs.lock();
             let read = |path: &PathBuf| GenerationFile::ACCEPTED.read(&*disk, path);
             let stored = paths.iter().map(read).collect::<Result<Vec<_>, _>>()?;
             let known = [gate.accepted()].into_iter().chain(stored.iter().copied());
@@ -123,7 +123,7 @@ impl GenerationGate {
             for (path, _) in paths.iter().zip(&stored).filter(|(_, stored)| **stored != newest) {
                 GenerationFile::ACCEPTED.write(&*disk, path, newest);
             }
-            *locked(&gate.accepted) = newest;
+            *gate.accepted.lock() = newest;
             *dirs = Some(Dirs { disk, paths });
             Ok::<_, storage::Error>(())
         });
@@ -182,7 +182,7 @@ impl GenerationGate {
     }
 
     pub(super) fn report_refusal(&self, controller: &str, reason: &str) {
-        if locked(&self.refusals).are_due() {
+        if self.refusals.lock().are_due() {
             warn!(controller, reason, "controller refused");
         }
     }
@@ -236,7 +236,7 @@ impl GenerationGate {
 
     /// Accepts a newer generation, if at least one directory stores it. Blocks.
     fn store(&self, generation: QuorumGeneration) {
-        let dirs = locked(&self.dirs);
+        let dirs = self.dirs.lock();
         let before = self.accepted();
         if !generation.supersedes(before) {
             return;
@@ -246,14 +246,10 @@ impl GenerationGate {
             paths.iter().filter(write).count() > 0
         });
         if is_durable {
-            *locked(&self.accepted) = generation;
+            *self.accepted.lock() = generation;
             warn!(%generation, %before, "accepted the quorum generation of a disaster recovery");
         }
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,12 +4,9 @@
 //! confirmation, as in Kafka. A voter that is only silent does not count: this broker may be the one
 //! that is cut off. Even a refusal proves nothing about the time before it, so such a read may be stale.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::active_controller::Address;
@@ -32,12 +29,12 @@ struct State {
 
 impl RefusedVoters {
     pub(super) fn set_count(&self, count: usize) {
-        self.state().count = count;
+        self.state.lock().count = count;
     }
 
     /// Records the outcome of a connection attempt to a voter.
     pub(super) fn record(&self, address: &Address, is_refused: bool) {
-        let refused = &mut self.state().refused;
+        let refused = &mut self.state.lock().refused;
         refused.retain(|other, at| other != address && at.elapsed() <= REFUSAL_AGE_MAX);
         if is_refused {
             refused.insert(address.clone(), Instant::now());
@@ -46,12 +43,8 @@ impl RefusedVoters {
 
     /// Whether the voters that do not refuse connections are too few for a majority.
     pub fn is_quorum_down(&self) -> bool {
-        let state = self.state();
+        let state = self.state.lock();
         let refused = state.refused.values().filter(|at| at.elapsed() <= REFUSAL_AGE_MAX).count();
         state.count > 0 && 2 * refused >= state.count
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 //! cache, and the controller channels.
 
 use std::sync::{
-    Arc, Mutex,
+    Arc,
     atomic::{AtomicI64, Ordering},
 };
 
@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use protocol::{
     BrokerEpoch, BrokerId,
     api::{api_versions::ApiVersionsRequest, broker_heartbeat::PurgedRemoteLog},
+    sync::Mutex,
 };
 
 use super::{

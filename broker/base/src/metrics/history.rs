@@ -11,7 +11,6 @@ use std::{
     collections::BTreeMap,
     hash::{BuildHasher as _, RandomState},
     ops::{Range, RangeInclusive},
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use protocol::{
@@ -20,6 +19,7 @@ use protocol::{
         BROKERS, BYTES_IN, BYTES_OUT, DescribeHistoryResponse, HistorySeries, LAG, RECORDS_IN,
         UNKNOWN,
     },
+    sync::Mutex,
 };
 
 use self::series::{Fold, Series};
@@ -130,7 +130,7 @@ impl History {
         sample: &TrafficSample,
         exists: impl Fn(TopicId) -> bool,
     ) {
-        let mut history = lock(&self.traffic);
+        let mut history = self.traffic.lock();
         let history = history.get_or_insert_default();
         let push = |series: &mut [Series; 3], amounts: Amounts| {
             for (series, amount) in series.iter_mut().zip(amounts) {
@@ -160,7 +160,7 @@ impl History {
 
     /// Records the sample, and drops the series of former groups and of deleted topics.
     pub fn record_lag(&self, tick: i64, sample: &LagSample, exists: impl Fn(TopicId) -> bool) {
-        let mut history = lock(&self.lag);
+        let mut history = self.lag.lock();
         let history = history.get_or_insert_default();
         history.series.retain(|(_, topic), series| {
             series.is_active_at(tick) && (*topic == TopicId::ZERO || exists(*topic))
@@ -186,7 +186,7 @@ impl History {
         topic: Option<TopicId>,
         has_replica: bool,
     ) -> DescribeHistoryResponse {
-        let history = lock(&self.traffic);
+        let history = self.traffic.lock();
         let Some(history) = history.as_ref() else { return DescribeHistoryResponse::default() };
         let resolution = window.resolution;
         let kept = topic.and_then(|id| history.topics.get(&id));
@@ -212,7 +212,7 @@ impl History {
 
     /// A group's lag in each topic that has a series.
     pub fn lag(&self, window: &Window, group: &GroupId) -> DescribeHistoryResponse {
-        let history = lock(&self.lag);
+        let history = self.lag.lock();
         let Some(history) = history.as_ref() else { return DescribeHistoryResponse::default() };
         let (resolution, hash) = (window.resolution, history.hasher.hash_one(group.as_str()));
         let sampled = history.series.get(&(hash, TopicId::ZERO));
@@ -255,8 +255,4 @@ impl LagHistory {
 /// The keys of a group's series.
 fn keys(hash: u64) -> RangeInclusive<(u64, TopicId)> {
     (hash, TopicId::ZERO)..=(hash, protocol::Uuid([u8::MAX; 16]))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,11 @@
 //! The connection counters of each listener.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc,
     atomic::{AtomicUsize, Ordering},
 };
+
+use protocol::sync::Mutex;
 
 use super::Counter;
 
@@ -32,12 +34,12 @@ impl Listeners {
     pub(crate) fn register(&self, name: &str) -> Arc<ListenerMetrics> {
         let listener = ListenerMetrics { name: name.to_owned(), ..Default::default() };
         let listener = Arc::new(listener);
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&listener));
+        self.0.lock().push(Arc::clone(&listener));
         listener
     }
 
     pub fn all(&self) -> Vec<Arc<ListenerMetrics>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

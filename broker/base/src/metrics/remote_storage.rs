@@ -1,10 +1,11 @@
 //! The instruments of tiered storage, and the state of the object store as this broker sees it.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
+    sync::{MutexGuard, atomic::AtomicU64},
     time::Duration,
 };
 
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::Counter;
@@ -77,6 +78,6 @@ impl OperationMetrics {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<(Instant, String)>> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failure.lock()
     }
 }

@@ -3,14 +3,9 @@
 //! A stalled disk makes every request slow, so the lines are rate-limited. This module's path is
 //! the logger's documented name.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    net::SocketAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Display, net::SocketAddr, time::Duration};
 
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::CompletedRequest;
@@ -34,7 +29,7 @@ impl SlowRequestLog {
             return;
         }
         let admitted = {
-            let mut limits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut limits = self.0.lock();
             limits.entry(completed.request.kind.name()).or_default().admit(Instant::now())
         };
         let Some(suppressed) = admitted else { return };

@@ -7,7 +7,7 @@ mod protobuf;
 mod report;
 mod subscriptions;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use metadata::{Configs, config::ClientAttributes};
@@ -15,6 +15,7 @@ use protocol::{
     ErrorCode, Uuid,
     api::push_telemetry::PushTelemetryRequest,
     records::{BatchError, Compression, decompress},
+    sync::Mutex,
 };
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -64,7 +65,7 @@ impl Telemetry {
     /// The client's subscription, for GetTelemetrySubscriptions.
     pub fn subscribe(&self, id: Uuid, client: &ClientAttributes) -> Result<Matched, ErrorCode> {
         let matched = self.subscriptions.load().matching(client);
-        self.instances().subscribe(id, &matched, Instant::now()).map(|()| matched)
+        self.instances.lock().subscribe(id, &matched, Instant::now()).map(|()| matched)
     }
 
     /// Checks a push, and stores its subscribed metrics in place of the client's earlier ones.
@@ -76,7 +77,7 @@ impl Telemetry {
     ) -> Result<(), ErrorCode> {
         let id = request.client_instance_id;
         let matched = self.subscriptions.load().matching(&client);
-        let compression = self.instances().admit_push(&request, &matched, Instant::now())?;
+        let compression = self.instances.lock().admit_push(&request, &matched, Instant::now())?;
         if request.metrics.len() > bytes_max {
             return Err(ErrorCode::TelemetryTooLarge);
         }
@@ -89,18 +90,14 @@ impl Telemetry {
             blocking::spawn(decoding).await.unwrap_or(Err(ErrorCode::UnknownServerError))?;
         debug!(client = ?report.client, samples = ?report.samples, "client pushed metrics");
         let (kept, dropped) = (report.samples.len(), report.dropped);
-        let is_stored = self.instances().store(id, report);
+        let is_stored = self.instances.lock().store(id, report);
         self.dropped_samples.add(super::count(if is_stored { dropped } else { dropped + kept }));
         Ok(())
     }
 
     /// The number of known clients, and the last reports of those that have pushed.
     pub fn reports(&self) -> (usize, Vec<Arc<Report>>) {
-        self.instances().reports(Instant::now())
-    }
-
-    fn instances(&self) -> MutexGuard<'_, Instances> {
-        self.instances.lock().expect("no panic under this lock")
+        self.instances.lock().reports(Instant::now())
     }
 }
 

@@ -1,12 +1,9 @@
 //! Counts a listener's open connections, in total and by address. The limits may change at any
 //! time: a lower one closes no connection, and applies to the next.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
+use protocol::sync::Mutex;
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
@@ -30,7 +27,7 @@ pub(super) struct ConnectionPermit {
 
 impl ConnectionQuotas {
     pub(super) fn open(&self) -> usize {
-        self.counts().total
+        self.counts.lock().total
     }
 
     /// Waits until a connection closes. It may also return for one that closed earlier.
@@ -44,7 +41,7 @@ impl ConnectionQuotas {
         address: IpAddr,
         max: usize,
     ) -> Option<ConnectionPermit> {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         let count = counts.by_address.get(&address).copied().unwrap_or(0);
         if count >= max {
             return None;
@@ -53,15 +50,11 @@ impl ConnectionQuotas {
         counts.total += 1;
         Some(ConnectionPermit { address, quotas: Arc::clone(self) })
     }
-
-    fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().expect("no panic under this lock")
-    }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut counts = self.quotas.counts();
+        let mut counts = self.quotas.counts.lock();
         counts.total -= 1;
         let count = counts.by_address.get_mut(&self.address).expect("each permit is counted");
         *count -= 1;
@@ -86,7 +79,7 @@ mod tests {
         assert!(quotas.try_acquire(special, 0).is_none());
         assert_eq!(quotas.open(), 1);
         drop(address_permit);
-        assert!(quotas.counts().by_address.is_empty());
+        assert!(quotas.counts.lock().by_address.is_empty());
         assert!(quotas.try_acquire(limited, 1).is_some());
     }
 }

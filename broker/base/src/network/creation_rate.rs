@@ -1,10 +1,8 @@
 //! `max.connection.creation.rate`: delays new connections beyond a rate.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 /// The period over which the rate is measured. That many connections may come at once.
@@ -21,7 +19,7 @@ pub(super) struct CreationRate {
 impl CreationRate {
     /// How long the next connection must wait.
     pub(super) fn delay(&self, limit: Option<u32>, now: Instant) -> Duration {
-        let caught_up_at = *self.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let caught_up_at = *self.caught_up_at.lock();
         limit.zip(caught_up_at).map_or(Duration::ZERO, |(limit, at)| {
             (at + interval(limit)).saturating_duration_since(now + WINDOW)
         })
@@ -29,7 +27,7 @@ impl CreationRate {
 
     /// Counts an accepted connection.
     pub(super) fn record(&self, limit: Option<u32>, now: Instant) {
-        let mut at = self.caught_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut at = self.caught_up_at.lock();
         *at = limit.map(|limit| at.map_or(now, |at| at.max(now)) + interval(limit));
     }
 }

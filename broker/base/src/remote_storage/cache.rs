@@ -6,10 +6,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, atomic::Ordering},
+    sync::{Arc, OnceLock, atomic::Ordering},
     time::Duration,
 };
 
+use protocol::sync::Mutex;
 use tiering::{StoreError, StoreErrorKind};
 use tokio::{
     sync::Notify,
@@ -80,7 +81,7 @@ struct Loading<V: Clone + Send + Sync + 'static> {
 
 impl<V: Clone + Send + Sync + 'static> Drop for Loading<V> {
     fn drop(&mut self) {
-        let mut state = self.cache.state();
+        let mut state = self.cache.state.lock();
         let hold = if self.result.is_ok() { self.cache.hold } else { ERROR_AGE_MAX };
         state.set_evictable_at(&self.key, Instant::now() + hold);
         self.loaded.result.get_or_init(|| self.result.clone());
@@ -157,7 +158,7 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
 
     /// Ends the hold of an entry, which its reader has finished.
     pub(super) fn release(&self, key: &CacheKey) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.slots.get(key).is_some_and(|slot| slot.evictable_at.is_some()) {
             state.set_evictable_at(key, Instant::now());
         }
@@ -165,7 +166,7 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
 
     /// Drops the entries that have been idle for [`IDLE_MAX`].
     pub(super) fn expire(&self) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         while let Some((_, key)) =
             state.evictable.first().filter(|(at, _)| at.elapsed() >= IDLE_MAX).cloned()
         {
@@ -184,7 +185,7 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
     where
         Load: Future<Output = Result<V, StoreError>> + Send + 'static,
     {
-        let (mut state, now) = (self.state(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         if let Some(Slot { loaded, evictable_at, is_unread, .. }) = state.slots.get_mut(key) {
             *is_unread &= is_prefetch;
             let (loaded, evictable_at) = (Arc::clone(loaded), *evictable_at);
@@ -250,10 +251,6 @@ impl<V: Clone + Send + Sync + 'static> Cache<V> {
         state.bytes -= size;
         self.metrics.remote.cached_bytes.fetch_sub(count(size), Ordering::Relaxed);
     }
-
-    fn state(&self) -> MutexGuard<'_, State<V>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]
@@ -309,7 +306,7 @@ mod tests {
         for position in 0..9 {
             cache.prefetch(&key(position), SIZE, || ready(Ok(position)));
         }
-        assert_eq!(cache.state().slots.len(), 3);
+        assert_eq!(cache.state.lock().slots.len(), 3);
         let start = Instant::now();
         for position in 10..14 {
             cache.get(&key(position), SIZE, || ready(Ok(position))).await.unwrap();

@@ -1,11 +1,9 @@
 //! The broker-wide limits on requests to the object store. Both take their setting with each call, because it can
 //! change at run time.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use protocol::sync::Mutex;
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::Instant,
@@ -35,13 +33,13 @@ impl Slots {
     pub async fn acquire(&self, limit: usize) -> SemaphorePermit<'_> {
         let limit = limit.clamp(1, Semaphore::MAX_PERMITS);
         {
-            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut count = self.count.lock();
             self.semaphore.add_permits(limit.saturating_sub(*count));
             *count = limit.max(*count);
         }
         loop {
             let permit = self.semaphore.acquire().await.expect("the semaphore is never closed");
-            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut count = self.count.lock();
             if *count <= limit {
                 return permit;
             }
@@ -68,8 +66,7 @@ pub struct Turn {
 impl Pace {
     /// Queues a transfer. A changed rate starts without the debt of the former one.
     pub fn take_turn(&self, bytes: u64, rate: Option<u64>) -> Turn {
-        let (mut next, now) =
-            (self.next.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut next, now) = (self.next.lock(), Instant::now());
         let at = next.filter(|next| next.rate == rate).map_or(now, |next| next.at.max(now));
         let micros = rate.map_or(0, |rate| bytes.saturating_mul(1_000_000) / rate.max(1));
         *next = Some(Turn { rate, at: at + Duration::from_micros(micros).min(TRANSFER_TIME_MAX) });

@@ -6,10 +6,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use arc_swap::ArcSwap;
+use protocol::sync::Mutex;
 use tracing::level_filters::LevelFilter;
 
 /// The event name of lines that are never summarised, because each reports lost records.
@@ -167,13 +168,13 @@ impl LogLevels {
 
     /// Makes a target's logger exist.
     pub fn register(&self, target: &'static str) {
-        self.targets.lock().unwrap_or_else(PoisonError::into_inner).insert(target);
+        self.targets.lock().insert(target);
     }
 
     /// Every logger, with its effective level.
     pub fn loggers(&self) -> BTreeMap<String, LevelFilter> {
         let current = self.current.load();
-        let registered = self.targets.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let registered = self.targets.lock().clone();
         let named = current.initial.keys().map(String::as_str).filter(|name| !name.is_empty());
         let others = named.chain(registered.iter().copied()).map(logger_of);
         let listed = LOGGERS.iter().chain([&ROOT]).map(|logger| (*logger).to_owned());
@@ -186,7 +187,7 @@ impl LogLevels {
 
     /// Sets the levels of existing loggers, all at once. `None` restores the initial level.
     pub fn change(&self, changes: &[(&str, Option<LevelFilter>)]) {
-        let reload = self.reload.lock().unwrap_or_else(PoisonError::into_inner);
+        let reload = self.reload.lock();
         let mut levels = Levels::clone(&self.current.load());
         for (logger, level) in changes {
             levels.set(logger, *level);

@@ -5,15 +5,9 @@
 //! So are the lines of actions that have changed nothing.
 //! This module's path is the logger's documented name.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Display,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Display, net::IpAddr, time::Duration};
 
-use protocol::acl::Acl;
+use protocol::{acl::Acl, sync::Mutex};
 use tokio::time::Instant;
 
 use super::{Operation, Principal, Resource};
@@ -190,7 +184,7 @@ fn admit<Source: Ord>(limit: &Mutex<RateLimit<Source>>, source: Source) -> Optio
     if !enabled!(Level::INFO) {
         return None;
     }
-    limit.lock().unwrap_or_else(PoisonError::into_inner).admit(source, Instant::now())
+    limit.lock().admit(source, Instant::now())
 }
 
 fn truncated(text: &str) -> &str {

@@ -1,16 +1,12 @@
 //! The secrets of delegation tokens (KIP-48). The metadata holds none: each node computes a token's
 //! HMAC from its id and `delegation.token.secret.key`, and its SCRAM credential from that HMAC.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use metadata::{ClusterImage, TokenLifetimes};
-use protocol::{Secret, Timestamp};
+use protocol::{Secret, Timestamp, sync::Mutex};
 use sasl::{
     Identity,
     scram::{self, Algorithm, Credential},
@@ -82,7 +78,7 @@ impl TokenSigner {
 
     fn credential(&self, image: &ClusterImage, algorithm: Algorithm, token_id: &str) -> Credential {
         let key = (token_id.to_owned(), algorithm);
-        if let Some(known) = self.credentials().get(&key) {
+        if let Some(known) = self.credentials.lock().get(&key) {
             return known.clone();
         }
         // The salt is the same on every node, so a client can keep its salted password.
@@ -92,16 +88,12 @@ impl TokenSigner {
         );
         let credential =
             Credential::from_password(algorithm, password.as_bytes(), salt, scram::ITERATIONS_MIN);
-        let mut credentials = self.credentials();
+        let mut credentials = self.credentials.lock();
         if credentials.len() >= 2 * Algorithm::ALL.len() * image.delegation_tokens().len() {
             credentials.retain(|(id, _), _| image.delegation_token(id).is_some());
         }
         credentials.insert(key, credential.clone());
         credential
-    }
-
-    fn credentials(&self) -> MutexGuard<'_, Credentials> {
-        self.credentials.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -167,6 +159,6 @@ mod tests {
         for id in ["a", "b", "c", "d", "e"] {
             signer.login(&image_with(id), Algorithm::Sha256, id, Timestamp(0)).unwrap();
         }
-        assert_eq!(signer.credentials().len(), 1);
+        assert_eq!(signer.credentials.lock().len(), 1);
     }
 }

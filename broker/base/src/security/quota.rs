@@ -11,7 +11,7 @@ use std::{
     collections::BTreeMap,
     pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -19,7 +19,7 @@ use std::{
 
 use arc_swap::{ArcSwap, Guard};
 use metadata::quota::{AppliedQuota, ClientQuotas, QuotaClient};
-use protocol::quota::QuotaKey;
+use protocol::{quota::QuotaKey, sync::Mutex};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep_until},
@@ -124,7 +124,7 @@ impl QuotaManager {
         is_strict: bool,
         now: Instant,
     ) -> bool {
-        let mut buckets = locked(&self.mutations);
+        let mut buckets = self.mutations.lock();
         let bucket = buckets.get(&quota.budget);
         if is_strict && bucket.debt(self.settings.controller_window, quota.limit, now).is_some() {
             return false;
@@ -135,13 +135,13 @@ impl QuotaManager {
 
     /// Returns the charge of an operation that failed.
     pub fn refund_mutation(&self, quota: &AppliedQuota, partitions: u32, now: Instant) {
-        locked(&self.mutations).get(&quota.budget).spend(quota.limit, -f64::from(partitions), now);
+        self.mutations.lock().get(&quota.budget).spend(quota.limit, -f64::from(partitions), now);
     }
 
     /// The time until a budget's debt of partitions is repaid. A debt counts as throttling.
     pub fn mutation_delay(&self, quota: &AppliedQuota, now: Instant) -> Duration {
         let window = self.settings.controller_window;
-        let debt = locked(&self.mutations).get(&quota.budget).debt(window, quota.limit, now);
+        let debt = self.mutations.lock().get(&quota.budget).debt(window, quota.limit, now);
         if let Some(delay) = debt {
             self.report(QuotaKey::ControllerMutationRate, quota, delay, now);
         }
@@ -171,7 +171,7 @@ impl QuotaManager {
     /// The metrics name no client, so the log names a sample of them.
     fn report(&self, key: QuotaKey, quota: &AppliedQuota, delay: Duration, now: Instant) {
         self.metrics.quotas.record(key, delay);
-        let mut logged_at = locked(&self.logged_at);
+        let mut logged_at = self.logged_at.lock();
         if logged_at.get(&key).is_some_and(|at| now.saturating_duration_since(*at) < LOG_INTERVAL) {
             return;
         }
@@ -193,8 +193,4 @@ fn to_delay(seconds: f64) -> Duration {
     let delay = Duration::try_from_secs_f64(seconds).unwrap_or(THROTTLE_TIME_MAX);
     let millis = delay.min(THROTTLE_TIME_MAX).as_nanos().div_ceil(1_000_000).max(1);
     Duration::from_millis(u64::try_from(millis).expect("limited above"))
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic under this lock")
 }

@@ -1,7 +1,5 @@
 //! Applies `cordoned.log.dirs` to the log directories, and reports it to the controller (KIP-1066).
 
-use std::sync::{MutexGuard, PoisonError};
-
 use base::{
     config::cordon,
     runtime::log::{info, warn},
@@ -23,7 +21,7 @@ impl LogManager {
     /// created.
     pub fn update_cordons(&self, image: &ClusterImage) {
         let dynamic = image.configs().broker_value(self.config.node_id, CORDONED_LOG_DIRS);
-        let mut applied = self.applied_cordon();
+        let mut applied = self.cordon.lock();
         if applied.as_ref().is_some_and(|applied| applied.dynamic.as_deref() == dynamic) {
             return;
         }
@@ -51,10 +49,6 @@ impl LogManager {
 
     /// The cordoned directories, for the heartbeat. `None` before the first image.
     pub fn cordoned(&self) -> Option<Vec<DirectoryId>> {
-        self.applied_cordon().as_ref().map(|applied| applied.reported.clone())
-    }
-
-    fn applied_cordon(&self) -> MutexGuard<'_, Option<AppliedCordon>> {
-        self.cordon.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cordon.lock().as_ref().map(|applied| applied.reported.clone())
     }
 }

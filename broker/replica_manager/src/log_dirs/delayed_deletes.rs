@@ -1,12 +1,9 @@
 //! The `.deleted` files of one log directory, until `file.delete.delay.ms` has passed.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use base::runtime::{Shutdown, blocking, log::error};
-use protocol::{limit, variation::Limit};
+use protocol::{limit, sync::Mutex, variation::Limit};
 use storage::DeletedFiles;
 use tokio::{
     sync::Notify,
@@ -52,7 +49,7 @@ impl DelayedDeletes {
             return;
         }
         {
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             if queue.len() < QUEUED_MAX.get() {
                 queue.push(Delayed { files, since: Instant::now(), delay });
                 self.added.notify_one();
@@ -66,7 +63,7 @@ impl DelayedDeletes {
     /// is skipped while `needs_space` returns true.
     pub(super) async fn run(&self, shutdown: &Shutdown, needs_space: impl Fn() -> bool) {
         loop {
-            let is_idle = self.queue().is_empty();
+            let is_idle = self.queue.lock().is_empty();
             tokio::select! {
                 biased;
                 () = shutdown.requested() => return,
@@ -75,7 +72,7 @@ impl DelayedDeletes {
             }
             let (now, needs_space) = (Instant::now(), needs_space());
             let due: Vec<_> =
-                self.queue().extract_if(.., |it| it.is_due(now, needs_space)).collect();
+                self.queue.lock().extract_if(.., |it| it.is_due(now, needs_space)).collect();
             for Delayed { files, .. } in due {
                 if shutdown.is_requested() {
                     return;
@@ -83,10 +80,6 @@ impl DelayedDeletes {
                 remove(files).await;
             }
         }
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Vec<Delayed>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,11 +1,9 @@
 //! Tracks the free space of a log directory, and decides which writes it still allows.
 
-use std::sync::{
-    Mutex, PoisonError,
-    atomic::{AtomicBool, AtomicU64, Ordering},
-};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use base::config::Reserve;
+use protocol::sync::Mutex;
 use storage::disk::Space;
 
 /// The last quarter of `ottla.log.dir.free.bytes.min` is reserved for cluster metadata and
@@ -99,7 +97,7 @@ impl DiskSpace {
         self.free.store(free, Ordering::Relaxed);
         self.was_low.store(state < DiskSpaceState::Normal, Ordering::Relaxed);
         self.was_full.store(state == DiskSpaceState::Full, Ordering::Relaxed);
-        let mut last_state = self.last_state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_state = self.last_state.lock();
         (std::mem::replace(&mut *last_state, state) != state).then_some(state)
     }
 

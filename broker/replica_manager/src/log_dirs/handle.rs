@@ -5,7 +5,7 @@ use std::{
     io,
     path::Path,
     sync::{
-        Arc, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -254,7 +254,7 @@ impl LogDirHandle {
 
     /// The file system's total and free space at the last check.
     pub fn space(&self) -> Option<Space> {
-        *self.space.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.space.lock()
     }
 
     /// The bytes that fit before produce requests are refused, as of the last check.
@@ -273,8 +273,7 @@ impl LogDirHandle {
     /// Measures the free space, and logs a change of its state. Blocks.
     pub fn check_disk_space(&self) {
         let Ok(space) = self.dir.space() else { return };
-        *self.space.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(space).filter(|it| it.is_known());
+        *self.space.lock() = Some(space).filter(|it| it.is_known());
         let free = space.free;
         let path = self.path().display();
         match self.disk_space.update(space) {
@@ -298,7 +297,7 @@ impl LogDirHandle {
 
     /// Queues a partition for the next round of the sync loop.
     pub fn request_sync(&self, partition: Arc<Partition>) {
-        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sync_queue = self.sync_queue.lock();
         sync_queue.insert(partition.name().clone(), partition);
         self.wake.notify_one();
     }
@@ -326,7 +325,7 @@ impl LogDirHandle {
                 () = shutdown.requested() => return,
             }
             let round = {
-                let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut sync_queue = self.sync_queue.lock();
                 std::mem::take(&mut *sync_queue)
             };
             let syncs: Vec<_> = round.values().filter_map(Partition::try_begin_sync).collect();
@@ -355,7 +354,7 @@ impl LogDirHandle {
 
     /// Removes a partition that is about to be deleted from the sync queue.
     pub(crate) fn cancel_sync(&self, partition: &TopicPartition) {
-        let mut sync_queue = self.sync_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sync_queue = self.sync_queue.lock();
         sync_queue.remove(partition);
     }
 

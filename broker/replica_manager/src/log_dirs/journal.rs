@@ -5,7 +5,7 @@ use std::{
     collections::BTreeSet,
     mem,
     sync::{
-        Arc, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -24,7 +24,7 @@ use super::{LogDirHandle, LogManager, SYNCING_THREADS};
 use crate::{
     Partitions,
     partition::Partition,
-    sync::{Mutex, MutexGuard, Notify},
+    sync::{Mutex, Notify},
 };
 
 /// The pause after a drain that has left logs: some are not open, or their sync found the disk full.
@@ -43,12 +43,6 @@ pub(super) struct JournalTasks {
     was_used: AtomicBool,
     /// `ottla.log.journal.bytes`, or 0 if `metadata.version` allows no journal.
     bytes_max: AtomicU64,
-}
-
-impl JournalTasks {
-    fn waiting(&self) -> MutexGuard<'_, Vec<Arc<Partition>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl LogManager {
@@ -76,7 +70,7 @@ impl LogDirHandle {
 
     /// Queues a partition whose append is in the journal's buffer.
     pub(crate) fn request_journal_sync(&self, partition: Arc<Partition>) {
-        self.journal.waiting().push(partition);
+        self.journal.waiting.lock().push(partition);
         self.journal.sync_requested.notify_one();
     }
 
@@ -103,13 +97,13 @@ impl LogDirHandle {
                 () = self.journal.sync_requested.notified() => self.sync_journal().await,
             }
         }
-        self.journal.waiting().clear();
+        self.journal.waiting.lock().clear();
         draining.await.expect("draining the journal does not panic");
     }
 
     async fn sync_journal(&self) {
         // The partitions are taken first, so their entries are in this round or an earlier one.
-        let waiting = mem::take(&mut *self.journal.waiting());
+        let waiting = mem::take(&mut *self.journal.waiting.lock());
         if let Some(mut sync) = self.dir.begin_journal_sync() {
             sometimes!("a journal starts to sync");
             let synced = blocking::spawn(move || (sync.run(), sync)).await;

@@ -1,6 +1,6 @@
 //! Moves logs out of and back into the log manager, for a disaster recovery. The I/O blocks.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use base::{
     cluster::GenerationFile,
@@ -111,9 +111,9 @@ impl LogManager {
 
     /// Drops the location of a log. A duplicate in another directory takes its place.
     fn forget(&self, partition: &TopicPartition, dir_index: usize) {
-        let mut duplicates = self.duplicates.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut duplicates = self.duplicates.lock();
         duplicates.retain(|(other, at)| (other, *at) != (partition, dir_index));
-        let mut locations = self.locations();
+        let mut locations = self.locations.lock();
         if locations.get(partition) == Some(&dir_index) {
             locations.remove(partition);
             if let Some(at) = duplicates.iter().position(|(other, _)| other == partition) {
@@ -128,7 +128,7 @@ impl LogManager {
     pub(crate) fn restore_kept_log(&self, Kept { dir, log }: &Kept) -> bool {
         let partition = &log.partition;
         let restore = || {
-            let occupant = self.locations().get(partition).copied();
+            let occupant = self.locations.lock().get(partition).copied();
             if let Some(dir_index) = occupant {
                 let other = &self.dirs[dir_index];
                 if other.dir.topic_id(partition)? == Some(log.topic_id) {
@@ -149,7 +149,7 @@ impl LogManager {
             // After a failure this is an offline directory, so that no empty log replaces the kept one.
             let dir_index = self.dirs.iter().position(|own| Arc::ptr_eq(own, dir));
             if let Some(dir_index) = dir_index {
-                self.locations().insert(partition.clone(), dir_index);
+                self.locations.lock().insert(partition.clone(), dir_index);
             }
         }
         matches!(restored, Ok(true))

@@ -4,10 +4,7 @@
 //! The logs' own syncs are no measure: by default they are rare, and their duration depends on the
 //! amount of data.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use base::{cluster::ClusterView, config::BrokerConfig, runtime::blocking};
 use controller::failure_detection::{FailoverConfig, HUNG_AFTER, STALLED_AFTER};
@@ -17,8 +14,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{LogDirHandle, LogManager, latency::DeviceLatency};
-use crate::sync::MutexGuard;
+use super::{LogDirHandle, LogManager};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,7 +31,7 @@ impl LogManager {
 impl LogDirHandle {
     /// The device's latency. `None` if it is not being probed.
     pub fn latency_report(&self) -> Option<LogDirLatency> {
-        let (recent, baseline) = self.device_latency().get(Instant::now())?;
+        let (recent, baseline) = self.latency.lock().get(Instant::now())?;
         let micros = |time: Duration| i32::try_from(time.as_micros()).unwrap_or(i32::MAX);
         let (recent_micros, baseline_micros) = (micros(recent), micros(baseline));
         Some(LogDirLatency { directory: self.id, recent_micros, baseline_micros })
@@ -52,7 +48,7 @@ impl LogDirHandle {
     }
 
     fn is_slower_than(&self, time: Duration) -> bool {
-        self.device_latency().get(Instant::now()).is_some_and(|(recent, _)| recent >= time)
+        self.latency.lock().get(Instant::now()).is_some_and(|(recent, _)| recent >= time)
     }
 
     /// Waits for a task that works on this directory. Returns the task instead if the device stalls.
@@ -90,9 +86,9 @@ impl LogDirHandle {
             let own = image.brokers().get(config.node_id);
             let is_marked_slow = own.is_some_and(|own| own.slow_log_dirs.contains(&self.id));
             drop(image);
-            self.device_latency().start_probe(Instant::now());
+            self.latency.lock().start_probe(Instant::now());
             let took = self.time_probe().await;
-            self.device_latency().end_probe(took, is_marked_slow, Instant::now());
+            self.latency.lock().end_probe(took, is_marked_slow, Instant::now());
         }
     }
 
@@ -107,9 +103,5 @@ impl LogDirHandle {
         // The time in the pool's queue depends on the CPU, and so is left out, unless the clock
         // stands still during a job, as an injected one may.
         Some(if took.is_zero() { queued_at.elapsed() } else { took })
-    }
-
-    fn device_latency(&self) -> MutexGuard<'_, DeviceLatency> {
-        self.latency.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,10 +5,7 @@
 //! directory: until then it is the only sign, in the directory that the controller knows, that the
 //! replica was not lost.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use base::{
     cluster::ClusterView,
@@ -18,7 +15,7 @@ use base::{
     },
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use protocol::{TopicPartition, limit, variation::Limit};
+use protocol::{TopicPartition, limit, sync::Mutex, variation::Limit};
 use storage::{LogCopy, MoveDir, MoveRole};
 use tokio::{
     sync::Semaphore,
@@ -233,10 +230,11 @@ impl LogMover {
                     self.unless_interrupted(request, sleep(ONLINE_CHECK_INTERVAL)).await;
                     continue;
                 }
-                let relocate = || self.log_dirs.locations().insert(request.name.clone(), target);
+                let relocate =
+                    || self.log_dirs.locations.lock().insert(request.name.clone(), target);
                 match partition.switch_log_dir(copy, target, bytes_max, relocate).await {
                     Switch::Done { pause } => {
-                        self.throttle().record(progress.remaining_bytes);
+                        self.throttle.lock().record(progress.remaining_bytes);
                         self.assignments.maybe_report(partition, self.assigned_directory(key));
                         return Ok(pause);
                     }
@@ -256,7 +254,7 @@ impl LogMover {
             match result {
                 Ok(bytes) => {
                     conflicts = 0;
-                    self.throttle().record(bytes);
+                    self.throttle.lock().record(bytes);
                     handle.consume_space(usize::try_from(bytes).unwrap_or(usize::MAX));
                 }
                 Err(error) if is_conflict(&error) && conflicts < STEP_CONFLICTS_MAX => {
@@ -281,7 +279,7 @@ impl LogMover {
             }
             self.check(partition, target, 0)?;
             let rate = self.rate();
-            let delay = self.throttle().delay(rate, Instant::now());
+            let delay = self.throttle.lock().delay(rate, Instant::now());
             let Some(delay) = delay else { return Ok(step_bytes(rate)) };
             self.unless_interrupted(request, sleep(delay)).await;
         }
@@ -353,10 +351,6 @@ impl LogMover {
     fn assigned_directory(&self, (topic_id, index): Key) -> Option<protocol::DirectoryId> {
         let image = self.cluster.metadata.image();
         image.topics().by_id(topic_id)?.partition(index)?.directory(self.cluster.node_id)
-    }
-
-    fn throttle(&self) -> MutexGuard<'_, CopyThrottle> {
-        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

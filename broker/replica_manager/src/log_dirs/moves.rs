@@ -1,12 +1,9 @@
 //! The requested moves between log directories (KIP-113). [`super::mover`] carries them out.
 
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use base::runtime::Shutdown;
-use protocol::{Offset, TopicPartition};
+use protocol::{Offset, TopicPartition, sync::Mutex};
 use tokio::sync::Notify;
 
 use crate::Key;
@@ -51,7 +48,7 @@ impl Move {
 impl Moves {
     /// Sets a partition's target. Repeating a request does not restart its copy.
     pub(super) fn set(&self, key: Key, name: &TopicPartition, target: Option<usize>) {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         state.preferred.remove(&key);
         match state.by_key.entry(key) {
             Entry::Occupied(mut entry) => replace(entry.get_mut(), target),
@@ -65,29 +62,29 @@ impl Moves {
 
     /// Changes the target of a partition that has an entry. `None` cancels its move.
     pub(super) fn redirect(&self, key: Key, target: Option<usize>) {
-        if let Some(current) = self.state().by_key.get_mut(&key) {
+        if let Some(current) = self.state.lock().by_key.get_mut(&key) {
             replace(current, target);
         }
     }
 
     /// All entries.
     pub fn all(&self) -> BTreeMap<Key, Move> {
-        self.state().by_key.clone()
+        self.state.lock().by_key.clone()
     }
 
     pub(super) fn get(&self, key: Key) -> Option<Move> {
-        self.state().by_key.get(&key).cloned()
+        self.state.lock().by_key.get(&key).cloned()
     }
 
     /// Waits for entries that need a task. Cancel safe.
     pub(super) async fn take_unstarted(&self) -> Vec<Key> {
         self.added.notified().await;
-        std::mem::take(&mut self.state().unstarted)
+        std::mem::take(&mut self.state.lock().unstarted)
     }
 
     /// Records the progress of a request, unless it was replaced.
     pub(super) fn report(&self, key: Key, request: &Move, copied_bytes: u64, copied_end: Offset) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(current) = state.by_key.get_mut(&key)
             && !request.replaced.is_requested()
         {
@@ -98,7 +95,7 @@ impl Moves {
     /// Ends a request, unless it was replaced. A move leaves an entry for its leftovers. Returns
     /// whether the entry is gone, so that its task must end.
     pub(super) fn finish(&self, key: Key, request: &Move) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if request.replaced.is_requested() {
             return false;
         }
@@ -111,24 +108,20 @@ impl Moves {
 
     /// Records the directory for a replica that this broker does not have yet.
     pub(super) fn prefer(&self, key: Key, target: usize) {
-        self.state().preferred.insert(key, target);
+        self.state.lock().preferred.insert(key, target);
     }
 
     pub(super) fn preferred(&self, key: Key) -> Option<usize> {
-        self.state().preferred.get(&key).copied()
+        self.state.lock().preferred.get(&key).copied()
     }
 
     /// Forgets the preferred directory of a replica that was created or deleted.
     pub(super) fn forget_preferred(&self, key: Key) {
-        self.state().preferred.remove(&key);
+        self.state.lock().preferred.remove(&key);
     }
 
     pub(super) fn retain_preferred(&self, keep: impl Fn(&Key) -> bool) {
-        self.state().preferred.retain(|key, _| keep(key));
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().preferred.retain(|key, _| keep(key));
     }
 }
 
@@ -158,7 +151,7 @@ mod tests {
         let first = request(&moves, 1);
         moves.report(KEY, &first, 100, Offset(5));
         assert_eq!(request(&moves, 1).copied_bytes, 100);
-        assert_eq!(moves.state().unstarted, [KEY]);
+        assert_eq!(moves.state.lock().unstarted, [KEY]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, PoisonError, Weak, atomic::Ordering},
+    sync::{Arc, Weak, atomic::Ordering},
 };
 
 use base::runtime::{
@@ -61,7 +61,7 @@ impl LogManager {
                     "failed to open the log: it was moving between directories, and may be in one that is offline"
                 );
                 opened.push((request, Err(Retry::Never)));
-            } else if self.busy().insert(request.name.clone()) {
+            } else if self.busy.lock().insert(request.name.clone()) {
                 let (dir_index, exists) =
                     self.locate_or_assign(&request.name, self.moves.preferred(key));
                 let directory = if exists { Directory::Existing } else { Directory::Missing };
@@ -83,7 +83,7 @@ impl LogManager {
                 Ok(results) => opened.extend(self.release(results)),
                 Err(task) => {
                     warn!(path = %dir.path().display(), count = placed.len(), "log directory stalls; opening its logs in the background");
-                    self.pending_opens.lock().unwrap_or_else(PoisonError::into_inner).push(task);
+                    self.pending_opens.lock().push(task);
                     opened.extend(
                         placed
                             .into_iter()
@@ -98,7 +98,7 @@ impl LogManager {
     /// The results of the pending opens that have finished.
     pub(crate) async fn finished_opens(&self) -> Opened {
         let finished: Vec<_> = {
-            let mut pending = self.pending_opens.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut pending = self.pending_opens.lock();
             pending.extract_if(.., |task| task.is_finished()).collect()
         };
         let mut opened = Opened::new();
@@ -109,7 +109,7 @@ impl LogManager {
     }
 
     fn release(&self, opened: Opened) -> Opened {
-        let mut busy = self.busy();
+        let mut busy = self.busy.lock();
         for (request, _) in &opened {
             busy.remove(&request.name);
         }
@@ -227,7 +227,7 @@ impl LogManager {
         handle.begin_writing().inspect_err(|_| {
             // No log was created, so a retry may choose another directory.
             if directory == Directory::Missing {
-                self.locations().remove(&request.name);
+                self.locations.lock().remove(&request.name);
             }
         })?;
         let topic_id = if exists { self.read_topic_id(handle, request)? } else { None };
@@ -270,7 +270,7 @@ impl LogManager {
                 *has_created = true;
             } else {
                 // No log was created, so a retry may choose another directory.
-                self.locations().remove(&request.name);
+                self.locations.lock().remove(&request.name);
             }
             log?
         };
@@ -342,7 +342,7 @@ impl LogManager {
         partition: &TopicPartition,
         preferred: Option<usize>,
     ) -> (usize, bool) {
-        let mut locations = self.locations();
+        let mut locations = self.locations.lock();
         if let Some(dir_index) = locations.get(partition) {
             return (*dir_index, true);
         }

@@ -27,7 +27,7 @@ impl LogManager {
                 config: Arc::new(topic_config::resolve(&self.config, image, name.topic.as_str())),
             })
         };
-        let removed: Vec<_> = self.locations().keys().filter_map(request).collect();
+        let removed: Vec<_> = self.locations.lock().keys().filter_map(request).collect();
         if removed.is_empty() || bug!(RemovedReplicaKeepsLog) {
             return;
         }

@@ -5,11 +5,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use futures_util::FutureExt as _;
-use protocol::{LeaderEpoch, Offset, api::fetch::PartitionData};
+use protocol::{LeaderEpoch, Offset, api::fetch::PartitionData, sync::Mutex};
 use tokio::sync::Notify;
 
 use super::{
@@ -45,7 +45,7 @@ struct Entry {
 impl LeaderPartitions {
     /// Adds partitions that are new or have a new leader epoch, and wakes their fetchers.
     pub(super) fn add(&self, added: Vec<(Arc<Partition>, LeaderEpoch, LanePolicy)>) {
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         let mut woken = [false; Lane::COUNT];
         for (partition, leader_epoch, policy) in added {
             let (progress, meter) = (CatchUpProgress::default(), ProduceMeter::default());
@@ -62,7 +62,9 @@ impl LeaderPartitions {
 
     /// Updates the policy of a partition within its leader epoch.
     pub(super) fn set_policy(&self, key: Key, policy: LanePolicy) {
-        if let Some(entry) = self.entries().get_mut(&key).filter(|entry| entry.policy != policy) {
+        if let Some(entry) =
+            self.entries.lock().get_mut(&key).filter(|entry| entry.policy != policy)
+        {
             if entry.policy.is_in_isr && !policy.is_in_isr {
                 entry.progress = CatchUpProgress::default();
             }
@@ -74,7 +76,7 @@ impl LeaderPartitions {
     /// Removes a partition. A fetch in flight may still return data for it, which is then
     /// discarded.
     pub(super) fn remove(&self, key: Key) {
-        if let Some(removed) = self.entries().remove(&key) {
+        if let Some(removed) = self.entries.lock().remove(&key) {
             self.mark(removed.lane, key);
         }
     }
@@ -88,10 +90,6 @@ impl LeaderPartitions {
         for (added, _) in self.added.iter().zip(lanes).filter(|(_, is_woken)| *is_woken) {
             added.notify_one();
         }
-    }
-
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<Key, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -137,7 +135,7 @@ impl FetcherPartitions {
 
     /// The keys of all partitions of the leader.
     pub(super) fn keys(&self) -> BTreeSet<Key> {
-        self.shared.entries().keys().copied().collect()
+        self.shared.entries.lock().keys().copied().collect()
     }
 
     /// Looks up `keys` and the partitions that have changed since the last call, after handing over
@@ -147,7 +145,7 @@ impl FetcherPartitions {
         &self,
         mut keys: BTreeSet<Key>,
     ) -> Vec<(Key, Option<Arc<Partition>>)> {
-        let mut entries = self.shared.entries();
+        let mut entries = self.shared.entries.lock();
         let _cleared = self.wait_for_added().now_or_never();
         keys.extend(self.changed().take());
         let mut woken = [false; Lane::COUNT];
@@ -174,7 +172,7 @@ impl FetcherPartitions {
         response: ResponseSummary,
         throttles: &Throttles,
     ) {
-        let mut entries = self.shared.entries();
+        let mut entries = self.shared.entries.lock();
         let Some(entry) = entries.get_mut(&key) else { return };
         if let Some(kind) = entry.policy.throttle {
             let throttle = throttles.get(Side::Follower, kind);
@@ -196,7 +194,7 @@ impl FetcherPartitions {
     /// a replica outside the ISR, which may cover a whole segment.
     pub(super) fn may_wait_for_sync(&self, key: Key) -> bool {
         self.lane != Lane::InSync
-            || self.shared.entries().get(&key).is_some_and(|entry| entry.policy.is_in_isr)
+            || self.shared.entries.lock().get(&key).is_some_and(|entry| entry.policy.is_in_isr)
     }
 
     /// Waits until a partition is added after the last call of this method or

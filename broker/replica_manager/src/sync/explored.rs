@@ -7,7 +7,7 @@
 use std::{
     cell::Cell,
     ops::{Deref, DerefMut},
-    sync::{self, Arc, LockResult, PoisonError, TryLockError, atomic},
+    sync::{self, Arc, PoisonError, TryLockError, atomic},
     time::Duration,
 };
 
@@ -117,13 +117,18 @@ impl<T> Mutex<T> {
         Self(value.into())
     }
 
-    pub(crate) fn lock(&self) -> LockResult<MutexGuard<'_, T>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
+        self.lock_or_reset(|_| {})
+    }
+
+    /// A panic has already failed the test.
+    pub(crate) fn lock_or_reset(&self, _reset: impl FnOnce(&mut T)) -> MutexGuard<'_, T> {
         switch();
         while may_switch() && matches!(self.0.try_lock(), Err(TryLockError::WouldBlock)) {
             thread::yield_now();
         }
         LOCKS_HELD.set(LOCKS_HELD.get() + 1);
-        self.0.lock().map(MutexGuard).map_err(|it| PoisonError::new(MutexGuard(it.into_inner())))
+        MutexGuard(self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -156,10 +161,10 @@ fn wakeup_between_a_check_and_a_wait_is_found() {
         let shared = Arc::<(Mutex<bool>, Notify)>::default();
         let other = Arc::clone(&shared);
         let setting = shuttle::future::spawn(async move {
-            *other.0.lock().unwrap() = true;
+            *other.0.lock() = true;
             other.1.notify_waiters();
         });
-        if !*shared.0.lock().unwrap() {
+        if !*shared.0.lock() {
             shared.1.notified().await;
         }
         setting.await.unwrap();

@@ -47,18 +47,14 @@ impl Mock {
         let (shared, closed) = (Arc::clone(&state), Arc::clone(&is_closed));
         let serve = move || {
             for stream in listener.incoming().take_while(|_| !closed.load(Ordering::SeqCst)) {
-                respond(&stream.unwrap(), &mut shared.lock().unwrap());
+                respond(&stream.unwrap(), &mut shared.lock());
             }
         };
         Self { address, state, is_closed, thread: thread::Builder::new().spawn(serve).ok() }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
-    }
-
     fn set(&self, path: &str, status: u16, body: impl ToString) {
-        self.state().responses.insert(path.to_owned(), (status, body.to_string()));
+        self.state.lock().responses.insert(path.to_owned(), (status, body.to_string()));
     }
 
     fn set_id(&self, id: i32, body: Value) {
@@ -70,7 +66,7 @@ impl Mock {
     }
 
     fn take_paths(&self) -> Vec<String> {
-        std::mem::take(&mut self.state().paths)
+        std::mem::take(&mut self.state.lock().paths)
     }
 
     fn client(&self) -> Registry {
@@ -80,7 +76,7 @@ impl Mock {
     fn client_with(&self, keys: &[(&str, &str)]) -> Registry {
         let mut registry = Registry::new(settings(keys).unwrap().unwrap(), TIMEOUT).unwrap();
         let (start, state) = (registry.now(), Arc::clone(&self.state));
-        registry.http.clock = Box::new(move || start + state.lock().unwrap().elapsed);
+        registry.http.clock = Box::new(move || start + state.lock().elapsed);
         registry
     }
 }
@@ -183,7 +179,7 @@ fn login_is_sent_and_never_shown() {
         let shown = format!("{} {registry:?}", registry.check().unwrap_err());
         assert!(shown.contains(r"HTTP 500 (\u{1b}B") && shown.len() < 700, "{shown}");
         assert!(!shown.contains("hunter2") && !shown.contains(&header[7..]), "{shown}");
-        assert_eq!(mock.state().authorization.as_deref(), Some(header));
+        assert_eq!(mock.state.lock().authorization.as_deref(), Some(header));
     }
 }
 
@@ -200,11 +196,11 @@ fn schema_is_cached_and_survives_a_failed_refresh() {
     assert_eq!(registry.schema(guid).unwrap().language(), "json-schema");
     assert_eq!(mock.take_paths().len(), 2);
 
-    mock.state().elapsed += SCHEMA_AGE_MAX;
+    mock.state.lock().elapsed += SCHEMA_AGE_MAX;
     let second = get(&registry, 1).unwrap();
     assert!(!Arc::ptr_eq(&first, &second));
     mock.set("/schemas/ids/1", 503, "");
-    mock.state().elapsed += SCHEMA_AGE_MAX;
+    mock.state.lock().elapsed += SCHEMA_AGE_MAX;
     assert!(Arc::ptr_eq(&second, &get(&registry, 1).unwrap()));
     assert!(get(&registry, 1).is_ok() && registry.schema(guid).is_ok());
     assert_eq!(mock.take_paths().len(), 2);
@@ -281,7 +277,7 @@ fn references_are_bounded() {
     assert_fails(refer_to("gone"), Error::Schema, "subject gone, which schema 1 refers to");
 
     mock.take_paths();
-    mock.state().latency = TIMEOUT / 3;
+    mock.state.lock().latency = TIMEOUT / 3;
     assert_fails(refer_to("1"), Error::Registry, "no time is left");
     assert_eq!(mock.take_paths().len(), 3);
 }
@@ -301,7 +297,7 @@ fn outage_fails_uncached_ids_at_once_until_the_backoff_ends() {
         mock.set("/schemas/ids/1", status, "<html>");
         assert_fails(get(&registry, 1), Error::Registry, part);
         assert_fails(get(&registry, 2), Error::Registry, part);
-        mock.state().elapsed += BACKOFF;
+        mock.state.lock().elapsed += BACKOFF;
         assert!(get(&registry, 1).is_err() && get(&registry, 2).is_ok());
         assert_eq!(mock.take_paths(), ["/schemas/ids/1", "/schemas/ids/2"]);
     }
@@ -326,7 +322,7 @@ fn failure_of_one_schema_is_cached_briefly_and_hides_no_other() {
         mock.set_id(1, registered("{}", &[]));
     }
     assert_eq!(mock.take_paths().len(), 6);
-    mock.state().elapsed += BACKOFF;
+    mock.state.lock().elapsed += BACKOFF;
     assert!(get(&registry, 1).is_ok());
 }
 
@@ -341,12 +337,12 @@ fn lookups_that_find_nothing_are_limited() {
     };
     assert_eq!(lookups(0..1000), 50);
     assert_fails(get(&registry, BINARY - 1), Error::Registry, "too many lookups have just failed");
-    mock.state().elapsed += Duration::from_secs(1);
+    mock.state.lock().elapsed += Duration::from_secs(1);
     assert_eq!(lookups(1000..2000), 5);
 
     // The debt must not pass while a slow registry responds.
-    mock.state().elapsed += Duration::from_secs(1);
-    mock.state().latency = Duration::from_secs(1);
+    mock.state.lock().elapsed += Duration::from_secs(1);
+    mock.state.lock().latency = Duration::from_secs(1);
     assert_eq!(lookups(2000..3000), 1);
 
     mock.set_id(100_001, registered("{}", &[]));

@@ -1,10 +1,6 @@
 //! Broker metrics: replica counts, follower lag, log directories and traffic.
 
-use std::{
-    cmp::Reverse,
-    collections::BTreeMap,
-    sync::{Arc, PoisonError},
-};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use base::metrics::{Counter, Traffic, count};
 use metadata::{DamagedLog, record::DamageKind};
@@ -51,7 +47,7 @@ impl ReplicaStats {
     fn collect(broker: &Broker) -> Self {
         let mut stats = Self::default();
         let uncleanable = &broker.metrics.uncleanable;
-        let uncleanable = uncleanable.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let uncleanable = uncleanable.lock().clone();
         for partition in broker.replicas.partitions.all() {
             stats.add(&partition);
             stats.uncleanable += u64::from(uncleanable.contains(&partition.key()));

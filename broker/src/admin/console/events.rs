@@ -1,9 +1,9 @@
 //! `/api/events`: the timeline of broker state changes and leader elections.
 
-use std::{cmp::Ordering, collections::BTreeMap, sync::Mutex};
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use controller::events::{ClusterEvent, ClusterEventsRequest};
-use protocol::{BrokerId, TopicPartition};
+use protocol::{BrokerId, TopicPartition, sync::Mutex};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,9 +1,6 @@
 //! `/api/cluster`: the nodes, the quorum, and the partitions by state.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use base::network::ListenerKind;
 use client::{Endpoint, connection::api_versions_request};
@@ -17,6 +14,7 @@ use protocol::{
         describe_quorum::DescribeQuorumPartitionResult,
         describe_replicas::DescribeReplicasRequest,
     },
+    sync::Mutex,
 };
 use serde_json::{Value, json};
 

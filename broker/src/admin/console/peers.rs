@@ -4,15 +4,11 @@
 //! requests create the internal topics. Here a request is sent once, to the node that the local image
 //! names.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use base::{cluster::PeerNets, network::ListenerKind};
 use client::{Connection, ConnectionOptions, Endpoint};
-use protocol::Request;
+use protocol::{Request, sync::Mutex};
 use tokio::time::timeout;
 
 /// The timeout of one request, with connecting. A page needs at most three in sequence.
@@ -68,7 +64,7 @@ impl Peers {
             None => Connection::open(&**net, &to.host, to.port, &self.options).await?,
         };
         let response = connection.call(request).await?;
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         let connections = idle.entry(to.clone()).or_default();
         if connections.len() < IDLE_MAX {
             connections.push(connection);
@@ -77,15 +73,11 @@ impl Peers {
     }
 
     fn take_idle(&self, to: &Endpoint) -> Option<Connection> {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         idle.retain(|_, connections| {
             connections.retain(|connection| connection.ended().is_none());
             !connections.is_empty()
         });
         idle.get_mut(to)?.pop()
-    }
-
-    fn idle(&self) -> MutexGuard<'_, BTreeMap<Endpoint, Vec<Connection>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

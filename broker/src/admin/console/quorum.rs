@@ -1,9 +1,6 @@
 //! Finds the controllers, and queries the active one.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, PoisonError},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Endpoint;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -13,6 +10,7 @@ use protocol::{
         DescribeQuorumPartition, DescribeQuorumPartitionResult, DescribeQuorumRequest,
         DescribeQuorumTopic, METADATA_TOPIC,
     },
+    sync::Mutex,
 };
 
 use super::source::Source;
@@ -21,7 +19,7 @@ pub(super) type Voters = BTreeMap<BrokerId, Endpoint>;
 
 /// The voters, as far as this node knows them without an active controller.
 pub(super) fn known_voters(source: &Source<'_>, last: &Mutex<Voters>) -> Voters {
-    let mut voters = last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut voters = last.lock().clone();
     if let Some(controller) = &source.broker.controller {
         for (key, voter) in controller.quorum().voters {
             let endpoint = Endpoint { host: voter.endpoint.host, port: voter.endpoint.port };
@@ -79,6 +77,6 @@ pub(super) async fn describe(
         let listener = node.listeners.into_iter().next()?;
         Some((node.node_id, Endpoint { host: listener.host, port: listener.port }))
     });
-    *last.lock().unwrap_or_else(PoisonError::into_inner) = voters.collect();
+    *last.lock() = voters.collect();
     described.error_code.is_none().then_some(described)
 }

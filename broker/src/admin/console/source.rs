@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -11,7 +11,7 @@ use base::security::{Operation, Resource};
 use client::{Endpoint, connection::api_versions_request};
 use controller::join::join_all;
 use metadata::{ClusterImage, Topic};
-use protocol::{BrokerId, ErrorCode, Request, TopicPartition};
+use protocol::{BrokerId, ErrorCode, Request, TopicPartition, sync::Mutex};
 
 use super::{error::ApiError, peers::Peers};
 use crate::{admin::viewer::Viewer, api::Broker};
@@ -162,13 +162,13 @@ impl<'a> Source<'a> {
     }
 
     pub(super) fn warn(&self, warning: String) {
-        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut warnings = self.warnings.lock();
         if warnings.len() < WARNINGS_MAX {
             warnings.insert(warning);
         }
     }
 
     pub(super) fn into_warnings(self) -> BTreeSet<String> {
-        self.warnings.into_inner().unwrap_or_else(PoisonError::into_inner)
+        self.warnings.into_inner()
     }
 }

@@ -1,11 +1,8 @@
 //! The phase of a node's life, which the node sets and the probes report.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt, sync::Arc};
 
-use protocol::BrokerId;
+use protocol::{BrokerId, sync::Mutex};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -39,11 +36,11 @@ impl NodePhase {
     }
 
     pub(crate) fn set(&self, phase: Phase) {
-        *self.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+        *self.phase.lock() = phase;
     }
 
     pub(super) fn get(&self) -> Phase {
-        *self.phase.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.phase.lock()
     }
 
     pub(super) fn node_id(&self) -> BrokerId {

@@ -6,13 +6,11 @@
 //! takes no further node out of service. A probe reads the result, at a cost
 //! that does not depend on the number of partitions.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use base::{cluster::STALE_CONTROLLER, config::Roles};
 use metadata::IsrRejoin;
+use protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::{ActiveQuorum, is_online};
@@ -39,11 +37,11 @@ impl Obstacle {
     }
 
     fn set(&self, reason: Option<String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+        *self.0.lock() = reason;
     }
 
     fn get(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

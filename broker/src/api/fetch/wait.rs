@@ -1,13 +1,10 @@
 //! The wait of a fetch between two passes.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::MutexGuard, time::Duration};
 
 use base::{config::ReplicaSelector, runtime::Timer};
 use futures_util::future::select_all;
-use protocol::bug;
+use protocol::{bug, sync::Mutex};
 use replica_manager::partition::{FetchWaiter, PendingRead};
 use tokio::time::Instant;
 
@@ -84,7 +81,7 @@ async fn wait_without_records(
 }
 
 fn lock(timer: &Mutex<Timer>) -> MutexGuard<'_, Timer> {
-    timer.lock().unwrap_or_else(PoisonError::into_inner)
+    timer.lock()
 }
 
 #[cfg(test)]

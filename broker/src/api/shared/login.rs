@@ -6,7 +6,7 @@ mod accounts;
 use std::{
     fmt::Display,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -16,7 +16,7 @@ use base::{
     security::{FailedLogin, ListenerAuthenticator, Principal},
 };
 use bytes::Bytes;
-use protocol::{ApiKey, Secret};
+use protocol::{ApiKey, Secret, sync::Mutex};
 use sasl::{
     Mechanism, Nonce,
     session::{Now, Response, Session, Violation},
@@ -80,14 +80,14 @@ impl Login {
     }
 
     pub(in crate::api) fn expects_bare_token(&self) -> bool {
-        self.session().expects_bare_token()
+        self.session.lock().expects_bare_token()
     }
 
     /// Decides whether a request may start. It counts as of its arrival, so that a request that
     /// waited behind a long poll or a quota is not refused for that wait.
     pub(in crate::api) fn admit(&self, api: ApiKey, received: Instant) -> Result<(), Violation> {
         let admitted =
-            self.session().admit(api, received.saturating_duration_since(self.opened_at));
+            self.session.lock().admit(api, received.saturating_duration_since(self.opened_at));
         if matches!(admitted, Err(Violation::Expired(_))) {
             self.listener.metrics.expired_sessions.increment();
         }
@@ -103,7 +103,7 @@ impl Login {
     ) -> Response {
         let mut nonce = Nonce::default();
         broker.env.entropy.fill(&mut nonce);
-        let response = self.session().handshake(version, name, &self.mechanisms(), nonce);
+        let response = self.session.lock().handshake(version, name, &self.mechanisms(), nonce);
         self.conclude(broker, name, response).await
     }
 
@@ -116,14 +116,14 @@ impl Login {
         // A re-authentication has the frame limit of any request. An empty token is malformed.
         let is_oversized = token.expose().len() > self.listener.settings.receive_bytes_max;
         let token = if is_oversized { Secret::default() } else { token };
-        let exchange = self.session().begin_step();
+        let exchange = self.session.lock().begin_step();
         let response = match exchange {
             Err(response) => *response,
             Ok(server) => {
                 let (server, step) = self.check_token(broker, server, token).await?;
                 let lifetime_max = self.listener.settings.mechanisms.get(&server.mechanism());
                 let now = Now { monotonic: self.opened_at.elapsed(), wall: broker.env.clock.now() };
-                self.session().finish_step(server, step, lifetime_max.copied().flatten(), now)
+                self.session.lock().finish_step(server, step, lifetime_max.copied().flatten(), now)
             }
         };
         Some(self.conclude(broker, self.mechanism_name(), response).await)
@@ -131,7 +131,7 @@ impl Login {
 
     /// The connection closes before its first login, for a reason outside the exchange.
     pub(in crate::api) fn abort(&self, broker: &Broker, reason: &dyn Display) {
-        let is_audited = self.session().has_failed();
+        let is_audited = self.session.lock().has_failed();
         if !is_audited {
             self.record_failure(broker, self.mechanism_name(), None, reason);
         }
@@ -176,10 +176,6 @@ impl Login {
     }
 
     fn mechanism_name(&self) -> &'static str {
-        self.session().mechanism().map_or("none", Mechanism::name)
-    }
-
-    fn session(&self) -> MutexGuard<'_, Session> {
-        self.session.lock().expect("no panic under this lock")
+        self.session.lock().mechanism().map_or("none", Mechanism::name)
     }
 }

@@ -9,7 +9,7 @@ pub(in crate::api) mod mutations;
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -25,7 +25,7 @@ use base::{
     },
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::{ApiKey, bug, quota::QuotaKey};
+use protocol::{ApiKey, bug, quota::QuotaKey, sync::Mutex};
 use tokio::time::Instant;
 
 use crate::api::{
@@ -59,13 +59,13 @@ impl PendingMute {
             return None;
         }
         self.is_set.store(false, Ordering::Release);
-        let mute = self.mute.lock().expect("no panic under this lock").take()?;
+        let mute = self.mute.lock().take()?;
         let manager = Arc::clone(manager);
         Some(Box::pin(async move { manager.wait_out(&mute.client, &mute.quotas, mute.end).await }))
     }
 
     fn set(&self, mute: Mute) {
-        *self.mute.lock().expect("no panic under this lock") = Some(Box::new(mute));
+        *self.mute.lock() = Some(Box::new(mute));
         self.is_set.store(true, Ordering::Release);
     }
 }

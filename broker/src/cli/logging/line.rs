@@ -213,7 +213,8 @@ fn replace_controls(text: &str, replacement: impl Fn(char) -> String) -> String 
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use protocol::sync::Mutex;
+    use std::sync::Arc;
 
     use serde_json::json;
     use tracing::{Subscriber, warn};
@@ -230,14 +231,14 @@ mod tests {
 
     impl<S: Subscriber> Layer<S> for Lines {
         fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-            self.0.lock().unwrap().push(LogLine::of(event));
+            self.0.lock().push(LogLine::of(event));
         }
     }
 
     fn line_of(log: impl FnOnce()) -> LogLine {
         let lines = Lines::default();
         tracing::subscriber::with_default(tracing_subscriber::registry().with(lines.clone()), log);
-        let line = lines.0.lock().unwrap().remove(0);
+        let line = lines.0.lock().remove(0);
         LogLine { target: "a::b", ..line }
     }
 

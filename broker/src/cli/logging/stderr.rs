@@ -6,12 +6,13 @@
 use std::{
     io::{self, Write as _},
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
 
 use base::runtime::log_levels::{DATA_LOSS, Levels, LogLevels};
+use protocol::sync::Mutex;
 use tracing::{
     Event, Level, Metadata, Subscriber,
     level_filters::LevelFilter,
@@ -99,16 +100,12 @@ impl Stderr {
         end_repeats: fn(&mut Repeats) -> Vec<LogLine>,
     ) {
         let summaries = {
-            let (bursts, repeats) = &mut *self.limits();
+            let (bursts, repeats) = &mut *self.limits.lock();
             [end_bursts(bursts), end_repeats(repeats)].concat()
         };
         for line in summaries.iter().filter(|line| line.level <= level_of(line.target)) {
             self.write(line);
         }
-    }
-
-    fn limits(&self) -> MutexGuard<'_, (Bursts, Repeats)> {
-        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -177,7 +174,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Output {
         let statement = event.metadata().name();
         let admitted = match may_summarise(statement, line.level, level_of(line.target)) {
             true => {
-                let (bursts, repeats) = &mut *self.0.limits();
+                let (bursts, repeats) = &mut *self.0.limits.lock();
                 bursts.admit(statement, line).and_then(|line| repeats.admit(statement, line))
             }
             false => Some(line),

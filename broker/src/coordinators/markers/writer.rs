@@ -1,9 +1,6 @@
 //! Appends transaction markers to the partitions that this broker leads.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use base::cluster::{ClusterView, ReadBarrier};
 use client::env::Clock;
@@ -15,6 +12,7 @@ use protocol::{
         WritableTxnMarkerTopicResult,
     },
     bug, limit,
+    sync::Mutex,
     variation::Limit,
 };
 use replica_manager::{
@@ -122,7 +120,7 @@ impl MarkerWriter {
         let key = (topic, index, request.producer_id);
         let (coordinator_epoch, sequence) = (request.coordinator_epoch, request.sequence);
         let number = MarkerNumber { coordinator_epoch, sequence };
-        let admission = self.acknowledged().begin(key, number);
+        let admission = self.acknowledged.lock().begin(key, number);
         match admission {
             Admission::Duplicate => Ok(()),
             Admission::Busy => Err(ErrorCode::RequestTimedOut),
@@ -195,10 +193,6 @@ impl MarkerWriter {
         ReadBarrier::new(Arc::clone(&self.cluster)).wait(Instant::now()).await?;
         Ok(is_read_only())
     }
-
-    fn acknowledged(&self) -> MutexGuard<'_, AcknowledgedMarkers> {
-        self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Finishes an admitted marker when it is dropped, also after a timeout or a disconnect.
@@ -210,6 +204,6 @@ struct Appending<'a> {
 
 impl Drop for Appending<'_> {
     fn drop(&mut self) {
-        self.writer.acknowledged().finish(self.key, self.acknowledged);
+        self.writer.acknowledged.lock().finish(self.key, self.acknowledged);
     }
 }

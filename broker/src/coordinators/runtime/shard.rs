@@ -6,7 +6,7 @@
 use std::{
     pin::pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -18,7 +18,9 @@ use base::{
 };
 use client::env::Clock;
 use coordinator::{Now, RequestId};
-use protocol::{ErrorCode, Offset, bug, limit, records::BatchError, sometimes, variation::Limit};
+use protocol::{
+    ErrorCode, Offset, bug, limit, records::BatchError, sometimes, sync::Mutex, variation::Limit,
+};
 use replica_manager::partition::{CommitState, FetchWaiter, Partition};
 use storage::FirstBatch;
 use tokio::{
@@ -242,7 +244,7 @@ impl<M: StateMachine> Shard<M> {
             let mut changed = pin!(self.state_changed.notified());
             changed.as_mut().enable();
             let first_deadline = || Instant::now() + START_WAIT_MAX;
-            let deadline = *self.start_deadline().get_or_insert_with(first_deadline);
+            let deadline = *self.start_deadline.lock().get_or_insert_with(first_deadline);
             if is_starting()
                 && timeout(deadline.saturating_duration_since(Instant::now()), changed)
                     .await
@@ -457,7 +459,7 @@ impl<M: StateMachine> Shard<M> {
             ActiveCoordinator::new(machine, partition, leader_epoch, applied, timeout);
         let coordinator = Box::new(coordinator);
         self.transition(CoordinatorState::Active { coordinator, wake_at: Duration::ZERO });
-        *self.start_deadline() = None;
+        *self.start_deadline.lock() = None;
         info!(partition = %self.partition.name(), %leader_epoch, "coordinator loaded");
         Ok(())
     }
@@ -506,18 +508,11 @@ impl<M: StateMachine> Shard<M> {
         Now { elapsed: self.started_at.elapsed(), timestamp: self.context.clock.now() }
     }
 
-    fn start_deadline(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.start_deadline.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn state(&self) -> MutexGuard<'_, CoordinatorState<M>> {
-        self.state.lock().unwrap_or_else(|poisoned| {
-            self.state.clear_poison();
-            let mut state = poisoned.into_inner();
+        self.state.lock_or_reset(|state| {
             error!(partition = %self.partition.name(), "coordinator panicked; reloading it");
             *state = CoordinatorState::Inactive;
             self.deadline_moved.notify_one();
-            state
         })
     }
 }

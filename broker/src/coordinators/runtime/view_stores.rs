@@ -6,12 +6,12 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use arc_swap::ArcSwap;
 use base::runtime::Shutdown;
-use protocol::{PartitionIndex, TopicId};
+use protocol::{PartitionIndex, TopicId, sync::Mutex};
 use replica_manager::partition::Partition;
 use store::{Batch, Durability, Order, Store, Stores};
 use tracing::warn;
@@ -81,7 +81,7 @@ impl ViewStores {
 
     /// The lock that a shard holds for as long as it uses a partition's view.
     pub(super) fn view_lock(&self, key: Key) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.view_locks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.view_locks.lock();
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         Arc::clone(locks.entry(key).or_default())
     }
@@ -107,7 +107,7 @@ impl ViewStores {
     /// whether it is gone. Blocks.
     pub(super) fn destroy_if_unused(&self, log_dir: &Path) -> bool {
         let path = log_dir.join(self.directory);
-        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut opened = self.opened.lock();
         let is_open = opened.get(&path).is_some_and(|(store, _)| store.strong_count() > 0);
         if is_open || !self.hosted_in(log_dir).is_empty() {
             return false;
@@ -128,7 +128,7 @@ impl ViewStores {
 
     pub(super) fn open(&self, log_dir: &Path) -> Result<OpenStore, store::Error> {
         let path = log_dir.join(self.directory);
-        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut opened = self.opened.lock();
         if let Some((store, health)) = opened.get(&path) {
             match store.upgrade() {
                 Some(_) if health.failed.is_requested() => {

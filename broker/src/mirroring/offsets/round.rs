@@ -25,7 +25,7 @@ use crate::{
         group::{GroupShard, OFFSETS_TOPIC, ShardTerm, partition_for},
         runtime::Shard,
     },
-    mirroring::{Mirror, Problem, lock, problem},
+    mirroring::{Mirror, Problem, problem},
 };
 
 /// The most reasons to wait that one broker reports.
@@ -331,7 +331,7 @@ fn read_only_topics(mirror: &Mirror, image: &ClusterImage, only: Option<&[TopicI
 /// The image shows a new epoch before the replacement starts.
 fn is_current(mirror: &Mirror, image: &ClusterImage) -> bool {
     let ours = &mirror.record;
-    let running = lock(&mirror.context.running);
+    let running = mirror.context.running.lock();
     running.get(&ours.name).is_some_and(|it| std::ptr::eq(&raw const **it, mirror))
         && image
             .mirrors()

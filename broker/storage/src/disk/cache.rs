@@ -28,10 +28,10 @@ mod tests;
 use std::{
     fmt, io,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicUsize},
+    sync::{Arc, atomic::AtomicUsize},
 };
 
-use protocol::Timestamp;
+use protocol::{Timestamp, sync::Mutex};
 
 #[cfg(doc)]
 use super::Pin;
@@ -60,10 +60,6 @@ impl CachedDisk {
         Self { disk, capacity, table: Arc::default(), holds: Arc::default() }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs a call that needs a descriptor. On `EMFILE`, closes a cached descriptor and retries.
     fn with_descriptor<T>(
         &self,
@@ -80,7 +76,7 @@ impl CachedDisk {
     /// Closes one descriptor if more than `open_max` are open. Returns whether it did.
     fn evict_above(&self, open_max: usize) -> bool {
         loop {
-            let eviction = self.table().evict_above(open_max);
+            let eviction = self.table.lock().evict_above(open_max);
             match eviction {
                 None => return false,
                 Some(Eviction::Close(_descriptor)) => return true,
@@ -104,14 +100,14 @@ impl CachedDisk {
         // failure to open one does not cancel the change: the removal may be needed to free disk
         // space.
         let slots: Vec<Arc<Slot>> = {
-            let table = self.table();
+            let table = self.table.lock();
             let paths = source.into_iter().chain([target]);
             paths.flat_map(|path| table.slots_at(path)).take(Self::UNLINKED_MAX).collect()
         };
         let _held: Vec<_> = slots.iter().filter_map(|slot| self.acquire(slot).ok()).collect();
-        let change = self.table().begin_change(source, target);
+        let change = self.table.lock().begin_change(source, target);
         let result = call();
-        let _closed = self.table().end_change(change, result.is_ok());
+        let _closed = self.table.lock().end_change(change, result.is_ok());
         result
     }
 
@@ -123,10 +119,10 @@ impl CachedDisk {
     ) -> io::Result<Arc<dyn File>> {
         // Registered first, so that a concurrent change of the name is noticed.
         let path = Arc::<Path>::from(path);
-        let slot = self.table().register(&path, writable);
+        let slot = self.table.lock().register(&path, writable);
         let file = CachedFile { disk: self.clone(), slot };
         let descriptor = self.with_descriptor(open)?;
-        let installed = self.table().install(&file.slot, &path, &descriptor);
+        let installed = self.table.lock().install(&file.slot, &path, &descriptor);
         if installed.is_none() {
             // The path may now refer to another file, so this descriptor cannot be evicted and
             // reopened.
@@ -166,10 +162,10 @@ impl Disk for CachedDisk {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        let change = self.table().begin_change(None, path);
+        let change = self.table.lock().begin_change(None, path);
         let result = self.with_descriptor(|disk| disk.remove_dir_all(path));
         // After a failure, any of the files may be gone.
-        let _closed = self.table().end_change(change, true);
+        let _closed = self.table.lock().end_change(change, true);
         result
     }
 

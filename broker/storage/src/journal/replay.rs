@@ -15,7 +15,6 @@ use protocol::{Offset, TopicPartition, sometimes};
 use super::{
     FILE_NAMES,
     entry::{ENTRY_BYTES_MAX, JournalEntry, journal_entries, journal_marker_name},
-    lock,
 };
 use crate::{
     Error, LogDir,
@@ -124,7 +123,7 @@ impl LogDir {
     /// Copies a log's entries into its segments, durably. Returns the offset up to which they show
     /// that the log was durable. Blocks.
     pub(crate) fn replay_journal(&self, partition: &TopicPartition) -> Result<Offset, Error> {
-        let Some(entries) = lock(&self.journal().unreplayed).of(partition).cloned() else {
+        let Some(entries) = self.journal().unreplayed.lock().of(partition).cloned() else {
             return Ok(Offset(0));
         };
         sometimes!("a log replays the journal");

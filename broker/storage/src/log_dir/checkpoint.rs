@@ -7,12 +7,12 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use protocol::{Offset, TopicPartition, records::crc32c};
+use protocol::{Offset, TopicPartition, records::crc32c, sync::Mutex};
 
 use crate::{
     Error,
@@ -80,7 +80,7 @@ impl Checkpoint {
 
     /// The partition's higher offset, if the file and its copy differed. Only the first call has it.
     pub(super) fn take_unconfirmed(&self, partition: &TopicPartition) -> Option<Offset> {
-        lock(&self.unconfirmed).remove(partition)
+        self.unconfirmed.lock().remove(partition)
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -89,12 +89,12 @@ impl Checkpoint {
 
     /// The partition's current offset.
     pub(super) fn get(&self, partition: &TopicPartition) -> Option<Offset> {
-        lock(&self.current).get(partition).copied()
+        self.current.lock().get(partition).copied()
     }
 
     /// The partitions that have a current offset.
     pub(super) fn partitions(&self) -> Vec<TopicPartition> {
-        lock(&self.current).keys().cloned().collect()
+        self.current.lock().keys().cloned().collect()
     }
 
     /// The partition's offset in the file. Blocks while the file is being written.
@@ -105,13 +105,13 @@ impl Checkpoint {
     /// Whether the partition may have an entry, in memory or in the file. Blocks like [`Self::written`].
     pub(super) fn may_list(&self, partition: &TopicPartition) -> bool {
         self.get(partition).is_some()
-            || lock(&self.unconfirmed).contains_key(partition)
+            || self.unconfirmed.lock().contains_key(partition)
             || self.lock_written().as_ref().is_none_or(|written| written.contains_key(partition))
     }
 
     /// Sets the offset in memory, for the next write.
     pub(super) fn set(&self, partition: &TopicPartition, offset: Offset) {
-        lock(&self.current).insert(partition.clone(), offset);
+        self.current.lock().insert(partition.clone(), offset);
     }
 
     /// Writes the file if an offset has changed.
@@ -162,7 +162,7 @@ impl Checkpoint {
         if written.as_ref().is_some_and(|written| written.contains_key(partition)) {
             return Ok(());
         }
-        lock(&self.current).entry(partition.clone()).or_insert(Offset(0));
+        self.current.lock().entry(partition.clone()).or_insert(Offset(0));
         self.write_if_changed(disk, &mut written)
     }
 
@@ -182,14 +182,14 @@ impl Checkpoint {
 
     /// Removes the partition's entry in memory, for the next write.
     pub(super) fn remove_in_memory(&self, partition: &TopicPartition) {
-        lock(&self.current).remove(partition);
-        lock(&self.unconfirmed).remove(partition);
+        self.current.lock().remove(partition);
+        self.unconfirmed.lock().remove(partition);
     }
 
     /// The holder of this lock may be waiting for the device.
     fn lock_written(&self) -> MutexGuard<'_, Option<Offsets>> {
         assert_may_wait();
-        lock(&self.written)
+        self.written.lock()
     }
 
     fn write_if_changed(
@@ -197,7 +197,7 @@ impl Checkpoint {
         disk: &dyn Disk,
         written: &mut Option<Offsets>,
     ) -> std::io::Result<()> {
-        let current = match &*lock(&self.current) {
+        let current = match &*self.current.lock() {
             current if written.as_ref() == Some(current) => return Ok(()),
             current => current.clone(),
         };
@@ -245,9 +245,4 @@ fn parse_copy(path: &Path, bytes: &[u8]) -> Option<Offsets> {
     let (crc, text) = std::str::from_utf8(bytes).ok()?.split_once('\n')?;
     let is_intact = u32::from_str_radix(crc, 16) == Ok(crc32c(text.as_bytes()));
     offset_checkpoint::parse(path, text.as_bytes()).ok().filter(|_| is_intact)
-}
-
-/// Ignores poisoning: each update is a single call, so a panic cannot leave a map inconsistent.
-fn lock<T>(offsets: &Mutex<T>) -> MutexGuard<'_, T> {
-    offsets.lock().unwrap_or_else(PoisonError::into_inner)
 }

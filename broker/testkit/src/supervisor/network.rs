@@ -5,17 +5,18 @@ use std::{
     io,
     net::SocketAddr,
     pin::pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use anyhow::Result;
+use protocol::sync::Mutex;
 use system_tokio::{
     net::TcpStream,
     sync::{Notify, OnceCell},
     task::spawn_blocking,
 };
 
-use super::{locked, request_faults::RequestFaults, socket_owner};
+use super::{request_faults::RequestFaults, socket_owner};
 
 pub(super) struct Network {
     pub(super) requests: RequestFaults,
@@ -41,19 +42,19 @@ impl Network {
 
     pub(super) fn set_process(&self, node: u16, process: Option<u32>) {
         match process {
-            Some(process) => locked(&self.processes).insert(node, process),
-            None => locked(&self.processes).remove(&node),
+            Some(process) => self.processes.lock().insert(node, process),
+            None => self.processes.lock().remove(&node),
         };
     }
 
     pub(super) fn is_isolated(&self, node: u16) -> bool {
-        locked(&self.isolated).contains(&node)
+        self.isolated.lock().contains(&node)
     }
 
     pub(super) fn set_isolated(&self, node: u16, is_isolated: bool) {
         match is_isolated {
-            true => locked(&self.isolated).insert(node),
-            false => locked(&self.isolated).remove(&node),
+            true => self.isolated.lock().insert(node),
+            false => self.isolated.lock().remove(&node),
         };
         self.reconnected.notify_waiters();
     }
@@ -61,7 +62,7 @@ impl Network {
     /// Ends every isolation and every request fault.
     pub(super) fn heal(&self) {
         self.requests.clear();
-        locked(&self.isolated).clear();
+        self.isolated.lock().clear();
         self.reconnected.notify_waiters();
     }
 }
@@ -92,7 +93,7 @@ impl Link {
 
     pub(super) async fn peer(&self) -> Peer {
         let look_up = async || {
-            let nodes = locked(&self.network.processes).clone();
+            let nodes = self.network.processes.lock().clone();
             let nodes = nodes.into_iter().map(|(node, process)| (process, Peer::Node(node)));
             let known = BTreeMap::from_iter(nodes.chain([(std::process::id(), Peer::Supervisor)]));
             let (from, to, ids) = (self.from, self.to, Vec::from_iter(known.keys().copied()));
@@ -108,7 +109,7 @@ impl Link {
         loop {
             let mut reconnected = pin!(self.network.reconnected.notified());
             reconnected.as_mut().enable();
-            if locked(&self.network.isolated).is_empty() {
+            if self.network.isolated.lock().is_empty() {
                 return;
             }
             let Peer::Node(source) = self.peer().await else { return };

@@ -1,12 +1,12 @@
 //! The faults that wait for clients' next requests of an API.
 
-use std::{fmt, sync::Mutex, time::Duration};
+use std::{fmt, time::Duration};
 
 use anyhow::{Result, bail, ensure};
-use protocol::{ApiKey, ErrorCode, RequestHeader};
+use protocol::{ApiKey, ErrorCode, RequestHeader, sync::Mutex};
 use serde_json::{Value, json};
 
-use super::{actions::Refusal, error_responses, locked};
+use super::{actions::Refusal, error_responses};
 
 /// The limit on the faults that wait at one time.
 const FAULTS_MAX: usize = 1024;
@@ -60,7 +60,7 @@ impl RequestFaults {
             let apis = Vec::from_iter(error_responses::APIS.iter().map(|api| api.name()));
             bail!(Refusal::Invalid(format!("fail works with these APIs: {}", apis.join(", "))));
         }
-        let mut faults = locked(&self.0);
+        let mut faults = self.0.lock();
         let full = format!("{FAULTS_MAX} faults are waiting already");
         ensure!(faults.len() < FAULTS_MAX, Refusal::Conflict(full));
         faults.push(fault);
@@ -68,16 +68,16 @@ impl RequestFaults {
     }
 
     pub(super) fn clear(&self) {
-        locked(&self.0).clear();
+        self.0.lock().clear();
     }
 
     pub(super) fn has_match(&self, header: &RequestHeader) -> bool {
-        locked(&self.0).iter().any(|fault| fault.matches(header))
+        self.0.lock().iter().any(|fault| fault.matches(header))
     }
 
     /// Counts a request against its fault, if it has one.
     pub(super) fn take(&self, header: &RequestHeader) -> Option<Effect> {
-        let mut faults = locked(&self.0);
+        let mut faults = self.0.lock();
         let fault = faults.iter_mut().find(|fault| fault.matches(header))?;
         fault.count -= 1;
         let effect = fault.effect;
@@ -94,7 +94,7 @@ impl RequestFaults {
             };
             json!({"api": fault.api.name(), "effect": effect, "remaining": fault.count})
         };
-        locked(&self.0).iter().map(status).collect()
+        self.0.lock().iter().map(status).collect()
     }
 }
 

@@ -1,10 +1,6 @@
 //! `ottla perf e2e`: measures end-to-end latency from a producer to a consumer.
 
-use std::{
-    num::NonZeroU64,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{num::NonZeroU64, sync::Arc, time::Duration};
 
 use clap::Args;
 use client::{
@@ -13,7 +9,7 @@ use client::{
     metadata_cache::Topic,
 };
 use futures_util::future::try_join;
-use protocol::{TopicName, TopicPartition};
+use protocol::{TopicName, TopicPartition, sync::Mutex};
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{
@@ -103,10 +99,6 @@ struct Results {
 
 type Shared = Arc<Mutex<Results>>;
 
-fn lock(results: &Shared) -> MutexGuard<'_, Results> {
-    results.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// One run. Its records carry its id.
 #[derive(Clone, Copy, Debug)]
 struct Run {
@@ -145,11 +137,11 @@ impl E2e {
             result
         });
         let consuming = tokio::spawn(consume(consumer, run, results.clone(), sent));
-        let line = each_second(|| lock(&results).sent.acknowledged);
+        let line = each_second(|| results.lock().sent.acknowledged);
         let both = try_join(producing, consuming);
         let joined = watch(&mut context, &stop_flag, line, both).await;
 
-        let results = lock(&results);
+        let results = results.lock();
         let report = report(&results, &topic.name, run.start, cpu_start, stop_flag.is_set());
         report::print(&report, &self.output, &mut *context.output)?;
         if let Some(joined) = joined {
@@ -200,7 +192,7 @@ async fn produce(
         ProducerRecord::new(topic.clone(), stamp.overwrite_prefix(&payload.value(sequence)))
     };
     let on_completed = move |completed: Vec<CompletedRecord>| {
-        let mut results = lock(&results);
+        let mut results = results.lock();
         results.sent.record_all(&completed);
         for record in completed.iter().filter(|record| record.result.is_ok()) {
             results.tally.acknowledged(record.number);
@@ -221,7 +213,7 @@ async fn consume(
         let records = consumer.poll(POLL_TIMEOUT).await?;
         let now = Instant::now();
         let is_all_sent = sent.try_recv() == Err(oneshot::error::TryRecvError::Closed);
-        let mut results = lock(&results);
+        let mut results = results.lock();
         let values = records.iter().filter_map(|record| record.value.as_deref());
         for stamp in values.filter_map(|value| Stamp::parse(run.id, value)) {
             results.tally.received(stamp.sequence);

@@ -1,16 +1,11 @@
 //! `ottla perf produce`: measures produce throughput, or latency at a given rate.
 
-use std::{
-    num::NonZeroU64,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{num::NonZeroU64, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use client::{Producer, ProducerRecord, env::SystemEntropy};
 use futures_util::future::try_join_all;
-use protocol::TopicName;
+use protocol::{TopicName, sync::Mutex};
 use tokio::time::Instant;
 
 use super::{
@@ -104,7 +99,7 @@ impl Produce {
             tokio::spawn(load)
         });
         let producers = try_join_all(producers.collect::<Vec<_>>());
-        let stats = || stats.lock().unwrap_or_else(PoisonError::into_inner);
+        let stats = || stats.lock();
         let line = each_second(|| stats().acknowledged);
         let joined = watch(&mut context, &stop_flag, line, producers).await;
 
@@ -173,7 +168,7 @@ async fn run_producer(
 ) -> Result<(), client::Error> {
     let record = |number, _due| ProducerRecord::new(topic.clone(), payload.value(number));
     let on_completed = move |completed: Vec<_>| {
-        stats.lock().unwrap_or_else(PoisonError::into_inner).record_all(&completed);
+        stats.lock().record_all(&completed);
     };
     generate(&producer, pacer, record, on_completed).await
 }

@@ -1,10 +1,10 @@
 //! The client's side of a SCRAM exchange.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use protocol::Secret;
+use protocol::{Secret, sync::Mutex};
 
 use super::{
     Algorithm, Credential, ITERATIONS_MIN,
@@ -52,7 +52,7 @@ impl User {
     }
 
     fn salted_password(&self, salt: &[u8], iterations: u32) -> Secret<Bytes> {
-        let cache = || self.salted.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || self.salted.lock();
         let cached = cache().clone();
         if let Some(salted) = cached.filter(|own| own.salt == salt && own.iterations == iterations)
         {

@@ -27,10 +27,10 @@ pub(super) async fn renew<S: AsyncWrite + Send + Unpin>(
     next: PendingRequest,
 ) -> Result<PendingRequest, Disconnect> {
     let (api, after, deadline) = (next.api, next.timeout, next.deadline);
-    *in_flight.oneway() = Some(next);
+    *in_flight.oneway.lock() = Some(next);
     let mut exchange = Direct { stream, in_flight, state, deadline, timeout: after };
     match state.throttle.limit(deadline, after, session.authenticate(state, &mut exchange)).await {
-        Some(Ok(())) => Ok(in_flight.oneway().take().expect("only the writer takes it")),
+        Some(Ok(())) => Ok(in_flight.oneway.lock().take().expect("only the writer takes it")),
         Some(Err(error)) => Err(Disconnect::Reauthentication(Arc::new(error))),
         None => Err(Disconnect::TimedOut { api, after }),
     }

@@ -1,11 +1,12 @@
 //! Tests of the SASL login and of re-authentication.
 
-use std::sync::Mutex;
-
 use futures_util::{FutureExt as _, future::BoxFuture};
-use protocol::api::{
-    sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
-    sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse},
+use protocol::{
+    api::{
+        sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse},
+        sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse},
+    },
+    sync::Mutex,
 };
 
 use super::*;
@@ -26,7 +27,7 @@ impl Net for Single {
     }
 
     fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        let stream = self.0.lock().unwrap().take().expect("one connection");
+        let stream = self.0.lock().take().expect("one connection");
         async move { Ok(stream) }.boxed()
     }
 }

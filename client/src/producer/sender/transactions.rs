@@ -42,14 +42,14 @@ impl Sender {
     pub(super) fn admit(&mut self, partition: &TopicPartition) -> bool {
         let Some(driver) = &mut self.transactions else { return true };
         // A partition whose batches were discarded must not join the next transaction.
-        let has_batch = self.shared.accumulator().next_bytes(partition) > 0;
+        let has_batch = self.shared.accumulator.lock().next_bytes(partition) > 0;
         if has_batch && driver.shared.manager().admit(partition) {
             return true;
         }
         if has_batch {
             driver.held.insert(partition.clone());
         } else {
-            self.shared.accumulator().put_back(partition);
+            self.shared.accumulator.lock().put_back(partition);
         }
         false
     }
@@ -65,7 +65,7 @@ impl Sender {
         }
         let mut manager = driver.shared.manager();
         errors.for_each(|error| manager.on_batch_failed(error.clone()));
-        if self.shared.accumulator().has_sequence_gap() {
+        if self.shared.accumulator.lock().has_sequence_gap() {
             manager.on_sequence_gap();
         }
     }
@@ -76,7 +76,7 @@ impl Sender {
         let driver = self.transactions.as_ref()?;
         let (transactions, coordinators) = (driver.shared.clone(), driver.coordinators.clone());
         if transactions.manager().discards_records() {
-            self.shared.accumulator().fail_all(&Error::TransactionAborted);
+            self.shared.accumulator.lock().fail_all(&Error::TransactionAborted);
             self.release_held();
             self.report_results();
         }
@@ -84,7 +84,7 @@ impl Sender {
         let mut manager = transactions.manager();
         // Read under the manager's lock: otherwise the application could queue a record and start
         // the commit in between.
-        let is_drained = is_idle && self.shared.accumulator().is_empty();
+        let is_drained = is_idle && self.shared.accumulator.lock().is_empty();
         if let Some(request) = manager.poll(now, is_drained) {
             let (producer, protocol) = (manager.producer(), manager.protocol());
             let sending = async move {
@@ -104,7 +104,7 @@ impl Sender {
         let Some(driver) = &self.transactions else { return };
         let mut manager = driver.shared.manager();
         manager.on_response(result, Instant::now(), &*self.shared.cluster.env().entropy);
-        let mut accumulator = self.shared.accumulator();
+        let mut accumulator = self.shared.accumulator.lock();
         if accumulator.producer_id() != Some(manager.producer()) {
             accumulator.start_epoch(manager.producer());
         }
@@ -114,7 +114,7 @@ impl Sender {
 
     fn release_held(&mut self) {
         let Some(driver) = &mut self.transactions else { return };
-        let mut accumulator = self.shared.accumulator();
+        let mut accumulator = self.shared.accumulator.lock();
         for partition in std::mem::take(&mut driver.held) {
             accumulator.put_back(&partition);
         }

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use protocol::{
@@ -19,6 +19,7 @@ use protocol::{
             TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
         },
     },
+    sync::Mutex,
 };
 
 use super::{
@@ -99,7 +100,7 @@ impl Coordinators {
     }
 
     fn of_group(&self, group_id: &GroupId) -> Arc<Coordinator> {
-        let mut last = self.group.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.group.lock();
         last.take_if(|(last_id, _)| last_id != group_id);
         let (_, coordinator) = last.get_or_insert_with(|| {
             let new = Coordinator::new(self.cluster.clone(), self.pool.clone(), group_id.clone());

@@ -1,8 +1,9 @@
 //! Tests of the client credentials grant against a scripted identity provider.
 
-use std::{collections::VecDeque, io, sync::Mutex};
+use std::{collections::VecDeque, io};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
+use protocol::sync::Mutex;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, duplex},
     time::advance,
@@ -24,13 +25,13 @@ impl Net for Provider {
     }
 
     fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        let (status, body) = self.responses.lock().unwrap().pop_front().expect("a response");
+        let (status, body) = self.responses.lock().pop_front().expect("a response");
         let (near, mut far) = duplex(4096);
         let requests = self.requests.clone();
         tokio::spawn(async move {
             let mut request = Vec::with_capacity(4096);
             far.read_buf(&mut request).await.unwrap();
-            requests.lock().unwrap().push(String::from_utf8(request).unwrap());
+            requests.lock().push(String::from_utf8(request).unwrap());
             far.write_all(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes()).await.unwrap();
         });
         async move { Ok(Box::new(near) as Stream) }.boxed()
@@ -54,7 +55,7 @@ async fn token_is_reused_and_then_replaced_before_it_expires() {
         advance(Duration::from_secs(seconds)).await;
         assert_eq!(grant.token(&provider).await.unwrap().expose(), expected);
     }
-    let request = provider.requests.lock().unwrap().remove(0);
+    let request = provider.requests.lock().remove(0);
     assert!(request.starts_with("POST /token HTTP/1.1\r\nHost: login.example.com\r\n"));
     assert!(request.contains("Authorization: Basic YXBwOnMzY3JldA==\r\n"));
     assert!(request.ends_with("\r\n\r\ngrant_type=client_credentials&scope=read+write"));

@@ -216,7 +216,7 @@ async fn downgrade_replaces_the_log_and_polled_entries_with_a_snapshot() {
     let polled = controller.metadata_poll(poll).await.unwrap();
     assert!(polled.snapshot.is_some(), "{polled:?}");
 
-    let store = locked(&controller.store).clone().unwrap();
+    let store = controller.store.lock().clone().unwrap();
     let holds_older = || {
         let keys = crate::keys::log_range(0..u64::try_from(before).unwrap());
         !store.scan(crate::keys::borrowed(&keys), store::Order::Ascending, 1).unwrap().is_empty()
@@ -249,15 +249,15 @@ impl Observer for RecordingObserver {
         image: &ClusterImage,
     ) {
         let (records, topics) = (records.len(), image.topics().len());
-        locked(&self.0).push(format!("{node} applied {index}: {records} records, {topics} topics"));
+        self.0.lock().push(format!("{node} applied {index}: {records} records, {topics} topics"));
     }
 
     fn restored(&self, node: BrokerId, _: u64, index: u64, image: &ClusterImage) {
-        locked(&self.0).push(format!("{node} restored {index}: {} topics", image.topics().len()));
+        self.0.lock().push(format!("{node} restored {index}: {} topics", image.topics().len()));
     }
 
     fn active(&self, node: BrokerId, _: u64) {
-        let mut recorded = locked(&self.0);
+        let mut recorded = self.0.lock();
         let active = format!("{node} active");
         if recorded.last() != Some(&active) {
             recorded.push(active);
@@ -278,7 +278,7 @@ async fn observer_sees_every_applied_entry_in_order() {
     create(&controller, "orders").await;
     let last = controller.applied_index();
     controller.shut_down().await;
-    let calls = std::mem::take(&mut *locked(&recorded.0));
+    let calls = std::mem::take(&mut *recorded.0.lock());
     let applied: Vec<_> = calls.iter().filter(|line| line.contains("applied")).collect();
     assert_eq!(applied.len(), usize::try_from(last + 1).unwrap(), "{calls:#?}");
     assert_eq!(**applied.last().unwrap(), format!("1 applied {last}: 4 records, 1 topics"));
@@ -286,6 +286,6 @@ async fn observer_sees_every_applied_entry_in_order() {
 
     let controller = start().await;
     controller.shut_down().await;
-    let calls = std::mem::take(&mut *locked(&recorded.0));
+    let calls = std::mem::take(&mut *recorded.0.lock());
     assert!(calls[0].contains("restored"), "{calls:#?}");
 }

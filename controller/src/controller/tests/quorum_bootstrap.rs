@@ -60,7 +60,7 @@ async fn bootstrap_resumes_after_a_restart() {
     let voters = ThreeVoters::listed().await;
     let pinned = |number: usize| {
         let controller = voters.at(number);
-        let store = locked(&controller.store);
+        let store = controller.store.lock();
         crate::quorum_bootstrap::pinned_voters(&**store.as_ref().unwrap()).unwrap()
     };
     for number in 0..3 {

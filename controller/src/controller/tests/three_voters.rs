@@ -88,29 +88,29 @@ impl ThreeVoters {
     pub(super) async fn start_voter(&self, number: usize) {
         let env = test_env(self.stores.clone());
         let controller = Controller::start(self.configs[number].clone(), env).await.unwrap();
-        *locked(&self.slots[number]) = Some(Arc::new(controller));
+        *self.slots[number].lock() = Some(Arc::new(controller));
     }
 
     pub(super) async fn stop_voter(&self, number: usize) {
-        let controller = locked(&self.slots[number]).take().unwrap();
+        let controller = self.slots[number].lock().take().unwrap();
         controller.shut_down().await;
     }
 
     pub(super) fn running(&self) -> Vec<Arc<Controller>> {
-        self.slots.iter().filter_map(|slot| locked(slot).clone()).collect()
+        self.slots.iter().filter_map(|slot| slot.lock().clone()).collect()
     }
 
     /// Waits for an active controller and returns its index.
     pub(super) async fn active(&self) -> usize {
         eventually(|| {
-            let is_active = |slot: &Slot| locked(slot).as_ref().is_some_and(|it| it.is_active());
+            let is_active = |slot: &Slot| slot.lock().as_ref().is_some_and(|it| it.is_active());
             self.slots.iter().position(is_active)
         })
         .await
     }
 
     pub(super) fn at(&self, number: usize) -> Arc<Controller> {
-        locked(&self.slots[number]).clone().unwrap()
+        self.slots[number].lock().clone().unwrap()
     }
 
     /// Creates a topic on the active controller, retrying across leader changes.
@@ -183,7 +183,7 @@ async fn serve_connection(mut stream: Stream, slot: Slot) {
         let mut from = Reader::new(frame);
         let header = RequestHeader::read(&mut from).unwrap();
         header.finish(&mut from, true).unwrap();
-        let Some(controller) = locked(&slot).clone() else { return };
+        let Some(controller) = slot.lock().clone() else { return };
         let chunks = match ApiKey::try_from(header.api_key).unwrap() {
             ApiKey::ApiVersions => encode_response::<ApiVersionsRequest>(&header, versions()),
             ApiKey::RaftAppend => {

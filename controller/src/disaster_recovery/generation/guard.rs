@@ -19,9 +19,7 @@ use tokio::{sync::Notify, time::sleep};
 
 use super::QuorumGenerationRequest;
 use crate::{
-    BrokerAccess, Error, VoterEndpoint, blocking,
-    controller::locked,
-    keys,
+    BrokerAccess, Error, VoterEndpoint, blocking, keys,
     published::Published,
     raft::{Quorum, connect},
 };
@@ -52,13 +50,13 @@ pub(crate) struct GenerationGuard {
     quorum: Arc<Quorum>,
     superseded_by: OnceLock<QuorumGeneration>,
     superseded: Notify,
-    conflicts: std::sync::Mutex<Warnings>,
+    conflicts: protocol::sync::Mutex<Warnings>,
 }
 
 impl GenerationGuard {
     pub(crate) fn new(quorum: Arc<Quorum>) -> Self {
         let (superseded_by, superseded) = (OnceLock::new(), Notify::new());
-        Self { quorum, superseded_by, superseded, conflicts: std::sync::Mutex::default() }
+        Self { quorum, superseded_by, superseded, conflicts: protocol::sync::Mutex::default() }
     }
 
     /// Takes note of another node's generation, and returns whether this controller may work with
@@ -68,8 +66,7 @@ impl GenerationGuard {
         if theirs.supersedes(own) {
             self.superseded_by.get_or_init(|| theirs);
             self.superseded.notify_one();
-        } else if theirs.number == own.number && theirs != own && locked(&self.conflicts).are_due()
-        {
+        } else if theirs.number == own.number && theirs != own && self.conflicts.lock().are_due() {
             tracing::error!(
                 %own,
                 %theirs,

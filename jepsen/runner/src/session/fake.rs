@@ -2,15 +2,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use futures_util::future::BoxFuture;
+use protocol::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::{Client, Consumed, Delivered, Failure, Reply, Request, Session, Settings, Severity};
-use crate::{context::lock, names::PARTITIONS, workload::CONFIG_BASE};
+use crate::{names::PARTITIONS, workload::CONFIG_BASE};
 
 /// A defect strikes once in this many opportunities.
 const PERIOD: u64 = 13;
@@ -112,7 +113,7 @@ impl FakeClient {
 
 impl Client for FakeClient {
     fn session(&self) -> Box<dyn Session> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.sessions += 1;
         Box::new(FakeSession { id: state.sessions, state: self.0.clone(), ..Default::default() })
     }
@@ -139,10 +140,10 @@ impl Session for FakeSession {
                     | Request::AlterConfig { .. }
             );
             let shared = self.state.clone();
-            let result = self.perform(&mut lock(&shared), request);
-            let is_lost = is_write && lock(&shared).strikes(Defect::LostResponse);
-            let hangs = is_write && lock(&shared).strikes(Defect::Hang);
-            let is_slow = is_write && lock(&shared).strikes(Defect::DirtyRead);
+            let result = self.perform(&mut shared.lock(), request);
+            let is_lost = is_write && shared.lock().strikes(Defect::LostResponse);
+            let hangs = is_write && shared.lock().strikes(Defect::Hang);
+            let is_slow = is_write && shared.lock().strikes(Defect::DirtyRead);
             sleep(Duration::from_millis(if hangs {
                 60_000
             } else if is_slow {

@@ -6,7 +6,7 @@ use std::{
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     process::{Child, ChildStdout, Stdio},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
         mpsc::{SyncSender, TrySendError, sync_channel},
     },
@@ -14,11 +14,12 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
+use protocol::sync::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::{Client, Failure, Reply, Request, Session, Severity};
-use crate::{context::lock, nemesis::shell};
+use crate::nemesis::shell;
 
 /// The limit on requests that the program has not read yet.
 const QUEUED_REQUESTS_MAX: usize = 4096;
@@ -98,7 +99,7 @@ impl ProgramClient {
         thread::spawn(move || {
             let reason = read_responses(output, &calls);
             // Dropping the senders wakes the callers, which then find the reason.
-            *lock(&calls) = Err(reason);
+            *calls.lock() = Err(reason);
         });
         Ok(Self { child, shared: Arc::new(shared) })
     }
@@ -118,7 +119,7 @@ fn read_responses(output: ChildStdout, calls: &Calls) -> String {
             Err(error) => return format!("malformed response of the client program: {error}"),
         };
         let id = response.id;
-        let Some(call) = lock(calls).as_mut().ok().and_then(|calls| calls.remove(&id)) else {
+        let Some(call) = calls.lock().as_mut().ok().and_then(|calls| calls.remove(&id)) else {
             return format!("the client program responded to the unknown request {id}");
         };
         // The caller may have timed out.
@@ -151,7 +152,7 @@ impl ProgramSession {
             .map_err(|error| format!("can't encode a request for the client program: {error}"))?;
         line.push(b'\n');
         let (sender, receiver) = oneshot::channel();
-        lock(&self.shared.calls).as_mut().map_err(|reason| reason.clone())?.insert(id, sender);
+        self.shared.calls.lock().as_mut().map_err(|reason| reason.clone())?.insert(id, sender);
         match self.shared.requests.try_send(line) {
             Ok(()) => Ok(receiver),
             Err(TrySendError::Full(_)) => Err("the client program reads no requests".to_owned()),
@@ -165,7 +166,7 @@ impl Session for ProgramSession {
         Box::pin(async move {
             let response = self.send(&request).map_err(Failure::fatal)?;
             response.await.unwrap_or_else(|_| {
-                let calls = lock(&self.shared.calls);
+                let calls = self.shared.calls.lock();
                 Err(Failure::fatal(calls.as_ref().err().map_or(EXITED, String::as_str)))
             })
         })

@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
     time::Duration,
 };
 
@@ -11,6 +10,7 @@ use jepsen::{
     Action, Value,
     share::{Acknowledgement, Delivery},
 };
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::{
@@ -18,7 +18,6 @@ use super::{
     topic::{Topic, Write},
 };
 use crate::{
-    context::lock,
     names,
     options::Workload,
     session::{Failure, Request, Settings},
@@ -90,7 +89,7 @@ impl Share {
         let is_complete = |values: &Values| values.finished.len() == values.written.len();
         loop {
             self.accept_until(worker, QUIET_TIME, is_complete).await?;
-            let (finished, mut last) = (lock(&self.values).finished.len(), BTreeSet::new());
+            let (finished, mut last) = (self.values.lock().finished.len(), BTreeSet::new());
             for partition in 0..names::key_count(Workload::Share) {
                 let write = self.topic.write_to(partition);
                 self.send(worker, write).await?;
@@ -102,7 +101,7 @@ impl Share {
                 worker.report("poll", &failure);
                 return Err(failure);
             }
-            let values = lock(&self.values);
+            let values = self.values.lock();
             if is_complete(&values) || values.finished.len() == finished + last.len() {
                 return Ok(());
             }
@@ -118,14 +117,14 @@ impl Share {
         is_done: impl Fn(&Values) -> bool,
     ) -> Result<bool, Failure> {
         let mut progress_at = Instant::now();
-        while !is_done(&lock(&self.values)) {
+        while !is_done(&self.values.lock()) {
             if progress_at.elapsed() > idle_max {
                 return Ok(false);
             }
-            let finished = lock(&self.values).finished.len();
+            let finished = self.values.lock().finished.len();
             let batch = self.poll(worker, final_read::POLL_WAIT_MS).await?;
             self.acknowledge(worker, batch, false).await?;
-            if lock(&self.values).finished.len() > finished {
+            if self.values.lock().finished.len() > finished {
                 progress_at = Instant::now();
             }
         }
@@ -134,14 +133,14 @@ impl Share {
 
     async fn send(&self, worker: &mut Worker, write: Write) -> Result<(), Failure> {
         queue::send(&self.topic, worker, write).await?;
-        lock(&self.values).written.insert(write.value);
+        self.values.lock().written.insert(write.value);
         Ok(())
     }
 
     async fn poll(&self, worker: &mut Worker, wait_ms: u64) -> Result<Batch, Failure> {
         let mut pending = worker.invoke(Action::share_poll());
         let result = worker.call(Request::Poll { wait_ms }).await.map(|reply| {
-            let (mut batch, mut values) = (Batch::new(), lock(&self.values));
+            let (mut batch, mut values) = (Batch::new(), self.values.lock());
             for delivered in reply.deliveries {
                 let (key, record) = self.topic.on_record(&delivered.record);
                 let fetched = Some(worker.context.time_of(delivered.fetched_at));
@@ -183,7 +182,7 @@ impl Share {
             let result = worker.call(Request::Acknowledge { partition, accepts }).await;
             if result.as_ref().err().is_none_or(|failure| failure.in_doubt) {
                 let accepted = decisions.iter().filter(|it| it.is_accept);
-                lock(&self.values).finished.extend(accepted.map(|it| it.record.value));
+                self.values.lock().finished.extend(accepted.map(|it| it.record.value));
             }
             let completed = worker.complete(pending, result.map(drop));
             outcome = outcome.and(completed);

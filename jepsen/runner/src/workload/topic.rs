@@ -1,13 +1,13 @@
 //! The topic of a workload that sends and polls: its values, their payloads, and its progress.
 
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use jepsen::{Key, Offset, Polled, Record, Thread, Value};
+use protocol::sync::Mutex;
 use rand::RngExt as _;
 use tokio::time::Instant;
 
 use crate::{
-    context::lock,
     names,
     options::Workload,
     session::{Consumed, Request},
@@ -62,7 +62,7 @@ impl Topic {
 
     /// A new value for a partition.
     pub(super) fn write_to(&self, partition: i32) -> Write {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.last_value += 1;
         let key = names::key(self.workload, partition);
         Write { partition, key, value: Value(state.last_value) }
@@ -73,7 +73,7 @@ impl Topic {
         let partitions = names::key_count(self.workload);
         let first = worker.random.random_range(0..partitions);
         let responsive = {
-            let state = lock(&self.state);
+            let state = self.state.lock();
             let is_stalled = |partition| {
                 let mut sending = state.sending.values();
                 sending.any(|(to, since)| *to == partition && since.elapsed() > STALLED_AFTER)
@@ -84,15 +84,15 @@ impl Topic {
     }
 
     pub(super) fn on_send(&self, thread: Thread, write: Write) {
-        lock(&self.state).sending.insert(thread, (write.partition, Instant::now()));
+        self.state.lock().sending.insert(thread, (write.partition, Instant::now()));
     }
 
     pub(super) fn on_response(&self, thread: Thread) {
-        lock(&self.state).sending.remove(&thread);
+        self.state.lock().sending.remove(&thread);
     }
 
     pub(super) fn on_acknowledged(&self, write: Write) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.acknowledged += 1;
         state.acknowledged_at.insert(write.partition, Instant::now());
     }
@@ -108,7 +108,7 @@ impl Topic {
 
     /// Decodes one polled record.
     pub(super) fn on_record(&self, record: &Consumed) -> (Key, Record) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.polled += 1;
         let end = state.polled_ends.entry(record.partition).or_default();
         *end = record.offset.saturating_add(1).max(*end);
@@ -117,20 +117,20 @@ impl Topic {
     }
 
     pub(super) fn polled_end(&self, partition: i32) -> i64 {
-        lock(&self.state).polled_ends.get(&partition).copied().unwrap_or(0)
+        self.state.lock().polled_ends.get(&partition).copied().unwrap_or(0)
     }
 
     pub(super) fn polled(&self) -> u64 {
-        lock(&self.state).polled
+        self.state.lock().polled
     }
 
     pub(super) fn acknowledged(&self) -> u64 {
-        lock(&self.state).acknowledged
+        self.state.lock().acknowledged
     }
 
     /// The longest time for which a partition has now had no acknowledgement.
     pub(super) fn gap(&self) -> Duration {
-        lock(&self.state).acknowledged_at.values().map(Instant::elapsed).max().unwrap_or_default()
+        self.state.lock().acknowledged_at.values().map(Instant::elapsed).max().unwrap_or_default()
     }
 }
 

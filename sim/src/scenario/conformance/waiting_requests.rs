@@ -1,11 +1,7 @@
 //! Every wait of a healthy cluster ends with its wakeup. The timers that would cover for a lost one
 //! are far longer than the time that a step may take.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use client::{Admin, Offsets};
@@ -13,6 +9,7 @@ use protocol::{
     BrokerId, ErrorCode, GroupId, LeaderEpoch, Offset, TransactionProtocol,
     api::fetch::{FetchPartition, FetchRequest, FetchTopic},
     records::{BatchOptions, Batches},
+    sync::Mutex,
 };
 use tokio::{
     task::JoinHandle,
@@ -159,7 +156,7 @@ impl Run {
     async fn expect_consumers(&mut self, holds: fn(&Consumer, LogOffsets) -> bool) -> Result<()> {
         let checked = async {
             for (consumer, task) in &mut self.consumers {
-                let (consumer, log) = (*lock(consumer), self.log);
+                let (consumer, log) = (*consumer.lock(), self.log);
                 ensure!(!task.is_finished(), "{consumer:?} has ended: {:?}", task.await?);
                 ensure!(holds(&consumer, log), "{consumer:?} is behind {log:?}");
             }
@@ -183,7 +180,7 @@ impl Run {
         sleep(STEP_TIME_MAX).await;
         for (consumer, task) in self.consumers.drain(..) {
             let ended = timeout(Duration::ZERO, task).await;
-            let ended = ended.with_context(|| format!("{:?} still waits", *lock(&consumer)));
+            let ended = ended.with_context(|| format!("{:?} still waits", *consumer.lock()));
             as_violation(TIMELY_RESPONSE, ended.and_then(|joined| joined?))?;
         }
         Ok(())
@@ -203,10 +200,6 @@ struct Consumer {
 
 type SharedConsumer = Arc<Mutex<Consumer>>;
 
-fn lock(consumer: &SharedConsumer) -> std::sync::MutexGuard<'_, Consumer> {
-    consumer.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Consumer {
     /// Whether the records that it has not received are below its `min_bytes`.
     fn has_enough(&self, log: LogOffsets) -> bool {
@@ -222,7 +215,7 @@ async fn consume(
     shared: SharedConsumer,
     leader_epoch: LeaderEpoch,
 ) -> Result<()> {
-    let (mut consumer, at) = (*lock(&shared), &fixture.partition);
+    let (mut consumer, at) = (*shared.lock(), &fixture.partition);
     let connection = RawClient::of_broker_id(&fixture.world, consumer.broker)?.connect().await?;
     let mut request = FetchRequest {
         max_wait_ms: FETCH_WAIT.as_millis().try_into()?,
@@ -260,6 +253,6 @@ async fn consume(
         }
         has_moved = consumer.position > position;
         ensure!(has_moved || sent_at.elapsed() >= FETCH_WAIT, "{consumer:?} has not waited");
-        *lock(&shared) = consumer;
+        *shared.lock() = consumer;
     }
 }

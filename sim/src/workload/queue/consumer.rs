@@ -1,12 +1,7 @@
 //! The consumers of a queue. Each is a process with one member, and a session for each leader. Until
 //! the faults end they also release, reject, renew and abandon records, and end their sessions.
 
-use std::{
-    collections::BTreeSet,
-    mem::take,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, mem::take, time::Duration};
 
 use anyhow::Result;
 use client::Cluster;
@@ -19,6 +14,7 @@ use protocol::{
     api::share_fetch::{
         ACKNOWLEDGE_ACCEPT, ACKNOWLEDGE_REJECT, ACKNOWLEDGE_RELEASE, ACKNOWLEDGE_RENEW,
     },
+    sync::Mutex,
 };
 use tokio::time::sleep;
 
@@ -104,7 +100,7 @@ impl Consumer {
         let mut member = Member::new(&self.cluster, &self.queue.topic, &self.id);
         while !stop.is_stopped() && !self.misbehaves(0.02) {
             let interval = member.heartbeat().await?;
-            *self.assigned.lock().unwrap_or_else(PoisonError::into_inner) = member.assigned.clone();
+            *self.assigned.lock() = member.assigned.clone();
             sleep(interval).await;
         }
         member.leave().await;
@@ -128,7 +124,7 @@ impl Consumer {
     async fn partitions_at(&self, broker: BrokerId) -> BTreeSet<PartitionIndex> {
         let Ok(topic) = self.cluster.topic(&self.queue.topic).await else { return BTreeSet::new() };
         let leader = |index: &PartitionIndex| topic.leader(*index).map(|leader| leader.id);
-        let mut assigned = self.assigned.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut assigned = self.assigned.lock().clone();
         if assigned.iter().any(|index| leader(index).is_none()) {
             self.cluster.invalidate(&self.queue.topic);
         }

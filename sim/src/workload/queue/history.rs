@@ -2,14 +2,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use bytes::Bytes;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, MemberId, Offset, PartitionIndex,
-    api::share_fetch::AcquiredRecords,
+    api::share_fetch::AcquiredRecords, sync::Mutex,
 };
 
 /// A record of the queue's topic.
@@ -24,7 +24,7 @@ pub(crate) struct QueueHistory(Arc<Mutex<Vec<Exchange>>>);
 
 impl QueueHistory {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<Exchange>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

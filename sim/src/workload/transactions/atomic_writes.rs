@@ -1,12 +1,12 @@
 //! Producers that write to several partitions in each transaction, and then commit, abort or let it
 //! time out. The instances of a slot share a transactional id, so each fences its predecessor.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Result;
 use bytes::Bytes;
 use client::{ProducerRecord, producer::DeliveryFuture};
-use protocol::{Offset, TopicPartition};
+use protocol::{Offset, TopicPartition, sync::Mutex};
 use tokio::time::sleep;
 
 use super::{
@@ -59,7 +59,7 @@ impl AtomicWrites {
     }
 
     pub(crate) fn take_keyed_writes(&self) -> KeyedWrites {
-        std::mem::take(&mut self.keyed_writes.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.keyed_writes.lock())
     }
 
     async fn run(self, Instance { world, slot, healed, stop, .. }: Instance) -> Result<()> {
@@ -112,7 +112,7 @@ impl AtomicWrites {
 
     async fn record_keyed_write(self, key: Bytes, delivery: DeliveryFuture) {
         if let Some(offset) = delivery.delivery().await.ok().and_then(|delivery| delivery.offset) {
-            self.keyed_writes.lock().unwrap_or_else(PoisonError::into_inner).push((key, offset));
+            self.keyed_writes.lock().push((key, offset));
         }
     }
 }

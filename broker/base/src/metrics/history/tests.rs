@@ -35,7 +35,7 @@ fn bytes_in(history: &History, window: &Window, number: usize) -> (Vec<i64>, boo
 }
 
 fn topics_kept(history: &History) -> usize {
-    lock(&history.traffic).as_ref().unwrap().topics.len()
+    history.traffic.lock().as_ref().unwrap().topics.len()
 }
 
 /// Records the same lags, of topics 0 and up, for each of the groups.
@@ -139,7 +139,7 @@ fn lag_has_a_series_only_for_a_topic_that_lagged() {
 fn groups_beyond_the_limit_get_the_series_of_former_groups() {
     let (history, fitting) = (History::default(), LAG_SERIES_MAX / 2);
     consume(&history, START, 0..fitting + 1, &[Some(5)]);
-    assert_eq!(lock(&history.lag).as_ref().unwrap().series.len(), LAG_SERIES_MAX);
+    assert_eq!(history.lag.lock().as_ref().unwrap().series.len(), LAG_SERIES_MAX);
     assert_eq!(lags(&history, &window(Fine, START, 1), 0), (vec![vec![0], vec![5]], false));
     assert_eq!(lags(&history, &window(Fine, START, 1), fitting), (vec![], true));
 

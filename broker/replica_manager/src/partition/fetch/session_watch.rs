@@ -6,7 +6,7 @@
 //! In the other direction, a watched partition learns when the session's fetches arrived. They show
 //! that a follower is alive and caught up, as a read of the partition would.
 
-use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::Ordering};
+use std::sync::{Arc, OnceLock, Weak, atomic::Ordering};
 
 use protocol::Offset;
 use tokio::time::Instant;
@@ -66,7 +66,7 @@ impl SessionWatcher {
     }
 
     fn state(&self) -> MutexGuard<'_, WatcherState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -10,12 +10,12 @@
 //!
 //! A partition that a session watches reaches that session's waiter through the watch.
 
-use std::sync::{Arc, PoisonError, Weak, atomic::Ordering};
+use std::sync::{Arc, Weak, atomic::Ordering};
 
 use protocol::{limit, variation::Limit};
 
 use super::session_watch::{PartitionWatch, Watch};
-use crate::sync::{AtomicI64, Mutex, MutexGuard, Notify};
+use crate::sync::{AtomicI64, Mutex, Notify};
 
 /// The wakeup state of one waiting fetch. The fetch owns it and partitions hold weak references, so
 /// it is gone once the fetch completes or is cancelled.
@@ -46,7 +46,7 @@ struct Waiting<'a>(&'a FetchWaiter);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        let relay = std::mem::take(&mut *self.0.relay());
+        let relay = std::mem::take(&mut *self.0.relay.lock());
         if let Relay::To(next) = relay {
             next.wake.notify_one();
         }
@@ -66,7 +66,7 @@ impl FetchWaiter {
 
     /// Waits until enough bytes are readable, or a partition changes in another way.
     pub async fn woken(&self) {
-        *self.relay() = Relay::Open;
+        *self.relay.lock() = Relay::Open;
         let _waiting = Waiting(self);
         self.wake.notified().await;
     }
@@ -91,16 +91,12 @@ impl FetchWaiter {
 
     /// Makes this fetch, which is about to wake, wake `next`. Returns false if it cannot.
     fn try_relay_to(&self, next: &Arc<Self>) -> bool {
-        let mut relay = self.relay();
+        let mut relay = self.relay.lock();
         let is_open = matches!(*relay, Relay::Open);
         if is_open {
             *relay = Relay::To(Arc::clone(next));
         }
         is_open
-    }
-
-    fn relay(&self) -> MutexGuard<'_, Relay> {
-        self.relay.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

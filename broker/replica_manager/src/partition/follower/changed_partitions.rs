@@ -1,9 +1,6 @@
 //! How a replica fetcher learns which of its partitions have changed, so that it checks no others.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     Key,
@@ -24,7 +21,7 @@ impl ChangedPartitions {
     }
 
     fn keys(&self) -> MutexGuard<'_, BTreeSet<Key>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

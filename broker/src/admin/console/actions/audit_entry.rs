@@ -1,12 +1,10 @@
 //! An action's line in the audit log. It is written on drop, so an action that its connection's
 //! timeout or a shutdown interrupts has one too.
 
-use std::{
-    net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::net::IpAddr;
 
 use base::security::{ActionOutcome, Audit, ConsoleAction, Principal, Resource, ResourceType};
+use protocol::sync::Mutex;
 use serde_json::Value;
 
 use super::failure::Failure;
@@ -42,22 +40,23 @@ impl<'a> AuditEntry<'a> {
     }
 
     pub(super) fn set_resource(&self, resource: Resource<'_>) {
-        self.progress().resource = Some((resource.resource_type(), resource.name().to_owned()));
+        self.progress.lock().resource =
+            Some((resource.resource_type(), resource.name().to_owned()));
     }
 
     /// Adds a detail, which must have no content of a record and no secret.
     pub(super) fn add(&self, detail: String) {
-        self.progress().details.push(detail);
+        self.progress.lock().details.push(detail);
     }
 
     /// From now on, the action may take effect.
     pub(super) fn mark_sent(&self) {
-        self.progress().has_sent = true;
+        self.progress.lock().has_sent = true;
     }
 
     /// The failure of an action that ends here.
     pub(super) fn interrupted(&self, cause: &str) -> Failure {
-        match self.progress().has_sent {
+        match self.progress.lock().has_sent {
             true => Failure::unknown(cause),
             false => Failure::unsent(cause),
         }
@@ -65,15 +64,11 @@ impl<'a> AuditEntry<'a> {
 
     /// Writes the line, and passes the result on.
     pub(super) fn finish(self, result: Result<Value, Failure>) -> Result<Value, ApiError> {
-        self.progress().end = Some(match &result {
+        self.progress.lock().end = Some(match &result {
             Ok(body) => outcome_of(body),
             Err(failure) => (failure.outcome(), Some(failure.reason.clone())),
         });
         result.map_err(|Failure { status, message, .. }| ApiError { status, message })
-    }
-
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,7 +93,8 @@ fn outcome_of(body: &Value) -> (ActionOutcome, Option<String>) {
 impl Drop for AuditEntry<'_> {
     fn drop(&mut self) {
         let Some(audit) = self.audit else { return };
-        let Progress { resource, details, has_sent, end } = std::mem::take(&mut *self.progress());
+        let Progress { resource, details, has_sent, end } =
+            std::mem::take(&mut *self.progress.lock());
         let (outcome, reason) = end.unwrap_or_else(|| {
             let outcome = if has_sent { ActionOutcome::Unknown } else { ActionOutcome::Failed };
             (outcome, Some("the connection was closed".to_owned()))

@@ -1,13 +1,11 @@
 //! Recognizes a request that arrives twice. A browser or a proxy may repeat even a POST, if a
 //! connection that it had opened in advance closes without a response.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::VecDeque;
 
 use base::security::Principal;
 use hyper::HeaderMap;
+use protocol::sync::Mutex;
 
 use super::{check_limit, failure::Failure};
 
@@ -31,7 +29,7 @@ impl Repeats {
         let Some(id) = headers.get(ID_HEADER) else { return Ok(()) };
         check_limit("bytes in a request id", id.len(), ID_BYTES_MAX)?;
         let request = (user.clone(), id.as_bytes().to_vec());
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         if seen.contains(&request) {
             return Err(Failure::conflict(
                 "the request has arrived twice; check the outcome of the first before you try again",

@@ -1,13 +1,10 @@
 //! The users whom a broker has throttled. A broker mutes a client's connection (KIP-219), but each
 //! action has a new one, so the console refuses the user's next actions for that time instead.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use base::security::Principal;
+use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 /// The limit on the users that are throttled at the same time.
@@ -23,7 +20,7 @@ pub(super) struct Throttles {
 
 impl Throttles {
     pub(super) fn add(&self, user: &Principal, delay: Duration, now: Instant) {
-        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ends = self.ends.lock();
         ends.retain(|_, end| *end > now);
         if ends.len() < USERS_MAX {
             let end = ends.entry(user.clone()).or_insert(now);
@@ -33,7 +30,7 @@ impl Throttles {
 
     /// The time for which a user is still throttled.
     pub(super) fn remaining(&self, user: &Principal, now: Instant) -> Option<Duration> {
-        let ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
+        let ends = self.ends.lock();
         ends.get(user).filter(|end| **end > now).map(|end| *end - now)
     }
 }

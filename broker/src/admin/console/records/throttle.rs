@@ -2,12 +2,13 @@
 //! reads, the priority of their threads, and the rate of searches.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
 use base::runtime::priority;
+use protocol::sync::Mutex;
 use tokio::{
     sync::{Semaphore, oneshot},
     time::{Instant, sleep_until},
@@ -57,20 +58,16 @@ impl Throttle {
 
     /// Waits until the rate allows another fetch, at most `until`.
     pub(super) async fn wait(&self, until: Instant) {
-        let free_at = until.min(*self.free_at());
+        let free_at = until.min(*self.free_at.lock());
         if free_at > Instant::now() {
             sleep_until(free_at).await;
         }
     }
 
     pub(super) fn record(&self, bytes: usize) {
-        let (now, mut free_at) = (Instant::now(), self.free_at());
+        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
         let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
         *free_at = now.checked_sub(BURST).unwrap_or(now).max(*free_at) + cost;
-    }
-
-    fn free_at(&self) -> MutexGuard<'_, Instant> {
-        self.free_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

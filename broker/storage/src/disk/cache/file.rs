@@ -87,7 +87,7 @@ impl CachedDisk {
                 false => disk.open(&path, Mode::Read),
             });
             let installed = opened.and_then(|descriptor| {
-                let installed = self.table().install(slot, &path, &descriptor);
+                let installed = self.table.lock().install(slot, &path, &descriptor);
                 installed.ok_or_else(removed)
             });
             let is_renamed =
@@ -172,6 +172,6 @@ impl File for CachedFile {
 
 impl Drop for CachedFile {
     fn drop(&mut self) {
-        let _closed = self.disk.table().unregister(&self.slot);
+        let _closed = self.disk.table.lock().unregister(&self.slot);
     }
 }

@@ -6,8 +6,10 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock},
+    sync::{Arc, MutexGuard, RwLock},
 };
+
+use protocol::sync::Mutex;
 
 use super::{CachedDisk, file::InUse};
 use crate::disk::{File, Pin};
@@ -46,7 +48,7 @@ pub(super) struct SlotState {
 
 impl Slot {
     pub(super) fn state(&self) -> MutexGuard<'_, SlotState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
