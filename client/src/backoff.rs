@@ -41,9 +41,21 @@ impl Backoff {
     /// The delay after `failures` consecutive failures, counted from 1, with ±20 % jitter.
     #[must_use]
     pub fn after(&self, failures: u32, entropy: &dyn Entropy) -> Duration {
-        let doubled = self.first.saturating_mul(1 << failures.saturating_sub(1).min(20));
         let permille = 800 + u32::try_from(entropy.number() % 401).expect("below 401");
-        doubled.min(self.max).saturating_mul(permille) / 1000
+        self.without_jitter(failures).saturating_mul(permille) / 1000
+    }
+
+    /// The delay after `failures` consecutive failures, counted from 1.
+    #[must_use]
+    pub fn without_jitter(&self, failures: u32) -> Duration {
+        self.first.saturating_mul(1 << failures.saturating_sub(1).min(20)).min(self.max)
+    }
+
+    /// Counts one more failure, and returns the delay after it, without jitter.
+    #[doc(hidden)]
+    pub fn next(&self, failures: &mut u32) -> Duration {
+        *failures = failures.saturating_add(1);
+        self.without_jitter(*failures)
     }
 
     /// The backoff to use after `error`.

@@ -14,6 +14,7 @@ use base::{
         log::{debug, warn},
     },
 };
+use client::backoff::Backoff;
 use protocol::{
     DirectoryId, TopicId,
     api::assign_replicas_to_dirs::{
@@ -31,10 +32,9 @@ use super::{Key, partition::Partition};
 /// The most replicas in one request. Kafka has the same limit.
 const ASSIGNMENTS_PER_REQUEST_MAX: Limit = limit!(2250, 1..=4);
 
-/// The backoff after the first failed request. It doubles with each further failure.
-const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);
-
-const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The backoff after a failed request.
+const RETRY_BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
 
 /// The log directory of each partition.
 type DirectoryMap = BTreeMap<Key, DirectoryId>;
@@ -109,17 +109,17 @@ impl DirectoryAssignments {
 
 /// The sender loop. One request is in flight at a time.
 async fn run(assignments: Arc<DirectoryAssignments>, cluster: Arc<ClusterView>) {
-    let mut backoff = RETRY_BACKOFF_MIN;
+    let mut failures = 0;
     loop {
         let batch = assignments.next_batch();
         if batch.is_empty() {
             assignments.wake.notified().await;
         } else if send(&cluster, &assignments, batch).await {
-            backoff = RETRY_BACKOFF_MIN;
+            failures = 0;
         } else {
             // A change of the active controller ends the backoff early.
+            let backoff = RETRY_BACKOFF.next(&mut failures);
             let _timed_out = timeout(backoff, cluster.active_controller.wait_for_change()).await;
-            backoff = (backoff * 2).min(RETRY_BACKOFF_MAX);
         }
     }
 }

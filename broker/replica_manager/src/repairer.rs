@@ -12,7 +12,7 @@ use base::{
     metrics::Metrics,
     runtime::log::{debug, info, warn},
 };
-use client::env::Clock;
+use client::{backoff::Backoff, env::Clock};
 use controller::join::join_all;
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use protocol::{
@@ -31,9 +31,9 @@ use super::{
     partition::{Compaction, Partition},
 };
 
-/// The pause before a repair is tried again. It doubles with each failure.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// The pause before a repair is tried again.
+const BACKOFF: Backoff =
+    Backoff { first: Duration::from_millis(100), max: Duration::from_secs(10) };
 
 /// The pause after a check that failed for an I/O error.
 const CHECK_BACKOFF: Duration = Duration::from_secs(5);
@@ -130,10 +130,9 @@ impl Repairer {
             }
             return;
         }
-        let mut backoff = BACKOFF_MIN;
+        let mut failures = 0;
         while !self.repair_holes(&partition).await {
-            let _woken = timeout(backoff, wake.notified()).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            let _woken = timeout(BACKOFF.next(&mut failures), wake.notified()).await;
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use protocol::{BrokerId, LeaderEpoch};
 use tokio::time::Instant;
 
-use crate::deadline::after;
+use crate::{backoff::Backoff, deadline::after};
 
 /// How long a follower may return no records before the leader is asked again. A follower that is
 /// cut off from the cluster cannot know that it has left the ISR. Kafka's default for
@@ -76,9 +76,8 @@ impl ReadReplica {
     /// Returns to the leader if `broker` is the current follower.
     pub(super) fn on_failed(&mut self, broker: BrokerId, now: Instant) {
         if self.lease.take_if(|lease| lease.follower == broker).is_some() {
-            let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(self.failures));
-            self.paused_until = Some(now + pause.min(PAUSE_MAX));
-            self.failures = self.failures.saturating_add(1);
+            let backoff = Backoff { first: PAUSE_MIN, max: PAUSE_MAX };
+            self.paused_until = Some(now + backoff.next(&mut self.failures));
         }
     }
 

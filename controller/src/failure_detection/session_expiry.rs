@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use client::net::Net;
+use client::{backoff::Backoff, net::Net};
 use metadata::{ClusterImage, DecideContext, Decision, record::FenceReason};
 use protocol::{BrokerEpoch, BrokerId, sync::Mutex};
 use tokio::time::{Instant, sleep};
@@ -20,8 +20,8 @@ const PROCESS_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// The initial and maximum backoff between resignations of an unreachable controller. It retries
 /// because too few other voters may have been up, and backs off because all brokers may be down.
-const RESIGN_BACKOFF: Duration = Duration::from_secs(5);
-const RESIGN_BACKOFF_MAX: Duration = Duration::from_mins(5);
+const RESIGN_BACKOFF: Backoff =
+    Backoff { first: Duration::from_secs(5), max: Duration::from_mins(5) };
 
 /// The task that fences brokers. It runs on every controller.
 pub(crate) struct BrokerFencer {
@@ -42,7 +42,7 @@ impl BrokerFencer {
         let _panic_guard = self.quorum.panic_guard("the broker fencing task");
         let interval = self.sessions.lock().check_interval();
         let mut handled_term = None;
-        let (mut may_resign_at, mut backoff) = (Instant::now(), RESIGN_BACKOFF);
+        let (mut may_resign_at, mut resignations) = (Instant::now(), 0);
         loop {
             let term = self.quorum.leading_term();
             if term != handled_term {
@@ -67,15 +67,14 @@ impl BrokerFencer {
             }
             let expired = self.expired_sessions(term);
             if self.sessions.lock().has_heartbeat_from_other(self.node) {
-                backoff = RESIGN_BACKOFF;
+                resignations = 0;
             }
             if term.is_some() && may_resign_at <= Instant::now() && self.is_unreachable().await {
                 // KRaft followers fetch from the leader, and so notice if it is unreachable. Here
                 // the leader pushes, so it has to detect this itself.
                 tracing::warn!(target: LOGGER, "no broker can reach this controller; resigning leadership");
                 self.quorum.resign().await;
-                may_resign_at = Instant::now() + backoff;
-                backoff = RESIGN_BACKOFF_MAX.min(2 * backoff);
+                may_resign_at = Instant::now() + RESIGN_BACKOFF.next(&mut resignations);
                 continue;
             }
             for (id, epoch) in expired {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use client::{Connection, ConnectionOptions, net::Net};
+use client::{Connection, ConnectionOptions, backoff::Backoff, net::Net};
 use futures_util::{FutureExt, future::BoxFuture};
 use protocol::{ErrorCode, Request, bug, sync::Mutex};
 use tokio::time::{Instant, sleep};
@@ -115,7 +115,9 @@ impl Links {
         let cached = cached.filter(|link| link.connection.ended().is_none());
         let mut attempts: VecDeque<BoxFuture<'_, CallResult<R>>> = VecDeque::new();
         attempts.push_back(self.attempt(&call, cached).boxed());
-        let mut backoff = 1;
+        let backoff =
+            Backoff { first: call.hedge_after, max: call.hedge_after * HEDGE_BACKOFF_MAX };
+        let mut waits = 0;
         let result = loop {
             let first_response = poll_fn(|context| {
                 let mut polled = attempts.iter_mut().map(|attempt| attempt.poll_unpin(context));
@@ -124,7 +126,7 @@ impl Links {
             tokio::select! {
                 biased;
                 result = first_response => break result,
-                () = sleep(call.hedge_after * backoff) => {}
+                () = sleep(backoff.next(&mut waits)) => {}
             }
             if started_at.elapsed() >= CALL_TIME_MAX || (call.is_obsolete)() {
                 break Err(CallError::TimedOut(started_at.elapsed()));
@@ -135,7 +137,6 @@ impl Links {
                 attempts.remove(1);
             }
             attempts.push_back(self.attempt(&call, None).boxed());
-            backoff = HEDGE_BACKOFF_MAX.min(2 * backoff);
         };
         self.log_reachability(&call, result.as_ref().err());
         match &result {

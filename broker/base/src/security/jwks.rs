@@ -9,6 +9,7 @@ mod fetch;
 use std::{sync::Arc, time::Duration};
 
 use arc_swap::ArcSwapOption;
+use client::backoff::Backoff;
 use sasl::jwt::KeySet;
 use tokio::{
     sync::Mutex,
@@ -82,12 +83,14 @@ impl JwksCache {
     pub(super) async fn run(self: Arc<Self>) {
         let OAuthSettings { refresh_interval, retry_backoff, retry_backoff_max, .. } =
             self.settings;
-        let mut backoff = self.keys().is_none().then_some(retry_backoff);
+        let backoff =
+            Backoff { first: retry_backoff, max: retry_backoff_max.min(refresh_interval) };
+        let mut failures = u32::from(self.keys().is_none());
         loop {
-            sleep(backoff.map_or(refresh_interval, |it| it.min(refresh_interval))).await;
+            sleep(if failures == 0 { refresh_interval } else { backoff.without_jitter(failures) })
+                .await;
             let lock = Arc::clone(&self.fetching).lock_owned().await;
-            let next = backoff.map_or(retry_backoff, |it| it * 2).min(retry_backoff_max);
-            backoff = (!self.refresh(lock).await).then_some(next);
+            failures = if self.refresh(lock).await { 0 } else { failures.saturating_add(1) };
         }
     }
 

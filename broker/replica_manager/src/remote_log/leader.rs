@@ -10,6 +10,7 @@ use base::{
     remote_storage::RemoteLogReader,
     runtime::log::{debug, info, warn},
 };
+use client::backoff::Backoff;
 use protocol::{Offset, ProducerStateEntry, bug, rarely, sometimes};
 use tiering::{
     Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
@@ -41,21 +42,21 @@ const STEP_COUNT: usize = Step::Sweep as usize + 1;
 
 /// The state of a step that has failed.
 #[derive(Clone, Debug)]
-struct Backoff {
+struct FailedStep {
     until: Instant,
-    pause: Duration,
+    failures: u32,
     problem: Option<String>,
 }
 
-impl Backoff {
+impl FailedStep {
     /// The backoff after a failure, which is logged as a warning if it is the first.
     fn after(previous: Option<Self>, failure: Failure, context: &Context) -> Self {
         let config = &context.storage().config;
-        let (pause, known) = previous.map_or((Duration::ZERO, None), |it| (it.pause, it.problem));
+        let (mut failures, known) = previous.map_or((0, None), |it| (it.failures, it.problem));
         let problem = match failure {
             Failure::Problem(problem) => problem,
             Failure::Wait(wait) => {
-                return Self { until: Instant::now() + wait, pause, problem: known };
+                return Self { until: Instant::now() + wait, failures, problem: known };
             }
         };
         if known.is_none() {
@@ -63,8 +64,9 @@ impl Backoff {
         } else {
             debug!(partition = %context.partition.name(), error = problem, "remote log task failed; retrying");
         }
-        let pause = pause.saturating_mul(2).max(config.retry_backoff).min(config.retry_backoff_max);
-        Self { until: Instant::now() + pause, pause, problem: Some(problem) }
+        let pause = Backoff { first: config.retry_backoff, max: config.retry_backoff_max }
+            .next(&mut failures);
+        Self { until: Instant::now() + pause, failures, problem: Some(problem) }
     }
 
     fn remaining(&self) -> Duration {
@@ -79,7 +81,7 @@ pub(super) async fn run(context: Context) {
         match Box::pin(context.load()).await {
             Ok(loaded) => break loaded,
             Err(failure) => {
-                let next = Backoff::after(backoff.take(), failure, &context);
+                let next = FailedStep::after(backoff.take(), failure, &context);
                 context.partition.report_tier_problem(&context.term, next.problem.clone());
                 sleep(next.remaining()).await;
                 backoff = Some(next);
@@ -125,7 +127,7 @@ struct Leader {
     lost_markers: Vec<(ProducerStateEntry, bool)>,
     upload: Option<Upload>,
     sweeper: Sweeper,
-    backoffs: [Option<Backoff>; STEP_COUNT],
+    backoffs: [Option<FailedStep>; STEP_COUNT],
 }
 
 impl Leader {
@@ -174,7 +176,7 @@ impl Leader {
             }
             Err(failure) => {
                 self.backoffs[step as usize] =
-                    Some(Backoff::after(previous, failure, &self.context));
+                    Some(FailedStep::after(previous, failure, &self.context));
                 false
             }
         }
@@ -183,7 +185,7 @@ impl Leader {
     /// The time until the next round. A step whose backoff has ended may be waiting for another's.
     fn pause(&self) -> Duration {
         let retries =
-            self.backoffs.iter().flatten().map(Backoff::remaining).filter(|it| !it.is_zero());
+            self.backoffs.iter().flatten().map(FailedStep::remaining).filter(|it| !it.is_zero());
         retries.fold(self.context.storage().config.task_interval, Duration::min)
     }
 

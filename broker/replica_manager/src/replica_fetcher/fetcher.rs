@@ -24,7 +24,7 @@ use base::runtime::{
     YieldBudget,
     log::{debug, trace, warn},
 };
-use client::{Connection, ConnectionOptions, warnings::Warnings};
+use client::{Connection, ConnectionOptions, backoff::Backoff, warnings::Warnings};
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Message as _, Offset, Timestamp,
     api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState, StalledPartition},
@@ -456,7 +456,7 @@ impl ReplicaFetcher {
     }
 
     fn backoff(&self, failures: u32) -> Duration {
-        let grown = BACKOFF_MIN.saturating_mul(1 << failures.min(16));
-        grown.min(self.context.config.replica_fetch_backoff)
+        let max = self.context.config.replica_fetch_backoff;
+        Backoff { first: BACKOFF_MIN, max }.without_jitter(failures.saturating_add(1))
     }
 }
