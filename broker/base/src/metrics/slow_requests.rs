@@ -9,19 +9,22 @@ use protocol::sync::Mutex;
 use tokio::time::Instant;
 
 use super::CompletedRequest;
-use crate::runtime::log::{Level, enabled, info};
+use crate::{
+    runtime::line_limit::{LineLimit, truncated_to},
+    runtime::log::{Level, enabled, info},
+};
 
-/// The limit on lines per API and [`WINDOW`].
+/// The limit on lines per API and window.
 const LINES_PER_WINDOW_MAX: u32 = 5;
-
-const WINDOW: Duration = Duration::from_secs(10);
 
 /// The limit on the characters of a client id or a principal in a line.
 const TEXT_CHARS_MAX: usize = 128;
 
 /// The log's rate limits, by API, so that a busy one does not hide the others.
 #[derive(Debug, Default)]
-pub struct SlowRequestLog(Mutex<BTreeMap<&'static str, RateLimit>>);
+pub struct SlowRequestLog(
+    Mutex<BTreeMap<&'static str, LineLimit<(), LINES_PER_WINDOW_MAX, LINES_PER_WINDOW_MAX>>>,
+);
 
 impl SlowRequestLog {
     pub fn write(&self, completed: &CompletedRequest, peer: SocketAddr, principal: &dyn Display) {
@@ -30,7 +33,7 @@ impl SlowRequestLog {
         }
         let admitted = {
             let mut limits = self.0.lock();
-            limits.entry(completed.request.kind.name()).or_default().admit(Instant::now())
+            limits.entry(completed.request.kind.name()).or_default().admit((), Instant::now())
         };
         let Some(suppressed) = admitted else { return };
         let CompletedRequest { request, times, requested_wait, is_abandoned } = completed;
@@ -61,44 +64,12 @@ fn millis(duration: Duration) -> f64 {
 }
 
 fn truncated(text: &str) -> &str {
-    text.char_indices().nth(TEXT_CHARS_MAX).map_or(text, |(end, _)| &text[..end])
-}
-
-#[derive(Debug, Default)]
-struct RateLimit {
-    window_ends: Option<Instant>,
-    lines: u32,
-    suppressed: u64,
-}
-
-impl RateLimit {
-    /// If a line may be written now: the number of lines suppressed since the last one.
-    fn admit(&mut self, now: Instant) -> Option<u64> {
-        if self.window_ends.is_none_or(|end| now >= end) {
-            (self.window_ends, self.lines) = (Some(now + WINDOW), 0);
-        }
-        if self.lines == LINES_PER_WINDOW_MAX {
-            self.suppressed += 1;
-            return None;
-        }
-        self.lines += 1;
-        Some(std::mem::take(&mut self.suppressed))
-    }
+    truncated_to(text, TEXT_CHARS_MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_first_line_of_the_next_window_counts_the_suppressed_ones() {
-        let (mut limit, start) = (RateLimit::default(), Instant::now());
-        let admitted: Vec<_> = (0..25).filter_map(|_| limit.admit(start)).collect();
-        assert_eq!(admitted, [0; 5]);
-        assert_eq!(limit.admit(start + WINDOW / 2), None);
-        assert_eq!(limit.admit(start + WINDOW), Some(21));
-        assert_eq!(limit.admit(start + WINDOW), Some(0));
-    }
 
     #[test]
     fn long_text_is_cut_between_characters() {

@@ -5,35 +5,30 @@ use std::time::Duration;
 use protocol::sync::Mutex;
 use tokio::time::Instant;
 
+use crate::runtime::TokenBucket;
+
 /// The period over which the rate is measured. That many connections may come at once.
 const WINDOW: Duration = Duration::from_secs(1);
 
 /// Counts new connections against a limit that may change. `None` is no limit. As in Kafka, a limit
 /// of 0 admits one connection per second.
 #[derive(Debug, Default)]
-pub(super) struct CreationRate {
-    /// When the connections so far would have been accepted, had they come at exactly the limit.
-    caught_up_at: Mutex<Option<Instant>>,
-}
+pub(super) struct CreationRate(Mutex<TokenBucket>);
 
 impl CreationRate {
     /// How long the next connection must wait.
     pub(super) fn delay(&self, limit: Option<u32>, now: Instant) -> Duration {
-        let caught_up_at = *self.caught_up_at.lock();
-        limit.zip(caught_up_at).map_or(Duration::ZERO, |(limit, at)| {
-            (at + interval(limit)).saturating_duration_since(now + WINDOW)
-        })
+        let Some(rate) = limit.map(|it| it.max(1)) else { return Duration::ZERO };
+        // The debt from a much higher limit must not stop all connections.
+        self.0.lock().refill(rate.into(), now).limit_debt(WINDOW).delay(WINDOW - WINDOW / rate)
     }
 
     /// Counts an accepted connection.
     pub(super) fn record(&self, limit: Option<u32>, now: Instant) {
-        let mut at = self.caught_up_at.lock();
-        *at = limit.map(|limit| at.map_or(now, |at| at.max(now)) + interval(limit));
+        if let Some(limit) = limit {
+            self.0.lock().refill(limit.max(1).into(), now).spend(1.0);
+        }
     }
-}
-
-fn interval(limit: u32) -> Duration {
-    WINDOW / limit.max(1)
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use tokio::{
     time::Instant,
 };
 
+use crate::runtime::TokenBucket;
+
 /// The most that one transfer delays the next.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3600);
 
@@ -52,8 +54,8 @@ impl Slots {
 /// A limit on bytes per second (KIP-956). Each transfer starts when the earlier ones have been paid for.
 #[derive(Debug, Default)]
 pub struct Pace {
-    /// The turn after the last one that was given out.
-    next: Mutex<Option<Turn>>,
+    /// The bucket, and the rate that it is for.
+    state: Mutex<(TokenBucket, Option<u64>)>,
 }
 
 /// The time at which a transfer may start, as long as the rate stays the same.
@@ -66,10 +68,15 @@ pub struct Turn {
 impl Pace {
     /// Queues a transfer. A changed rate starts without the debt of the former one.
     pub fn take_turn(&self, bytes: u64, rate: Option<u64>) -> Turn {
-        let (mut next, now) = (self.next.lock(), Instant::now());
-        let at = next.filter(|next| next.rate == rate).map_or(now, |next| next.at.max(now));
-        let micros = rate.map_or(0, |rate| bytes.saturating_mul(1_000_000) / rate.max(1));
-        *next = Some(Turn { rate, at: at + Duration::from_micros(micros).min(TRANSFER_TIME_MAX) });
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        if state.1 != rate {
+            *state = (TokenBucket::default(), rate);
+        }
+        let Some(per_second) = rate.map(|it| it.max(1) as f64) else {
+            return Turn { rate, at: now };
+        };
+        let at = now + state.0.refill(per_second, now).delay(Duration::ZERO);
+        state.0.spend((bytes as f64).min(per_second * TRANSFER_TIME_MAX.as_secs_f64()));
         Turn { rate, at }
     }
 }

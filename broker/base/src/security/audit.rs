@@ -5,7 +5,7 @@
 //! So are the lines of actions that have changed nothing.
 //! This module's path is the logger's documented name.
 
-use std::{collections::BTreeMap, fmt::Display, net::IpAddr, time::Duration};
+use std::{fmt::Display, net::IpAddr};
 
 use protocol::{acl::Acl, sync::Mutex};
 use tokio::time::Instant;
@@ -13,12 +13,11 @@ use tokio::time::Instant;
 use super::{Operation, Principal, Resource};
 use crate::{
     metrics::Counter,
+    runtime::line_limit::{LineLimit, truncated_to},
     runtime::log::{Level, enabled, info},
 };
 
-const WINDOW: Duration = Duration::from_secs(10);
-
-/// The limit on lines per kind of event and [`WINDOW`].
+/// The limit on lines per kind of event and window.
 const LINES_PER_WINDOW_MAX: u32 = 100;
 
 /// The limit for one source, so that a client in a retry loop does not hide the others.
@@ -33,6 +32,8 @@ const TEXT_CHARS_MAX: usize = 256;
 /// The limit on the characters of an action's details, which hold the offsets of 500 partitions or so.
 #[cfg(feature = "cli")]
 const DETAILS_CHARS_MAX: usize = 16 << 10;
+
+type RateLimit<Source> = LineLimit<Source, LINES_PER_WINDOW_MAX, LINES_PER_SOURCE_MAX>;
 
 /// The node's audit log.
 #[derive(Debug, Default)]
@@ -189,64 +190,4 @@ fn admit<Source: Ord>(limit: &Mutex<RateLimit<Source>>, source: Source) -> Optio
 
 fn truncated(text: &str) -> &str {
     truncated_to(text, TEXT_CHARS_MAX)
-}
-
-fn truncated_to(text: &str, chars_max: usize) -> &str {
-    text.char_indices().nth(chars_max).map_or(text, |(end, _)| &text[..end])
-}
-
-#[derive(Debug)]
-struct RateLimit<Source> {
-    window_ends: Option<Instant>,
-    lines: u32,
-    /// Has at most one entry per line of this window.
-    lines_by_source: BTreeMap<Source, u32>,
-    suppressed: u64,
-}
-
-impl<Source> Default for RateLimit<Source> {
-    fn default() -> Self {
-        Self { window_ends: None, lines: 0, lines_by_source: BTreeMap::new(), suppressed: 0 }
-    }
-}
-
-impl<Source: Ord> RateLimit<Source> {
-    /// If a line may be written now: the number of lines suppressed since the last one.
-    fn admit(&mut self, source: Source, now: Instant) -> Option<u64> {
-        if self.window_ends.is_none_or(|end| now >= end) {
-            (self.window_ends, self.lines) = (Some(now + WINDOW), 0);
-            self.lines_by_source.clear();
-        }
-        if self.lines < LINES_PER_WINDOW_MAX {
-            let of_source = self.lines_by_source.entry(source).or_default();
-            if *of_source < LINES_PER_SOURCE_MAX {
-                *of_source += 1;
-                self.lines += 1;
-                return Some(std::mem::take(&mut self.suppressed));
-            }
-        }
-        self.suppressed += 1;
-        None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_source_does_not_hide_another() {
-        let (mut limit, now) = (RateLimit::default(), Instant::now());
-        assert_eq!((0..1000).filter_map(|_| limit.admit("noisy", now)).count(), 10);
-        assert_eq!(limit.admit("quiet", now), Some(990));
-    }
-
-    #[test]
-    fn many_sources_share_one_limit_and_bounded_memory() {
-        let (mut limit, now) = (RateLimit::default(), Instant::now());
-        assert_eq!((0..1000).filter_map(|source| limit.admit(source, now)).count(), 100);
-        assert_eq!(limit.lines_by_source.len(), 100);
-        assert_eq!(limit.admit(0, now + WINDOW), Some(900));
-        assert_eq!(limit.admit(0, now + WINDOW), Some(0));
-    }
 }

@@ -5,7 +5,6 @@
 
 mod budgets;
 mod sampled_rate;
-mod token_bucket;
 
 use std::{
     collections::BTreeMap,
@@ -25,11 +24,10 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{config::QuotaSettings, metrics::Metrics, runtime::log::info};
+use crate::{config::QuotaSettings, metrics::Metrics, runtime::TokenBucket, runtime::log::info};
 use budgets::Budgets;
 pub use sampled_rate::Allowance;
 use sampled_rate::SampledRate;
-use token_bucket::TokenBucket;
 
 /// The longest delay for one request. It limits how long the connection of a vanished client stays.
 const THROTTLE_TIME_MAX: Duration = Duration::from_secs(600);
@@ -86,7 +84,7 @@ impl QuotaManager {
         self.is_enabled.store(!quotas.is_empty(), Ordering::Release);
         for unused in QuotaKey::ALL {
             if !quotas.iter().any(|(_, key, _)| key == *unused) {
-                locked(&self.rates[*unused as usize]).clear();
+                self.rates[*unused as usize].lock().clear();
             }
         }
         self.changed.notify_waiters();
@@ -94,7 +92,7 @@ impl QuotaManager {
 
     /// Adds to the usage of a budget, in bytes, nanoseconds or connections.
     pub fn record(&self, key: QuotaKey, quota: &AppliedQuota, amount: u64, now: Instant) {
-        let mut rates = locked(&self.rates[key as usize]);
+        let mut rates = self.rates[key as usize].lock();
         rates.get(&quota.budget).record(self.settings.client_window, amount, now);
     }
 
@@ -108,7 +106,7 @@ impl QuotaManager {
             _ => (quota.limit, THROTTLE_TIME_MAX),
         };
         let allowance =
-            locked(&self.rates[key as usize]).get(&quota.budget).allowance(window, limit, now);
+            self.rates[key as usize].lock().get(&quota.budget).allowance(window, limit, now);
         let Allowance::Exceeded(delay) = allowance else { return allowance };
         let delay = delay.min(delay_max);
         self.report(key, quota, delay, now);
@@ -126,22 +124,33 @@ impl QuotaManager {
     ) -> bool {
         let mut buckets = self.mutations.lock();
         let bucket = buckets.get(&quota.budget);
-        if is_strict && bucket.debt(self.settings.controller_window, quota.limit, now).is_some() {
+        let debt = bucket.refill(quota.limit, now).delay(self.settings.controller_window.length());
+        if is_strict && !debt.is_zero() {
             return false;
         }
-        bucket.spend(quota.limit, f64::from(partitions), now);
+        bucket.spend(f64::from(partitions));
         true
     }
 
     /// Returns the charge of an operation that failed.
     pub fn refund_mutation(&self, quota: &AppliedQuota, partitions: u32, now: Instant) {
-        self.mutations.lock().get(&quota.budget).spend(quota.limit, -f64::from(partitions), now);
+        self.mutations
+            .lock()
+            .get(&quota.budget)
+            .refill(quota.limit, now)
+            .spend(-f64::from(partitions));
     }
 
     /// The time until a budget's debt of partitions is repaid. A debt counts as throttling.
     pub fn mutation_delay(&self, quota: &AppliedQuota, now: Instant) -> Duration {
         let window = self.settings.controller_window;
-        let debt = self.mutations.lock().get(&quota.budget).debt(window, quota.limit, now);
+        let debt = self
+            .mutations
+            .lock()
+            .get(&quota.budget)
+            .refill(quota.limit, now)
+            .delay(window.length());
+        let debt = (!debt.is_zero()).then(|| to_delay(debt.as_secs_f64()));
         if let Some(delay) = debt {
             self.report(QuotaKey::ControllerMutationRate, quota, delay, now);
         }

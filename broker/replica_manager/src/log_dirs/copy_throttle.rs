@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base::runtime::TokenBucket;
 use protocol::{limit, variation::Limit};
 use tokio::time::Instant;
 
@@ -22,31 +23,11 @@ pub(super) fn step_bytes(rate: u64) -> u64 {
     (rate / STEPS_PER_SECOND).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX.get())
 }
 
-/// Counts the copied bytes that the rate has not yet allowed. Idle time earns no credit.
-#[derive(Debug)]
-pub(super) struct CopyThrottle {
-    excess_bytes: f64,
-    updated_at: Instant,
-}
-
-impl CopyThrottle {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { excess_bytes: 0.0, updated_at: now }
-    }
-
-    pub(super) fn record(&mut self, bytes: u64) {
-        self.excess_bytes += bytes as f64;
-    }
-
-    /// How long to wait before calling this again. `None` if the next step may run now.
-    pub(super) fn delay(&mut self, rate: u64, now: Instant) -> Option<Duration> {
-        let elapsed = now.saturating_duration_since(std::mem::replace(&mut self.updated_at, now));
-        self.excess_bytes = (self.excess_bytes - elapsed.as_secs_f64() * rate as f64).max(0.0);
-        let delay = Duration::try_from_secs_f64(self.excess_bytes / rate as f64);
-        // A timer cannot wait for less. The excess counts towards the next step.
-        Some(delay.map_or(WAIT_MAX, |delay| delay.min(WAIT_MAX)))
-            .filter(|delay| *delay >= Duration::from_millis(1))
-    }
+/// How long to wait before calling this again. `None` if the next step may run now. Idle time earns no credit.
+pub(super) fn delay(copied: &mut TokenBucket, rate: u64, now: Instant) -> Option<Duration> {
+    let delay = copied.refill(rate as f64, now).delay(Duration::ZERO).min(WAIT_MAX);
+    // A timer cannot wait for less. The excess counts towards the next step.
+    (delay >= Duration::from_millis(1)).then_some(delay)
 }
 
 #[cfg(test)]
@@ -56,12 +37,12 @@ mod tests {
     #[test]
     fn copies_average_the_rate() {
         let (start, rate) = (Instant::now(), 100_000);
-        let (mut throttle, mut now) = (CopyThrottle::new(start), start);
+        let (mut throttle, mut now) = (TokenBucket::default(), start);
         for _ in 0..=100 {
-            while let Some(delay) = throttle.delay(rate, now) {
+            while let Some(delay) = delay(&mut throttle, rate, now) {
                 now += delay;
             }
-            throttle.record(step_bytes(rate));
+            throttle.spend(step_bytes(rate) as f64);
         }
         assert!((9_990..=10_000).contains(&(now - start).as_millis()), "{:?}", now - start);
     }
@@ -69,10 +50,10 @@ mod tests {
     #[test]
     fn changed_rate_applies_to_the_current_wait() {
         let now = Instant::now();
-        let mut throttle = CopyThrottle::new(now);
-        assert_eq!(throttle.delay(0, now), Some(WAIT_MAX), "0 pauses all moves");
-        throttle.record(1 << 20);
-        assert_eq!(throttle.delay(1, now), Some(WAIT_MAX));
-        assert_eq!(throttle.delay(u64::MAX, now), None);
+        let mut throttle = TokenBucket::default();
+        assert_eq!(delay(&mut throttle, 0, now), Some(WAIT_MAX), "0 pauses all moves");
+        throttle.spend(f64::from(1 << 20));
+        assert_eq!(delay(&mut throttle, 1, now), Some(WAIT_MAX));
+        assert_eq!(delay(&mut throttle, u64::MAX, now), None);
     }
 }

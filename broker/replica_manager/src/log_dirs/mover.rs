@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use base::{
     cluster::ClusterView,
+    runtime::TokenBucket,
     runtime::{
         Shutdown, blocking,
         log::{error, info, warn},
@@ -24,7 +25,7 @@ use tokio::{
 
 use super::{
     LogManager, SYNCING_THREADS,
-    copy_throttle::{CopyThrottle, RATE_KEY, step_bytes},
+    copy_throttle::{self, RATE_KEY, step_bytes},
     move_requests::{MoveRefusal, check_target},
     moves::Move,
 };
@@ -72,7 +73,7 @@ pub(crate) struct LogMover {
     copies: Semaphore,
     /// Held while a directory is created or removed, so that many requests cannot fill the pool.
     directory_jobs: Semaphore,
-    throttle: Mutex<CopyThrottle>,
+    throttle: Mutex<TokenBucket>,
 }
 
 impl LogMover {
@@ -88,7 +89,7 @@ impl LogMover {
             shutdown: shutdown.clone(),
             copies: Semaphore::new(copies.max(1)),
             directory_jobs: Semaphore::new(SYNCING_THREADS.get()),
-            throttle: Mutex::new(CopyThrottle::new(Instant::now())),
+            throttle: Mutex::new(TokenBucket::default()),
         }
     }
 
@@ -234,7 +235,7 @@ impl LogMover {
                     || self.log_dirs.locations.lock().insert(request.name.clone(), target);
                 match partition.switch_log_dir(copy, target, bytes_max, relocate).await {
                     Switch::Done { pause } => {
-                        self.throttle.lock().record(progress.remaining_bytes);
+                        self.throttle.lock().spend(progress.remaining_bytes as f64);
                         self.assignments.maybe_report(partition, self.assigned_directory(key));
                         return Ok(pause);
                     }
@@ -254,7 +255,7 @@ impl LogMover {
             match result {
                 Ok(bytes) => {
                     conflicts = 0;
-                    self.throttle.lock().record(bytes);
+                    self.throttle.lock().spend(bytes as f64);
                     handle.consume_space(usize::try_from(bytes).unwrap_or(usize::MAX));
                 }
                 Err(error) if is_conflict(&error) && conflicts < STEP_CONFLICTS_MAX => {
@@ -279,7 +280,7 @@ impl LogMover {
             }
             self.check(partition, target, 0)?;
             let rate = self.rate();
-            let delay = self.throttle.lock().delay(rate, Instant::now());
+            let delay = copy_throttle::delay(&mut self.throttle.lock(), rate, Instant::now());
             let Some(delay) = delay else { return Ok(step_bytes(rate)) };
             self.unless_interrupted(request, sleep(delay)).await;
         }

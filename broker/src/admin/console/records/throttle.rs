@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use base::runtime::priority;
+use base::runtime::{TokenBucket, priority};
 use protocol::sync::Mutex;
 use tokio::{
     sync::{Semaphore, oneshot},
@@ -30,14 +30,13 @@ pub(in crate::admin::console) struct Throttle {
     reads: Arc<Semaphore>,
     /// Of all searches together.
     pub(super) bytes_per_second: u64,
-    /// The time at which the bytes fetched so far are within the rate.
-    free_at: Mutex<Instant>,
+    fetched: Mutex<TokenBucket>,
 }
 
 impl Throttle {
     pub(in crate::admin::console) fn new(bytes_per_second: u64) -> Self {
         let reads = Arc::new(Semaphore::new(READS_MAX));
-        Self { reads, bytes_per_second, free_at: Mutex::new(Instant::now()) }
+        Self { reads, bytes_per_second, fetched: Mutex::default() }
     }
 
     /// Waits for a turn, and starts the thread of one read.
@@ -58,16 +57,18 @@ impl Throttle {
 
     /// Waits until the rate allows another fetch, at most `until`.
     pub(super) async fn wait(&self, until: Instant) {
-        let free_at = until.min(*self.free_at.lock());
-        if free_at > Instant::now() {
-            sleep_until(free_at).await;
+        let now = Instant::now();
+        let delay = self.fetched.lock().refill(self.bytes_per_second as f64, now).delay(BURST);
+        if !delay.is_zero() {
+            sleep_until(now + delay.min(until.saturating_duration_since(now))).await;
         }
     }
 
     pub(super) fn record(&self, bytes: usize) {
-        let (now, mut free_at) = (Instant::now(), self.free_at.lock());
-        let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        *free_at = now.checked_sub(BURST).unwrap_or(now).max(*free_at) + cost;
+        self.fetched
+            .lock()
+            .refill(self.bytes_per_second as f64, Instant::now())
+            .spend(bytes as f64);
     }
 }
 
