@@ -4,7 +4,6 @@
 //! long-polling Fetch is in flight to each broker, including while the application processes the
 //! previous response.
 
-mod aborted;
 mod errors;
 mod fetch_session;
 mod fetched;

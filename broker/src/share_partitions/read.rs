@@ -1,10 +1,13 @@
 //! Reads a partition's log for a share-partition, and finds the batches that can be delivered.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::ops::Range;
 
 use bytes::Bytes;
 use coordinator::share::LogBatch;
-use protocol::{ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, records::Batches};
+use protocol::{
+    ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
+    records::Batches,
+};
 use replica_manager::{
     partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches},
     served_by::ServedBy,
@@ -24,20 +27,12 @@ pub(crate) struct LogRead {
 impl LogRead {
     /// A ShareFetch response has no list of aborted transactions, so the broker filters their batches,
     /// as a consumer would.
-    pub(crate) fn new(bytes: Bytes, mut aborted: Vec<AbortedTransaction>) -> Self {
-        aborted.sort_unstable_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+    pub(crate) fn new(bytes: Bytes, aborted: Vec<AbortedTransaction>) -> Self {
+        let mut aborted = AbortedTransactions::new(aborted);
         let (mut batches, mut positions, mut position) = (Vec::new(), Vec::new(), 0);
-        let mut aborting = BTreeSet::new();
         for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
-            while let Some(begun) = aborted.pop_if(|it| it.first_offset <= header.last_offset()) {
-                aborting.insert(begun.producer_id);
-            }
-            let is_control = header.attributes.is_control();
-            if is_control {
-                aborting.remove(&header.producer_id);
-            }
-            let is_aborted =
-                header.attributes.is_transactional() && aborting.contains(&header.producer_id);
+            let (is_control, is_aborted) =
+                (header.attributes.is_control(), aborted.covers(&header));
             batches.push(LogBatch {
                 offsets: header.base_offset..header.next_offset(),
                 is_deliverable: !is_control && !is_aborted && header.record_count > 0,

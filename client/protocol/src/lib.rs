@@ -8,6 +8,8 @@ pub mod consumer_protocol;
 pub mod coverage;
 mod deprecated;
 mod error_code;
+#[doc(hidden)]
+pub mod fetching;
 pub mod group_record;
 mod header;
 mod id;

@@ -11,11 +11,11 @@ use protocol::{
     api::fetch::{
         FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
     },
+    fetching::FetchMetadata,
 };
 
-/// Special session epochs: the final one closes a session, the initial one requests a new session.
+/// The session epoch that closes a session.
 const EPOCH_FINAL: i32 = -1;
-const EPOCH_INITIAL: i32 = 0;
 
 /// The fetch parameters of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,10 +48,7 @@ pub(super) enum ResponseError {
 /// The client's copy of a fetch session's state.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
-    /// 0 if there is no session.
-    id: i32,
-    /// The epoch of the next request.
-    epoch: i32,
+    next: FetchMetadata,
     /// Whether requests use topic ids. A session cannot switch between ids and names (KIP-516).
     by_id: bool,
     /// The partitions in the broker's session once it has received the last request.
@@ -85,8 +82,8 @@ impl FetchSession {
             // With topic ids, a re-created topic is a different one, so remove the old partition.
             next.get(at).is_none_or(|now| by_id && now.topic_id != before.topic_id)
         }));
-        request.session_id = self.id;
-        request.session_epoch = self.epoch;
+        request.session_id = self.next.id;
+        request.session_epoch = self.next.epoch;
         for (at, requested) in requested {
             if let Some(id) = requested.topic_id
                 && !self.names.contains_key(&id)
@@ -113,35 +110,26 @@ impl FetchSession {
     }
 
     fn read(&mut self, response: FetchResponse) -> Result<FetchResults, ResponseError> {
-        match response.error_code {
-            ErrorCode::None => {}
-            code @ (ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError) => {
-                return Err(ResponseError::Session(code));
-            }
-            code @ ErrorCode::FetchSessionIdNotFound => {
-                self.id = 0;
-                return Err(ResponseError::Session(code));
-            }
-            code => return Err(ResponseError::Broker(code)),
-        }
-        if self.is_full_fetch() && response.responses.is_empty() && response.throttle_time_ms > 0 {
+        let (error, is_full) = (response.error_code, self.is_full_fetch());
+        if is_full
+            && error.is_none()
+            && response.responses.is_empty()
+            && response.throttle_time_ms > 0
+        {
             // KIP-219: a throttled fetch returns at once with an empty response.
             return Ok(FetchResults::new());
         }
-        let session_id = response.session_id;
-        let results = self.by_partition(response).ok_or(ResponseError::Mismatch)?;
-        let is_complete = results.len() == self.partitions.len();
-        let is_same = session_id == self.id || session_id == 0;
-        if if self.is_full_fetch() { !is_complete } else { !is_same } {
-            return Err(ResponseError::Mismatch);
-        }
-        self.id = session_id;
-        self.epoch = match session_id {
-            // The broker did not create a session, or has closed it.
-            0 => EPOCH_INITIAL,
-            _ => self.epoch.checked_add(1).unwrap_or(1),
-        };
-        Ok(results)
+        let id = response.session_id;
+        let results =
+            self.by_partition(response).filter(|it| !is_full || it.len() == self.partitions.len());
+        let is_valid = (results.is_some() || !error.is_none()) && self.next.advance(error, id);
+        results.filter(|_| is_valid).ok_or(match error {
+            ErrorCode::None => ResponseError::Mismatch,
+            ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError
+            | ErrorCode::FetchSessionIdNotFound => ResponseError::Session(error),
+            _ => ResponseError::Broker(error),
+        })
     }
 
     /// Indexes the response by partition. Returns `None` if it has one that was not requested.
@@ -166,18 +154,18 @@ impl FetchSession {
     /// Call after a request or response was lost, which leaves the broker's state unknown. The next
     /// request closes the session and opens a new one.
     pub(super) fn reset(&mut self) {
-        self.epoch = EPOCH_INITIAL;
+        self.next.reset();
     }
 
     /// Whether the next request is a full fetch.
     pub(super) fn is_full_fetch(&self) -> bool {
-        self.epoch == EPOCH_INITIAL
+        self.next.is_full()
     }
 
     /// The request that closes the session, if there is one.
     pub(super) fn close_request(&self) -> Option<FetchRequest> {
-        (self.id != 0).then(|| FetchRequest {
-            session_id: self.id,
+        (self.next.id != 0).then(|| FetchRequest {
+            session_id: self.next.id,
             session_epoch: EPOCH_FINAL,
             ..Default::default()
         })

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use protocol::{
     LeaderEpoch, Offset, TopicPartition,
+    fetching::AbortedTransactions,
     records::{Batch, BatchError, BatchHeader, Batches, HEADER_SIZE, RecordRef, Records, validate},
 };
 
-use super::{aborted::AbortedTransactions, read_ahead::Reservation, record::ConsumerRecord};
+use super::{read_ahead::Reservation, record::ConsumerRecord};
 
 /// A position between two records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

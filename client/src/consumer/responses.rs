@@ -5,13 +5,12 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset, TopicName, TopicPartition, api::fetch::PartitionData,
-    records::BatchError,
+    fetching::AbortedTransactions, records::BatchError,
 };
 use tokio::time::Instant;
 
 use super::{
     Consumer,
-    aborted::AbortedTransactions,
     errors::Subject,
     fetch_session::{FetchParams, FetchResults, FetchSession},
     fetched::{CompletedFetch, FetchPosition},
@@ -203,8 +202,9 @@ impl Consumer {
         let Some(bytes) = data.records.filter(|bytes| !bytes.is_empty()) else {
             return assigned.on_fetched((requested.topic_id, requested.leader_epoch), None);
         };
-        let transactions = data.aborted_transactions.unwrap_or_default();
-        let aborted = AbortedTransactions::new(self.options.isolation, transactions);
+        let is_filtered = self.options.isolation == crate::Isolation::ReadCommitted;
+        let transactions = data.aborted_transactions.filter(|_| is_filtered).unwrap_or_default();
+        let aborted = AbortedTransactions::new(transactions);
         match CompletedFetch::new(from, bytes, aborted, reservation.clone()) {
             Ok(fetched) => {
                 self.fetch_counter += 1;

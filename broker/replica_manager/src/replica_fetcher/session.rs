@@ -11,20 +11,16 @@ use protocol::{
     api::fetch::{
         FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
     },
+    fetching::FetchMetadata,
 };
 
 use super::Key;
 use crate::partition::FollowerFetch;
 
-const EPOCH_INITIAL: i32 = 0;
-
 /// The session state that the follower and the leader share.
 #[derive(Debug, Default)]
 pub struct FetchSessionHandler {
-    /// The session id, or 0 for no session.
-    id: i32,
-    /// The epoch of the next request. 0 creates a session.
-    epoch: i32,
+    next: FetchMetadata,
     /// The partitions to fetch.
     partitions: BTreeMap<Key, FollowerFetch>,
     /// The keys at which `partitions` differs from the leader's cache, once it has received the last
@@ -58,10 +54,10 @@ impl FetchSessionHandler {
 
     /// Fills in the session fields of a request, and the changes since the last one.
     pub fn build_request(&mut self, partition_bytes_max: i32, request: &mut FetchRequest) {
-        request.session_id = self.id;
-        request.session_epoch = self.epoch;
+        request.session_id = self.next.id;
+        request.session_epoch = self.next.epoch;
         let mut changed = std::mem::take(&mut self.changed);
-        if self.epoch == EPOCH_INITIAL {
+        if self.next.is_full() {
             changed = self.partitions.keys().copied().collect();
         }
         for key in changed {
@@ -82,23 +78,11 @@ impl FetchSessionHandler {
         &mut self,
         response: FetchResponse,
     ) -> Result<Vec<(Key, FollowerFetch, PartitionData)>, ErrorCode> {
-        if !response.error_code.is_none() {
-            if response.error_code == ErrorCode::FetchSessionIdNotFound {
-                self.id = 0;
-            }
+        let error = response.error_code;
+        if !self.next.advance(error, response.session_id) {
             self.reset();
-            return Err(response.error_code);
+            return Err(if error.is_none() { ErrorCode::InvalidFetchSessionEpoch } else { error });
         }
-        if self.epoch != EPOCH_INITIAL && ![0, self.id].contains(&response.session_id) {
-            self.reset();
-            return Err(ErrorCode::InvalidFetchSessionEpoch);
-        }
-        self.id = response.session_id;
-        self.epoch = match response.session_id {
-            // The leader created no session, or has closed it.
-            0 => EPOCH_INITIAL,
-            _ => self.epoch.checked_add(1).unwrap_or(1),
-        };
         let mut responses = Vec::new();
         for topic in response.responses {
             for data in topic.partitions {
@@ -114,7 +98,7 @@ impl FetchSessionHandler {
     /// Resets the session after a lost request or response, which leaves the leader's cache
     /// unknown. The next request is a full fetch that replaces the session.
     pub fn reset(&mut self) {
-        self.epoch = EPOCH_INITIAL;
+        self.next.reset();
         self.changed.clear();
     }
 }

@@ -13,6 +13,7 @@ use protocol::{
 use super::SourceSegment;
 use crate::{
     Error,
+    scan::{Scan, Step},
     segment::corrupt,
     segment_file::{ReadMode, SegmentFile},
 };
@@ -105,26 +106,20 @@ impl SegmentReader {
 
     /// Reads a chunk that holds at least one whole batch, or nothing at the end of the segment.
     fn read_whole_batches(&self) -> Result<Bytes, Error> {
-        let left = usize::try_from(self.segment.size - self.position).unwrap_or(usize::MAX);
-        let mut len = CHUNK_BYTES.get().min(left);
-        loop {
-            let mut bytes = vec![0; len];
-            let read = self.log().read(ReadMode::Blocking, &mut bytes, self.position)?;
-            bytes.truncate(read.expect("a blocking read always completes"));
-            if len == 0 {
-                return Ok(Bytes::new());
-            }
-            let header = BatchHeader::parse(&bytes)
-                .map_err(|error| corrupt(self.log(), self.position, &error))?;
-            let needed = header.size_in_bytes();
-            if needed <= bytes.len() {
-                return Ok(Bytes::from(bytes));
-            }
-            if needed > left || bytes.len() < len {
-                let error = BatchError::Truncated { needed, left };
-                return Err(corrupt(self.log(), self.position, &error));
-            }
-            len = needed;
+        let mut scan = Scan::new(self.log(), self.position, self.segment.size)
+            .with_reads(ReadMode::Blocking, CHUNK_BYTES.get());
+        let needed = match scan.next()? {
+            Step::Batch(_, header) => header.size_in_bytes(),
+            Step::Invalid(error) => return Err(corrupt(self.log(), self.position, &error)),
+            Step::End | Step::WouldBlock => return Ok(Bytes::new()),
+        };
+        let bytes =
+            scan.take_bytes(self.position, needed.max(CHUNK_BYTES.get()))?.unwrap_or_default();
+        let error = BatchError::Truncated { needed, left: bytes.len() };
+        if bytes.len() < needed {
+            Err(corrupt(self.log(), self.position, &error))
+        } else {
+            Ok(bytes)
         }
     }
 

@@ -161,7 +161,7 @@ fn epoch_wraps_to_one() {
     let mut session = FetchSession::default();
     build_request(&mut session, &[(at("t", 0), params(1))]);
     session.handle_response(fetch_response(9, &[0])).unwrap();
-    session.epoch = i32::MAX;
+    session.next.epoch = i32::MAX;
     build_request(&mut session, &[(at("t", 0), params(1))]);
     session.handle_response(fetch_response(9, &[])).unwrap();
     assert_eq!(build_request(&mut session, &[(at("t", 0), params(1))]).session_epoch, 1);
@@ -227,8 +227,8 @@ proptest! {
             match fault {
                 Fault::SessionsEvicted => broker.evict_all(),
                 Fault::EpochAlmostWraps if !session.is_full_fetch() => {
-                    session.epoch = i32::MAX;
-                    broker.sessions().get_mut(&session.id).unwrap().epoch = i32::MAX;
+                    session.next.epoch = i32::MAX;
+                    broker.sessions().get_mut(&session.next.id).unwrap().epoch = i32::MAX;
                 }
                 _ => {}
             }

@@ -9,7 +9,7 @@ use protocol::{
 };
 
 use super::*;
-use crate::{consumer::read_ahead::ReadAhead, offsets::Isolation};
+use crate::consumer::read_ahead::ReadAhead;
 
 const LIMIT: usize = 1 << 20;
 
@@ -64,7 +64,7 @@ fn read(
 }
 
 fn uncommitted(offset: i64, batches: &[Bytes]) -> Result<(Vec<i64>, i64), BatchError> {
-    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+    let aborted = AbortedTransactions::new(Vec::new());
     read(offset, batches.concat().into(), aborted)
 }
 
@@ -115,7 +115,7 @@ fn records_before_a_corrupt_batch_are_returned() {
     let mut bad = batch(options(3)).to_vec();
     *bad.last_mut().unwrap() ^= 1;
     let bytes = [batch(options(0)), bad.into()].concat().into();
-    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+    let aborted = AbortedTransactions::new(Vec::new());
     let (mut next, mut records) = (FetchPosition::at(Offset(0)), Vec::new());
     let reservation = Arc::new(ReadAhead::default().reserve(0));
     let mut fetched = CompletedFetch::new(next, bytes, aborted, reservation).unwrap();
@@ -131,7 +131,7 @@ fn record_has_timestamp_offset_and_leader_epoch() {
     let mut bytes = builder.finish(&options(7)).to_vec();
     protocol::records::set_partition_leader_epoch(&mut bytes, LeaderEpoch(9));
     protocol::records::set_log_append_time(&mut bytes, Timestamp(60));
-    let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+    let aborted = AbortedTransactions::new(Vec::new());
     let (mut next, mut records) = (FetchPosition::at(Offset(0)), Vec::new());
     let reservation = Arc::new(ReadAhead::default().reserve(0));
     let mut fetched = CompletedFetch::new(next, bytes.into(), aborted, reservation).unwrap();
@@ -165,12 +165,12 @@ fn read_committed_skips_aborted_records() {
         producer_id: ProducerId(producer),
         first_offset: Offset(first),
     };
-    for (transactions, isolation, expected) in [
-        (vec![], Isolation::ReadUncommitted, vec![0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 12]),
-        (vec![aborted(0, 7)], Isolation::ReadCommitted, vec![3, 4, 5, 6, 7, 8, 10, 11, 12]),
-        (vec![aborted(10, 7), aborted(0, 7)], Isolation::ReadCommitted, vec![3, 4, 5, 6, 7, 8]),
+    for (transactions, expected) in [
+        (vec![], vec![0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11, 12]),
+        (vec![aborted(0, 7)], vec![3, 4, 5, 6, 7, 8, 10, 11, 12]),
+        (vec![aborted(10, 7), aborted(0, 7)], vec![3, 4, 5, 6, 7, 8]),
     ] {
-        let aborted = AbortedTransactions::new(isolation, transactions);
+        let aborted = AbortedTransactions::new(transactions);
         assert_eq!(read(0, bytes.clone(), aborted).unwrap(), (expected, 14));
     }
 }
@@ -187,7 +187,7 @@ fn decompressed_size_is_limited() {
     let options = BatchOptions { compression: Compression::Zstd, ..options(0) };
     let bytes = builder.finish(&options);
     let take = |limit| {
-        let aborted = AbortedTransactions::new(Isolation::ReadUncommitted, Vec::new());
+        let aborted = AbortedTransactions::new(Vec::new());
         let mut next = FetchPosition::at(Offset(0));
         let reservation = Arc::new(ReadAhead::default().reserve(0));
         let mut fetched = CompletedFetch::new(next, bytes.clone(), aborted, reservation).unwrap();
@@ -214,6 +214,6 @@ fn compacted_transactions_end_at_their_markers() {
         producer_id: ProducerId(producer),
         first_offset: Offset(first),
     });
-    let aborted = AbortedTransactions::new(Isolation::ReadCommitted, aborted.into());
+    let aborted = AbortedTransactions::new(aborted.into());
     assert_eq!(read(0, batches.concat().into(), aborted).unwrap(), (vec![4, 5, 6, 11, 12, 13], 15));
 }

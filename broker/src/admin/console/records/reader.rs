@@ -4,14 +4,12 @@
 //! its position, and takes the batches from the back. It sizes each window by the previous one, so
 //! that it fits into one fetch.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    ops::Range,
-};
+use std::{collections::VecDeque, ops::Range};
 
 use bytes::Bytes;
 use protocol::{
     api::fetch::AbortedTransaction,
+    fetching::AbortedTransactions,
     records::{BatchHeader, Batches},
 };
 
@@ -197,31 +195,19 @@ fn window_for(batches: &[FetchedBatch], from: i64, bytes_max: usize) -> i64 {
 }
 
 /// Splits a fetch result into batches, each with the outcome of its transaction.
-fn label(
-    records: &Bytes,
-    mut aborted: Vec<AbortedTransaction>,
-    is_stable: bool,
-) -> Vec<FetchedBatch> {
-    aborted.sort_by_key(|transaction| transaction.first_offset);
-    let mut upcoming = aborted.into_iter().peekable();
-    let mut aborting = BTreeSet::new();
+fn label(records: &Bytes, aborted: Vec<AbortedTransaction>, is_stable: bool) -> Vec<FetchedBatch> {
+    let mut aborted = AbortedTransactions::new(aborted);
     let batches = Batches::new(records).map_while(Result::ok).map(|(header, bytes)| {
-        while let Some(begun) = upcoming.next_if(|it| it.first_offset <= header.last_offset()) {
-            aborting.insert(begun.producer_id);
-        }
+        let is_aborted = aborted.covers(&header);
         let kind = if !header.attributes.is_transactional() {
             Kind::Plain
         } else if !is_stable {
             Kind::Unstable
-        } else if aborting.contains(&header.producer_id) {
+        } else if is_aborted {
             Kind::Aborted
         } else {
             Kind::Committed
         };
-        if header.attributes.is_control() {
-            // A producer has one open transaction at a time, so its next marker ends this one.
-            aborting.remove(&header.producer_id);
-        }
         FetchedBatch { header, bytes: records.slice_ref(bytes), kind }
     });
     batches.collect()
