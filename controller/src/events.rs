@@ -8,7 +8,9 @@
 //! Kafka has no API for this, so Ottla adds ClusterEvents. Unlike a separate port, an API is
 //! reachable by every client of the cluster and shares its authorization.
 
-use std::{ collections::VecDeque};
+mod sentence;
+
+use std::collections::VecDeque;
 
 use metadata::{DamageEvent, Event, LeaderChange, ReassignmentStage, record::DamageKind};
 use protocol::{

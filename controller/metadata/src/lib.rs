@@ -14,6 +14,7 @@ mod election_preview;
 mod event;
 mod feature;
 pub mod generation;
+pub mod health;
 mod history;
 mod image;
 mod isr_rejoin;

@@ -12,7 +12,7 @@ use std::{
 use base::runtime::blocking;
 use client::{Admin, Isolation, OffsetSpec};
 use controller::join::join_all;
-use metadata::ClusterImage;
+use metadata::{ClusterImage, health};
 use protocol::{
     GroupId, Offset, TopicPartition,
     api::list_groups::{ListGroupsRequest, ListedGroup},
@@ -101,7 +101,7 @@ impl GroupMetrics {
             Ok(Ok(ends)) => {
                 let lag = |(group, topic_partition, offset): (GroupId, TopicPartition, Offset)| {
                     let end = ends.get(&topic_partition)?;
-                    Some((group, topic_partition, (end.0 - offset.0).max(0)))
+                    Some((group, topic_partition, health::lag(offset.0, end.0)))
                 };
                 groups.lags = committed.into_iter().filter_map(lag).collect();
             }

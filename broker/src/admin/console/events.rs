@@ -3,7 +3,7 @@
 use std::{cmp::Ordering, collections::BTreeMap};
 
 use controller::events::{ClusterEvent, ClusterEventsRequest};
-use protocol::{BrokerId, TopicPartition, sync::Mutex};
+use protocol::{TopicPartition, sync::Mutex};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -54,7 +54,8 @@ pub(super) async fn list(
         let is_shown = show == "all" || (show == "partitions") == is_of_partition;
         let partition = partition_of(event).map(|at| at.to_string()).unwrap_or_default();
         let because = event.because.as_deref().unwrap_or_default();
-        is_shown && [&text(event), &partition, because].iter().any(|text| listing.matches(text))
+        is_shown
+            && [&event.headline(), &partition, because].iter().any(|text| listing.matches(text))
     });
     let mut body = json!(listing.page(fold(&events), |_, _| Ordering::Equal));
     body["left_out"] = json!(left_out);
@@ -68,7 +69,8 @@ fn fold(events: &[ClusterEvent]) -> Vec<EventRow> {
         let mut alike: Vec<Vec<&ClusterEvent>> = Vec::new();
         let mut positions = BTreeMap::new();
         for event in entry {
-            let position = *positions.entry((text(event), &event.because)).or_insert(alike.len());
+            let position =
+                *positions.entry((event.headline(), &event.because)).or_insert(alike.len());
             if position == alike.len() {
                 alike.push(Vec::new());
             }
@@ -78,7 +80,7 @@ fn fold(events: &[ClusterEvent]) -> Vec<EventRow> {
             index: Long(events[0].index),
             timestamp: Some(events[0].timestamp.0).filter(|timestamp| *timestamp >= 0),
             kind: events[0].kind.clone(),
-            text: text(events[0]),
+            text: events[0].headline(),
             because: events[0].because.clone(),
             partitions: PartitionSet::new(events.iter().filter_map(|it| partition_of(it))),
         }));
@@ -91,64 +93,9 @@ fn partition_of(event: &ClusterEvent) -> Option<TopicPartition> {
     Some(TopicPartition { topic: event.topic.clone()?, partition: event.partition })
 }
 
-/// Describes an event without naming its partition.
-fn text(event: &ClusterEvent) -> String {
-    let ClusterEvent { broker, previous_leader, leader, .. } = event;
-    if let Some(text) = mirror_text(event) {
-        return text;
-    }
-    let subject = match event.kind.as_str() {
-        "broker-registered" => format!("Broker {broker} registered"),
-        "broker-unfenced" => format!("Broker {broker} was unfenced"),
-        "broker-fenced" => format!("Broker {broker} was fenced"),
-        "broker-leaving" => format!("Broker {broker} began a controlled shutdown"),
-        "broker-lost-directories" => format!("Broker {broker} lost replicas"),
-        "broker-disk-slow" => format!("A disk of broker {broker} is slow"),
-        "broker-disk-recovered" => format!("A disk of broker {broker} is no longer slow"),
-        "broker-unregistered" => format!("Broker {broker} was unregistered"),
-        "replica-damaged" => "A replica is damaged".to_owned(),
-        "replica-repaired" => "A replica was repaired".to_owned(),
-        "replica-damage-discarded" => "Damaged records were discarded".to_owned(),
-        "controller-changed" => format!("Controller {broker} became active"),
-        "reassignment-started" => "Reassignment started".to_owned(),
-        "reassignment-completed" => "Reassignment completed".to_owned(),
-        "reassignment-cancelled" => "Reassignment cancelled".to_owned(),
-        "partition-offline" => "Offline: no eligible leader".to_owned(),
-        "leader-changed" if *previous_leader == BrokerId::default() => {
-            format!("Back online with leader {leader}")
-        }
-        "leader-changed" => format!("Leader changed from {previous_leader} to {leader}"),
-        // A newer controller may report other kinds.
-        other => other.to_owned(),
-    };
-    match &event.reason {
-        Some(reason) => format!("{subject}: {reason}"),
-        None => subject,
-    }
-}
-
-/// Describes a change to a mirror, whose reason has the mirror's name and then any details.
-fn mirror_text(event: &ClusterEvent) -> Option<String> {
-    let change = match event.kind.strip_prefix("mirror-")? {
-        "created" => "was created",
-        "altered" => "was reconfigured",
-        "paused" => "was paused",
-        "resumed" => "was resumed",
-        "promotion-started" => "began a promotion",
-        "promotion-cancelled" => "had its promotion cancelled",
-        "promoted" => "was promoted",
-        "failed-over" => "was failed over",
-        "deleted" => "was deleted",
-        _ => return None,
-    };
-    let reason = event.reason.as_deref()?;
-    let (name, details) = reason.split_at(reason.find(':').unwrap_or(reason.len()));
-    Some(format!("Mirror {name} {change}{details}"))
-}
-
 #[cfg(test)]
 mod tests {
-    use protocol::PartitionIndex;
+    use protocol::{BrokerId, PartitionIndex};
 
     use super::*;
 
@@ -156,7 +103,7 @@ mod tests {
     fn mirror_event_names_its_mirror() {
         let (kind, reason) = ("mirror-failed-over".to_owned(), Some("eu: all topics".to_owned()));
         let event = ClusterEvent { kind, reason, ..ClusterEvent::default() };
-        assert_eq!(text(&event), "Mirror eu was failed over: all topics");
+        assert_eq!(event.headline(), "Mirror eu was failed over: all topics");
     }
 
     #[test]

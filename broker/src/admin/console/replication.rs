@@ -4,40 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::config::topic_config;
-use metadata::{ConfigResource, Partition, Topic, record::DamageKind};
-use protocol::{BrokerId, effective_min_insync_replicas};
+use metadata::{
+    ConfigResource, Partition, Topic, health::ReplicationState as State, record::DamageKind,
+};
+use protocol::BrokerId;
 use serde::Serialize;
 
 use super::source::Source;
 
-/// A partition's replication state, worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum State {
-    Offline,
-    UnderMinIsr,
-    UnderReplicated,
-    Healthy,
-}
-
-impl State {
-    pub(super) fn of(
-        partition: &Partition,
-        min_isr: usize,
-        unreachable: &BTreeSet<BrokerId>,
-    ) -> Self {
-        let isr = partition.isr.iter().filter(|id| !unreachable.contains(id)).count();
-        let replicas = partition.replication_factor();
-        if partition.leader.is_none_or(|leader| unreachable.contains(&leader)) {
-            Self::Offline
-        } else if isr < effective_min_insync_replicas(min_isr, replicas) {
-            Self::UnderMinIsr
-        } else if isr < replicas {
-            Self::UnderReplicated
-        } else {
-            Self::Healthy
-        }
-    }
+pub(super) fn state_of(
+    partition: &Partition,
+    min_isr: usize,
+    unreachable: &BTreeSet<BrokerId>,
+) -> State {
+    let isr = partition.isr.iter().filter(|id| !unreachable.contains(id)).count();
+    let has_leader = partition.leader.is_some_and(|leader| !unreachable.contains(&leader));
+    State::of(has_leader, isr, partition.replication_factor(), min_isr)
 }
 
 /// Looks up topics' `min.insync.replicas`. Resolving the configuration of thousands of topics is
@@ -91,7 +73,7 @@ impl PartitionCounts {
             let kinds = || partition.damage.iter().map(|it| it.kind);
             self.unreadable += usize::from(kinds().any(|kind| kind == DamageKind::NoCopy));
             self.damaged += usize::from(kinds().any(|kind| kind != DamageKind::NoCopy));
-            match State::of(partition, min_isr, unreachable) {
+            match state_of(partition, min_isr, unreachable) {
                 State::Offline => self.offline += 1,
                 State::UnderMinIsr => self.under_min_isr += 1,
                 State::UnderReplicated => self.under_replicated += 1,

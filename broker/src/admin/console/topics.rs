@@ -6,7 +6,7 @@ use base::{
     config::topic_config,
     security::{Operation, Resource},
 };
-use metadata::{Partition, Topic};
+use metadata::{Partition, Topic, health::ReplicationState as State};
 use protocol::{
     BrokerId, PartitionIndex, TopicPartition,
     api::{
@@ -23,7 +23,7 @@ use super::{
     listing::{Listing, Long},
     logs::{ByPartition, Logs, READ_UNCOMMITTED},
     query::Query,
-    replication::{MinIsr, PartitionCounts, State},
+    replication::{MinIsr, PartitionCounts, state_of},
     source::Source,
 };
 use crate::coordinators::{
@@ -270,7 +270,7 @@ pub(super) async fn describe(source: &Source<'_>, query: &Query) -> Result<Value
     summary.set_usage(&usage);
     let mut rows = Vec::new();
     for (index, partition) in topic.partitions() {
-        let state = State::of(partition, min_isr, source.unreachable());
+        let state = state_of(partition, min_isr, source.unreachable());
         let tiering = replicas.remove(&index).and_then(|replica| Tiering::of(replica, source));
         let is_degraded =
             state != State::Healthy || tiering.as_ref().is_some_and(|it| it.problem.is_some());
@@ -294,7 +294,7 @@ pub(super) fn list_degraded(source: &Source<'_>, query: &Query) -> Result<Value,
     for topic in source.topics().filter(|it| listing.matches(it.name.as_str())) {
         let min_isr = min_isrs.of(topic);
         for (index, partition) in topic.partitions() {
-            let state = State::of(partition, min_isr, source.unreachable());
+            let state = state_of(partition, min_isr, source.unreachable());
             if state != State::Healthy {
                 rows.push(PartitionRow::new(topic, (index, partition), state, &usage));
             }

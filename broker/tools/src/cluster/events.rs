@@ -73,6 +73,8 @@ struct EventView {
     /// The event in the same log entry that caused this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     because: Option<String>,
+    #[serde(skip)]
+    line: String,
 }
 
 impl Events {
@@ -102,9 +104,7 @@ impl Events {
             let out = &mut *context.output;
             for event in to_views(&response.events) {
                 match self.output.format {
-                    Format::Table => {
-                        writeln!(out, "{}  {}", event.time_text(), event.description())?
-                    }
+                    Format::Table => writeln!(out, "{}  {}", event.time_text(), event.line)?,
                     Format::Json => {
                         serde_json::to_writer(&mut *out, &event).map_err(io::Error::from)?;
                         writeln!(out)?;
@@ -167,7 +167,7 @@ fn to_views(events: &[ClusterEvent]) -> Vec<EventView> {
 fn table(events: &[EventView]) -> Table {
     let mut table = Table::new(["TIME", "EVENT"]);
     for event in events {
-        table.row([event.time_text(), event.description()]);
+        table.row([event.time_text(), event.line.clone()]);
     }
     table
 }
@@ -190,74 +190,12 @@ impl EventView {
             leader_epoch: is_partition_event.then_some(event.leader_epoch.0),
             reason: event.reason.clone(),
             because: event.because.clone(),
+            line: event.line(),
         }
     }
 
     fn time_text(&self) -> String {
         self.time.clone().unwrap_or_else(|| "(unknown time)".to_owned())
-    }
-
-    fn description(&self) -> String {
-        if let Some(description) = self.mirror_description() {
-            return description;
-        }
-        let broker = self.broker.unwrap_or(-1);
-        let reason = self.reason.as_deref().map(|reason| format!(": {reason}"));
-        let reason = reason.unwrap_or_default();
-        match (self.event.as_str(), &self.topic) {
-            ("broker-registered", _) => format!("broker {broker} registered and is catching up"),
-            ("broker-unfenced", _) => format!("broker {broker} is unfenced"),
-            ("broker-fenced", _) => format!("broker {broker} is fenced{reason}"),
-            ("broker-leaving", _) => format!("broker {broker} is in controlled shutdown"),
-            ("broker-lost-directories", _) => format!("broker {broker} lost replicas{reason}"),
-            ("broker-disk-slow", _) => format!("a disk of broker {broker} is slow"),
-            ("broker-disk-recovered", _) => format!("a disk of broker {broker} is no longer slow"),
-            ("broker-unregistered", _) => format!("broker {broker} is unregistered"),
-            ("controller-changed", _) => format!("controller {broker} is active{reason}"),
-            ("reassignment-started", _) => format!("reassignment started{reason}"),
-            ("reassignment-completed", _) => format!("reassignment completed{reason}"),
-            ("reassignment-cancelled", _) => format!("reassignment cancelled{reason}"),
-            (_, Some(topic)) => self.leader_description(topic),
-            // A newer cluster may report kinds that this build does not have.
-            (other, None) => match self.broker {
-                Some(broker) => format!("broker {broker}: {other}{reason}"),
-                None => format!("{other}{reason}"),
-            },
-        }
-    }
-
-    /// The reason of a change to a mirror has the mirror's name, and then any details.
-    fn mirror_description(&self) -> Option<String> {
-        let change = match self.event.strip_prefix("mirror-")? {
-            "created" => "is created",
-            "altered" => "is reconfigured",
-            "paused" => "is paused",
-            "resumed" => "is resumed",
-            "promotion-started" => "is being promoted",
-            "promotion-cancelled" => "is no longer being promoted",
-            "promoted" => "is promoted",
-            "failed-over" => "is failed over",
-            "deleted" => "is deleted",
-            _ => return None,
-        };
-        let reason = self.reason.as_deref()?;
-        let (name, details) = reason.split_at(reason.find(':').unwrap_or(reason.len()));
-        Some(format!("mirror {name} {change}{details}"))
-    }
-
-    fn leader_description(&self, topic: &str) -> String {
-        let partition = format!("{topic}-{}", self.partition.unwrap_or_default());
-        let election_kind = self.reason.as_deref().unwrap_or("no reason given");
-        let change = match (self.previous_leader, self.leader) {
-            (Some(before), Some(now)) => {
-                format!("leader changed from {before} to {now} ({election_kind})")
-            }
-            (None, Some(now)) => format!("is back online with leader {now} ({election_kind})"),
-            (Some(before), None) => format!("is offline: no eligible leader to replace {before}"),
-            (None, None) => "is offline: no eligible leader".to_owned(),
-        };
-        let because = self.because.as_deref().map(|cause| format!(", because {cause}"));
-        format!("{partition} {change}{}", because.unwrap_or_default())
     }
 }
 
@@ -291,7 +229,7 @@ mod tests {
     }
 
     fn descriptions(events: &[ClusterEvent]) -> Vec<String> {
-        to_views(events).iter().map(EventView::description).collect()
+        events.iter().map(ClusterEvent::line).collect()
     }
 
     #[test]

@@ -7,6 +7,7 @@ use client::{
     Admin, Isolation,
     admin::{GroupDescription, MemberDescription},
 };
+use metadata::health;
 use protocol::{GroupId, MemberId, Offset, TopicPartition};
 use serde::Serialize;
 
@@ -268,7 +269,7 @@ impl PartitionView {
     fn of(at: &TopicPartition, offset: Option<Offset>, end: Option<Offset>) -> Self {
         // The committed offset can exceed the end offset if records were lost or the topic was
         // recreated.
-        let lag = |(offset, end): (Offset, Offset)| (end.0 - offset.0).max(0);
+        let lag = |(offset, end): (Offset, Offset)| health::lag(offset.0, end.0);
         Self {
             topic: at.topic.to_string(),
             partition: at.partition.0,

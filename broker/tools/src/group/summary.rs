@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use client::{Cluster, metadata_cache::Topic};
 use controller::join::join_all;
 use futures_util::future::join;
+use metadata::health;
 use protocol::{
     BrokerId, ErrorCode, GroupId, TopicName, TopicPartition,
     api::{
@@ -177,33 +178,16 @@ fn lag(committed: &[OffsetFetchResponseTopic], topics: &Topics, ends: &Known) ->
                 lags.push(None);
             } else if it.committed_offset.0 >= 0 && existing.partitions.contains_key(&at.partition)
             {
-                lags.push(ends.get(&at).map(|end| (end - it.committed_offset.0).max(0)));
+                lags.push(ends.get(&at).map(|end| health::lag(it.committed_offset.0, *end)));
             }
         }
     }
-    total(lags)
+    health::total_lag(lags)
 }
 
 /// A partition has no start offset before the group's first fetch, and does not count.
 fn share_lag(topics: &[DescribeShareGroupOffsetsResponseTopic]) -> Option<i64> {
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let started = partitions.filter(|it| it.start_offset.0 >= 0 || !it.error_code.is_none());
-    total(started.map(|it| (it.error_code.is_none() && it.lag >= 0).then_some(it.lag)))
-}
-
-/// Unknown if any part is, because a partial sum would look like a group that has caught up.
-fn total(lags: impl IntoIterator<Item = Option<i64>>) -> Option<i64> {
-    lags.into_iter().reduce(|sum, lag| Some(sum?.saturating_add(lag?)))?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn total_lag_is_unknown_without_offsets_or_with_an_unknown_part() {
-        assert_eq!(total([Some(2), Some(3)]), Some(5));
-        assert_eq!(total([Some(2), None, Some(3)]), None);
-        assert_eq!(total([]), None);
-    }
+    health::total_lag(started.map(|it| (it.error_code.is_none() && it.lag >= 0).then_some(it.lag)))
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::security::{Operation, Resource};
-use metadata::Topic;
+use metadata::{Topic, health};
 use protocol::{
     BrokerId, ErrorCode, GroupId, Offset, PartitionIndex, Timestamp, TopicName, TopicPartition,
     api::{
@@ -129,7 +129,7 @@ pub(super) async fn preview(actor: &Actor<'_>, action: Preview) -> Result<Value,
             "old_offset": old.copied().map(Long),
             "old_lag": offsets.lag(at, &ends),
             "offset": Long(new),
-            "lag": Long((end - new).max(0)),
+            "lag": Long(health::lag(new, end)),
         }));
     }
     Ok(json!({ "offsets": rows }))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use metadata::health;
 use protocol::{
     GroupId, Offset, TopicPartition,
     api::{
@@ -39,7 +40,7 @@ impl Offsets {
     ) -> Option<Long> {
         Some(Long(match &self.share_lags {
             Some(lags) => *lags.get(at)?,
-            None => ends.get(at)?.saturating_sub(*self.by_partition.get(at)?).max(0),
+            None => health::lag(*self.by_partition.get(at)?, *ends.get(at)?),
         }))
     }
 
@@ -49,9 +50,8 @@ impl Offsets {
         partitions: impl Iterator<Item = &'a TopicPartition>,
         ends: &ByPartition,
     ) -> Option<Long> {
-        let mut counted = partitions.filter(|at| self.by_partition.contains_key(*at)).peekable();
-        counted.peek()?;
-        Long::total(counted.map(|at| self.lag(at, ends)))
+        let counted = partitions.filter(|at| self.by_partition.contains_key(*at));
+        health::total_lag(counted.map(|at| Some(self.lag(at, ends)?.0))).map(Long)
     }
 
     /// The known ages of a share group's oldest unfinished records, in milliseconds.

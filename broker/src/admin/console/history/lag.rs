@@ -8,6 +8,7 @@ use base::{
     runtime::blocking,
 };
 use futures_util::future::join;
+use metadata::health;
 use protocol::{GroupId, Offset, PartitionIndex, TopicId, share_record::ShareSnapshotKey};
 
 use super::next_tick;
@@ -90,7 +91,7 @@ async fn collect(broker: &Arc<Broker>) -> (LagSample, usize) {
     };
     for Committed { group, at, offset, end } in committed {
         let end = end.or_else(|| ends.get(&at).copied());
-        add(group, at.0, end.map(|end| end.0.saturating_sub(offset.0).max(0)));
+        add(group, at.0, end.map(|end| health::lag(offset.0, end.0)));
     }
     for (key, progress) in share_keys.into_iter().zip(progress) {
         // A share-partition has no lag before it has a start offset.

@@ -4,12 +4,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use client::metadata_cache::{Partition, Topic};
+use metadata::health::ReplicationState as State;
 use protocol::{
     BrokerId, TopicName,
     api::describe_configs::{
         DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
     },
-    effective_min_insync_replicas,
 };
 use serde::Serialize;
 
@@ -50,18 +50,6 @@ pub(super) struct Load {
     pub(super) out_of_sync: usize,
 }
 
-/// The kinds of degradation, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum State {
-    /// The partition has no leader.
-    Offline,
-    /// The ISR is below `min.insync.replicas`, so writes with acks=all are rejected.
-    UnderMinIsr,
-    /// The ISR is smaller than the replication factor, which excludes adding replicas.
-    UnderReplicated,
-}
-
 /// A degraded partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct DegradedPartition {
@@ -90,17 +78,16 @@ impl Health {
                 health.reassigning += usize::from(is_moving);
                 health.count(partition, adding);
                 let replication_factor = partition.replicas.len().saturating_sub(adding.len());
-                let Some(state) = State::of(partition, replication_factor, minimum) else {
-                    continue;
-                };
+                let (has_leader, isr) = (partition.leader.is_some(), partition.isr.len());
+                let state = State::of(has_leader, isr, replication_factor, minimum.unwrap_or(1));
                 // As in Kafka's metrics, which the leader reports: an offline partition counts only
                 // as offline.
                 match state {
+                    State::Healthy => continue,
                     State::Offline => health.offline += 1,
                     State::UnderMinIsr => {
                         health.under_min_isr += 1;
-                        let is_under_replicated = partition.isr.len() < replication_factor;
-                        health.under_replicated += usize::from(is_under_replicated);
+                        health.under_replicated += usize::from(isr < replication_factor);
                     }
                     State::UnderReplicated => health.under_replicated += 1,
                 }
@@ -137,27 +124,6 @@ impl Health {
     }
 }
 
-impl State {
-    fn of(partition: &Partition, replicas: usize, minimum: Option<usize>) -> Option<Self> {
-        let in_sync = partition.isr.len();
-        if partition.leader.is_none() {
-            Some(Self::Offline)
-        } else if in_sync < effective_min_insync_replicas(minimum.unwrap_or(1), replicas) {
-            Some(Self::UnderMinIsr)
-        } else {
-            (in_sync < replicas).then_some(Self::UnderReplicated)
-        }
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::Offline => "offline",
-            Self::UnderMinIsr => "under-min-isr",
-            Self::UnderReplicated => "under-replicated",
-        }
-    }
-}
-
 /// A request for `min.insync.replicas` of these topics.
 pub(super) fn request(topics: &[Arc<Topic>]) -> DescribeConfigsRequest {
     let resource = |topic: &Arc<Topic>| DescribeConfigsResource {
@@ -191,7 +157,7 @@ pub(super) fn table(degraded: &[DegradedPartition]) -> Table {
     for partition in degraded {
         table.row([
             format!("{}-{}", partition.topic, partition.partition),
-            partition.state.name().to_owned(),
+            serde_json::json!(partition.state).as_str().unwrap_or_default().to_owned(),
             partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
             ids_cell(&partition.replicas),
             ids_cell(&partition.isr),
