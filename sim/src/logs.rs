@@ -26,7 +26,7 @@ use crate::{
 pub use crate::deprecated::logs::*;
 
 /// The module that logs truncations.
-const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::follower::truncation";
+const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::dropping";
 
 /// The module that logs damage, and the starts of those messages.
 const DAMAGE_TARGET: &str = "broker::replica_manager";

@@ -3,25 +3,35 @@
 mod acks;
 mod alter_partition;
 mod append;
+mod damage;
 mod leader;
+mod log_view;
 mod marker;
+mod mirror;
 mod producer_state;
 mod read_bounds;
 mod replica;
+mod tier;
 mod verification;
 
 pub use acks::Acks;
 pub use alter_partition::CommittedIsr;
 pub use append::{Append, AppendOrigin, ProduceWait};
+pub use damage::Damage;
 pub use leader::{ActiveBrokers, IsrProposal, IsrRejection, Leader};
+pub use log_view::LogView;
 pub use marker::TransactionMarker;
+pub use mirror::Mirror;
 pub use producer_state::{
     ActiveProducer, BatchSequence, CompletedTransaction, NUM_BATCHES_TO_RETAIN, ProducerStates,
     SequenceCheck,
 };
-pub use read_bounds::{ReadBounds, ReadUpTo};
+pub use read_bounds::{FetchIsolation, ReadBounds, ServedBy};
 pub use replica::{
-    Advance, Appended, Assigned, Assignment, FetchPosition, LogOffsets, Replica, ReplicaConfig,
-    Role, Transition, Truncation, truncation_offset,
+    Advance, Appended, Assigned, Assignment, DropReason, Dropped, Fetch, FetchPosition, Follower,
+    Hold, LogOffsets, MirrorLog, OffsetSpec, Operation, Phase, Refusal, Replica, ReplicaConfig,
+    Role, RoleChange, Served, TimestampAndOffset, Transition, Truncation, TruncationPlan,
+    truncation_offset,
 };
+pub use tier::{Term, Tier, TierStatus, TierUpdate};
 pub use verification::VerificationGuard;

@@ -3,17 +3,47 @@
 //! Reading the high watermark twice, once for the limit and once for the response, exposed aborted
 //! records to consumers in Kafka (KAFKA-9807).
 
-use protocol::{ErrorCode, LeaderEpoch, Offset};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 
-/// The upper bound of a read, like Kafka's `FetchIsolation`.
+/// The offset up to which a fetch may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadUpTo {
-    /// For followers.
+pub enum FetchIsolation {
+    /// The log end offset, for replicas.
     LogEnd,
-    /// For `read_uncommitted` consumers.
-    HighWatermark,
-    /// For `read_committed` consumers.
-    LastStableOffset,
+    /// The high watermark.
+    ReadUncommitted,
+    /// The last stable offset.
+    ReadCommitted,
+}
+
+impl FetchIsolation {
+    /// The isolation of a request. A negative replica id is a consumer; any other is a replica.
+    pub fn for_request(replica: BrokerId, isolation_level: i8) -> Self {
+        match (replica >= BrokerId(0), isolation_level) {
+            (true, _) => Self::LogEnd,
+            (false, 1) => Self::ReadCommitted,
+            (false, _) => Self::ReadUncommitted,
+        }
+    }
+}
+
+/// The replica id of tools that compare replicas, such as `kafka-replica-verification.sh`.
+const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
+
+/// The replicas that serve a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServedBy {
+    Leader,
+    /// Followers in the ISR too: the request is a consumer's Fetch (KIP-392).
+    InSyncReplica,
+    /// Followers too: the request is from the `DEBUGGING_REPLICA`.
+    AnyReplica,
+}
+
+impl ServedBy {
+    pub fn for_replica(replica: BrokerId) -> Self {
+        if replica == DEBUGGING_REPLICA { Self::AnyReplica } else { Self::Leader }
+    }
 }
 
 /// The bounds of one read, and the partition offsets that its response reports.

@@ -2,34 +2,44 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use metadata::config::TopicConfig;
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, Timestamp, bug,
     effective_min_insync_replicas,
     records::{BatchHeader, EndTransactionMarker},
     sometimes,
 };
+use storage::Log;
 
 use crate::{
-    Acks, ActiveBrokers, CompletedTransaction, Leader, ProduceWait, ProducerStates, ReadBounds,
-    ReadUpTo, verification::Verifications,
+    Acks, ActiveBrokers, CompletedTransaction, Damage, FetchIsolation, Leader, Mirror, ProduceWait,
+    ProducerStates, ReadBounds, Term, Tier, verification::Verifications,
 };
 
 mod admission;
 mod assignment;
+mod dropping;
 mod fencing;
+mod fetch;
 mod first_fetch;
 mod following;
 mod high_watermark;
 mod initial_copy;
 mod isr;
+mod lifecycle;
+mod list_offsets;
+mod mirroring;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod three_replicas;
 mod truncation;
 
 pub use assignment::{Assigned, Assignment, Role, Transition};
+pub use dropping::{DropReason, Dropped, TruncationPlan};
+pub use fetch::{Fetch, Follower, Served};
 pub use following::FetchPosition;
+pub use lifecycle::{Hold, Operation, Phase, Refusal, RoleChange};
+pub use list_offsets::{OffsetSpec, TimestampAndOffset};
+pub use mirroring::MirrorLog;
 pub use truncation::{Truncation, truncation_offset};
 
 /// The start, end and synced offsets of a log.
@@ -41,6 +51,16 @@ pub struct LogOffsets {
     pub log_end_offset: Offset,
     /// The offset after the last record known to survive a power failure.
     pub synced_end: Offset,
+}
+
+impl From<&Log> for LogOffsets {
+    fn from(log: &Log) -> Self {
+        Self {
+            log_start_offset: log.log_start_offset(),
+            log_end_offset: log.log_end_offset(),
+            synced_end: log.recovery_point(),
+        }
+    }
 }
 
 impl LogOffsets {
@@ -58,6 +78,20 @@ pub struct ReplicaConfig {
     pub acknowledge_synced: bool,
     /// See [`ProducerStates::set_first_local_epoch`].
     pub first_local_epoch: LeaderEpoch,
+}
+
+impl From<&TopicConfig> for ReplicaConfig {
+    fn from(config: &TopicConfig) -> Self {
+        Self {
+            min_insync_replicas: config.min_insync_replicas,
+            acknowledge_synced: config.flush_messages == Some(1),
+            first_local_epoch: config
+                .mirror
+                .as_ref()
+                .map(|it| it.first_local_epoch)
+                .unwrap_or_default(),
+        }
+    }
 }
 
 impl Default for ReplicaConfig {
@@ -96,9 +130,13 @@ pub struct Appended {
 pub struct Replica {
     local: BrokerId,
     config: ReplicaConfig,
+    lifecycle: lifecycle::Lifecycle,
     role: Role,
     leader_epoch: LeaderEpoch,
-    partition_epoch: Option<PartitionEpoch>,
+    /// The assignment that the role comes from.
+    assignment: Option<Assignment>,
+    /// The ISR and the ELR in the latest metadata image. An AlterPartition response lacks the ELR.
+    electable: Vec<BrokerId>,
     log: LogOffsets,
     high_watermark: Offset,
     /// The number of truncations since the log was opened.
@@ -110,6 +148,11 @@ pub struct Replica {
     verifications: Verifications,
     /// The brokers eligible for the ISR.
     active: Arc<ActiveBrokers>,
+    damage: Damage,
+    /// Set if the topic is tiered.
+    tier: Option<Box<Tier>>,
+    /// Set if the topic is or was a mirror.
+    mirror: Option<Box<Mirror>>,
 }
 
 impl Replica {
@@ -128,7 +171,9 @@ impl Replica {
             config,
             role: Role::Follower { leader: None },
             leader_epoch: LeaderEpoch::default(),
-            partition_epoch: None,
+            lifecycle: lifecycle::Lifecycle::default(),
+            assignment: None,
+            electable: Vec::new(),
             log,
             high_watermark: high_watermark.max(log.log_start_offset).min(log.log_end_offset),
             truncations: 0,
@@ -136,6 +181,9 @@ impl Replica {
             producers: ProducerStates::new(),
             verifications: Verifications::default(),
             active: Arc::default(),
+            damage: Damage::default(),
+            tier: None,
+            mirror: None,
         };
         replica.set_producers(producers);
         replica.assert_invariants();
@@ -163,8 +211,10 @@ impl Replica {
     pub fn leader(&self) -> Result<&Leader, ErrorCode> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
+            Role::Follower { .. } if self.phase() == Phase::Failed => {
+                Err(ErrorCode::KafkaStorageError)
+            }
             Role::Follower { .. } => Err(ErrorCode::NotLeaderOrFollower),
-            Role::Offline => Err(ErrorCode::KafkaStorageError),
         }
     }
 
@@ -177,7 +227,45 @@ impl Replica {
     /// The partition epoch of the latest assignment.
     #[must_use]
     pub fn partition_epoch(&self) -> Option<PartitionEpoch> {
-        self.partition_epoch
+        self.assignment.as_ref().map(|it| it.partition_epoch)
+    }
+
+    /// The assignment that the role comes from.
+    pub fn assignment(&self) -> Option<&Assignment> {
+        self.assignment.as_ref()
+    }
+
+    /// The records that this replica knows it lacks.
+    pub fn damage(&self) -> &Damage {
+        &self.damage
+    }
+
+    pub fn damage_mut(&mut self) -> &mut Damage {
+        &mut self.damage
+    }
+
+    /// `None` unless the topic is tiered.
+    pub fn tier(&self) -> Option<&Tier> {
+        self.tier.as_deref()
+    }
+
+    pub fn tier_mut(&mut self) -> Option<&mut Tier> {
+        self.tier.as_deref_mut()
+    }
+
+    /// The tier, as long as that term lasts.
+    pub fn tier_in(&self, term: &Term) -> Result<&Tier, Refusal> {
+        self.tier().filter(|tier| tier.is_in(term)).ok_or(Refusal::NotLeader)
+    }
+
+    /// `None` unless the topic is or was a mirror.
+    pub fn mirror(&self) -> Option<&Mirror> {
+        self.mirror.as_deref()
+    }
+
+    /// The partition's log start offset, in whichever tier it lies.
+    pub fn log_start_offset(&self) -> Offset {
+        self.tier().map_or(self.log.log_start_offset, Tier::log_start_offset)
     }
 
     /// The log's start, end and synced offsets.
@@ -315,17 +403,20 @@ impl Replica {
     }
 
     /// Captures the bounds of a read atomically. The caller checks with
-    /// [`Replica::check_leader_epoch`] and [`Replica::leader`] whether this replica may serve it.
+    /// [`Replica::check_leader_epoch`] and [`Replica::admit`] whether this replica may serve it.
     #[must_use]
-    pub fn read_bounds(&self, up_to: ReadUpTo) -> ReadBounds {
-        let LogOffsets { log_start_offset, log_end_offset, .. } = self.log;
-        let high_watermark = self.high_watermark;
+    pub fn read_bounds(&self, up_to: FetchIsolation) -> ReadBounds {
+        let (log_end_offset, high_watermark) = (self.log.log_end_offset, self.high_watermark);
+        // A follower reads only the local log.
+        let is_local = up_to == FetchIsolation::LogEnd;
+        let log_start_offset =
+            if is_local { self.log.log_start_offset } else { self.log_start_offset() };
         let last_stable_offset = self.last_stable_offset();
         let up_to = match up_to {
-            ReadUpTo::LogEnd => log_end_offset,
-            ReadUpTo::HighWatermark => high_watermark,
-            ReadUpTo::LastStableOffset if bug!(ReadCommittedUpToHighWatermark) => high_watermark,
-            ReadUpTo::LastStableOffset => last_stable_offset,
+            FetchIsolation::LogEnd => log_end_offset,
+            FetchIsolation::ReadUncommitted => high_watermark,
+            FetchIsolation::ReadCommitted if bug!(ReadCommittedUpToHighWatermark) => high_watermark,
+            FetchIsolation::ReadCommitted => last_stable_offset,
         };
         ReadBounds {
             log_start_offset,
@@ -342,6 +433,21 @@ impl Replica {
     pub fn stage_config(&mut self, config: ReplicaConfig) {
         self.config = config;
         self.producers.set_first_local_epoch(config.first_local_epoch);
+    }
+
+    /// Starts, updates or ends the tier and the mirror. Returns whether the remote log is another one.
+    /// The caller runs [`Replica::update_role`] next.
+    pub fn set_features(&mut self, config: &TopicConfig) -> bool {
+        match (&mut self.mirror, &config.mirror) {
+            (Some(mirror), Some(record)) => mirror.update(record),
+            (mirror, record) => *mirror = record.as_ref().map(|it| Box::new(Mirror::new(it))),
+        }
+        let log = config.remote_log.as_ref().filter(|_| self.phase() != Phase::Closed);
+        let is_other = self.tier().map(|it| it.log().generation) != log.map(|it| it.generation);
+        if is_other {
+            self.tier = log.map(|it| Box::new(Tier::new(it)));
+        }
+        is_other
     }
 
     /// Applies a changed topic configuration.

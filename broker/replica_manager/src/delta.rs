@@ -10,12 +10,9 @@ use base::{
     runtime::{blocking, log::info},
 };
 use futures_util::future::BoxFuture;
-use metadata::{
-    ClusterImage, ConfigResource, Delta, LeaderRecoveryState, Partition as PartitionRegistration,
-    ResourceType, config::TopicConfig,
-};
+use metadata::{ClusterImage, ConfigResource, Delta, ResourceType, config::TopicConfig};
 use protocol::{BrokerId, DirectoryId, TopicId, TopicPartition, bug, limit, variation::Limit};
-use replica::{ActiveBrokers, Assignment};
+use replica::{ActiveBrokers, DropReason};
 
 use super::{
     Key, ReplicaManager, assignment_log,
@@ -76,7 +73,7 @@ impl ReplicaManager {
         }
         // Unpublish the partitions first, so that no request finds one that is being deleted.
         self.partitions.hosted.store(Arc::clone(hosted));
-        self.log_dirs.delete_all(removed).await;
+        self.log_dirs.delete_all(removed, DropReason::Unassigned).await;
     }
 
     /// Finds the replicas that a reassignment removed from this broker, and ends their leaderships.
@@ -91,7 +88,7 @@ impl ReplicaManager {
         let mut keys = Vec::new();
         for (key, newer) in delta.removed_replicas(self.cluster.node_id) {
             if let Some(partition) = hosted.get(&key) {
-                partition.assign(&assignment(newer), newer, image.compares_logs(), None, &active);
+                partition.assign(newer, image.compares_logs(), None, &active);
             }
             if !bug!(RemovedReplicaKeepsLog) {
                 keys.push(key);
@@ -254,7 +251,10 @@ impl ReplicaManager {
             let (opened, removed): (Opened, Opened) =
                 self.log_dirs.finished_opens().await.into_iter().partition(is_awaited);
             self.log_dirs
-                .delete_all(removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect())
+                .delete_all(
+                    removed.into_iter().filter_map(|(_, opened)| opened.ok()).collect(),
+                    DropReason::Unassigned,
+                )
                 .await;
             if opened.is_empty() {
                 return false;
@@ -311,12 +311,9 @@ impl ReplicaManager {
                 };
                 if change.newer.replicas.contains(&node_id) {
                     let config = configs.get(partition);
-                    let (assignment, compares_logs) =
-                        (assignment(&change.newer), image.compares_logs());
                     if partition.assign(
-                        &assignment,
                         &change.newer,
-                        compares_logs,
+                        image.compares_logs(),
                         config.as_deref(),
                         &active,
                     ) {
@@ -407,16 +404,4 @@ fn affects_all_topics(resource: &ConfigResource, node_id: BrokerId) -> bool {
 fn active_brokers(image: &ClusterImage) -> ActiveBrokers {
     let active = image.brokers().iter().filter(|broker| broker.is_active());
     active.map(|broker| (broker.id, broker.epoch)).collect()
-}
-
-fn assignment(registration: &PartitionRegistration) -> Assignment {
-    Assignment {
-        partition_epoch: registration.partition_epoch,
-        leader_epoch: registration.leader_epoch,
-        leader: registration.leader.unwrap_or(BrokerId(-1)),
-        replicas: registration.replicas.clone(),
-        adding_replicas: registration.adding_replicas.clone(),
-        isr: registration.isr.clone(),
-        is_recovering: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
-    }
 }

@@ -15,6 +15,7 @@ use metadata::{
     record::QuorumGeneration,
 };
 use protocol::{BrokerId, TopicId, bug};
+use replica::DropReason;
 use storage::LogExtent;
 
 use super::{Key, ReplicaManager, log_dirs::Kept, partition::Partition};
@@ -74,7 +75,7 @@ impl ReplicaManager {
         // The adopted topic may replace another one of the same name.
         if self.log_dirs.has_log(&kept.log.partition) {
             let replaced = self.unhost(|partition| *partition.name() == kept.log.partition);
-            self.log_dirs.delete_all(replaced).await;
+            self.log_dirs.delete_all(replaced, DropReason::Replaced).await;
         }
         let log_dirs = Arc::clone(&self.log_dirs);
         let restored = blocking::spawn(move || log_dirs.restore_kept_log(&kept)).await;

@@ -17,15 +17,18 @@ pub mod log_dirs;
 mod log_report;
 pub mod partition;
 mod partitions;
+mod purgatory;
 mod remote_log;
 mod repairer;
 mod replica_fetcher;
 mod scrubber;
-pub mod served_by;
 mod signals;
 mod storage_error;
+mod stored_batches;
 mod sync;
+mod tail_cache;
 pub mod throttle;
+mod validation;
 
 use std::sync::{Arc, MutexGuard};
 
@@ -45,13 +48,13 @@ use directory_assignments::DirectoryAssignments;
 use fetch_session::FetchSessionCache;
 pub use kept_logs::KeptLogs;
 use log_dirs::LogManager;
-use partition::BatchValidator;
 pub use partitions::Partitions;
 use remote_log::RemoteLogManager;
 pub use replica_fetcher::session::FetchSessionHandler;
 use replica_fetcher::{FetcherContext, ReplicaFetcherManager};
 pub(crate) use signals::ReplicaSignals;
 use throttle::Throttles;
+use validation::BatchValidator;
 
 /// A partition, identified by its topic's id.
 pub type Key = (TopicId, PartitionIndex);

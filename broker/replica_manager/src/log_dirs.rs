@@ -44,7 +44,7 @@ use protocol::{
     sync::Mutex,
     variation::Limit,
 };
-use replica::ProducerStates;
+use replica::{DropReason, ProducerStates};
 use storage::{AbortedTxn, FoundLogs, LogDir, MoveDir, Removal, Replay};
 use tokio::task::JoinHandle;
 
@@ -289,7 +289,11 @@ impl LogManager {
     }
 
     /// Deletes the logs of partitions in parallel. Their files are removed in the background.
-    pub(crate) async fn delete_all(self: &Arc<Self>, partitions: Vec<Arc<Partition>>) {
+    pub(crate) async fn delete_all(
+        self: &Arc<Self>,
+        partitions: Vec<Arc<Partition>>,
+        reason: DropReason,
+    ) {
         self.busy.lock().extend(partitions.iter().map(|partition| partition.name().clone()));
         let mut by_dir: Vec<_> = self.dirs.iter().map(|dir| (dir, Vec::new())).collect();
         for partition in partitions {
@@ -301,8 +305,8 @@ impl LogManager {
                 .for_each(|(_, logs)| logs.push(Arc::clone(&partition)));
         }
         let start = |(dir, partitions): (_, Vec<_>)| {
-            let manager = Arc::clone(self);
-            (dir, tokio::spawn(async move { manager.delete_in_dir(partitions).await }))
+            let (manager, reason) = (Arc::clone(self), reason.clone());
+            (dir, tokio::spawn(async move { manager.delete_in_dir(partitions, &reason).await }))
         };
         let tasks: Vec<_> =
             by_dir.into_iter().filter(|(_, logs)| !logs.is_empty()).map(start).collect();
@@ -312,11 +316,11 @@ impl LogManager {
         }
     }
 
-    async fn delete_in_dir(&self, partitions: Vec<Arc<Partition>>) {
+    async fn delete_in_dir(&self, partitions: Vec<Arc<Partition>>, reason: &DropReason) {
         let deletions = partitions.into_iter().map(|partition| async move {
             self.moves.redirect(partition.key(), None);
             partition.log_dir().cancel_sync(partition.name());
-            let removal = partition.delete(self.env.entropy.uuid()).await;
+            let removal = partition.delete(reason.clone(), self.env.entropy.uuid()).await;
             (partition, removal)
         });
         let mut deletions = stream::iter(deletions).buffer_unordered(SYNCING_THREADS.get());

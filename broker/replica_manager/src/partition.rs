@@ -3,20 +3,22 @@
 //!
 //! The replica decides and the log stores. This module connects them: it orders appends and wakes
 //! waiting requests. The holder of the state lock touches only memory and the page cache, which
-//! builds with debug assertions check. Work that waits for the device has three steps: prepare
-//! under the lock, run on the blocking pool, finish under the lock. Two async locks order that
-//! work: `maintenance_lock`, then `roll_lock`.
+//! builds with debug assertions check. Work that waits for the device is a job: see
+//! [`jobs`]. [`replica::Replica::admit`] decides whether any operation may run.
 
 mod committed;
+mod dropping;
 mod fetch;
 mod follower;
-mod leader;
+mod jobs;
 mod maintenance;
 mod mirror;
 mod observer;
 mod produce;
+mod role;
 mod state;
 mod status;
+mod sync;
 #[cfg(test)]
 mod thread_tests;
 mod tier;
@@ -30,49 +32,43 @@ use base::{
     metrics::{Metrics, Traffic},
     runtime::log::error,
 };
-use metadata::config::TopicConfig;
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition, bug,
-    sometimes,
+    ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
 };
-pub use replica::{Acks, ActiveProducer, TransactionMarker, VerificationGuard};
-pub(crate) use replica::{ActiveBrokers, Assignment};
+pub use replica::{
+    Acks, ActiveProducer, FetchIsolation, Follower, MirrorLog, OffsetSpec, TierStatus,
+    TimestampAndOffset, TransactionMarker, VerificationGuard,
+};
+use replica::{Phase, Refusal};
 use storage::NoWaitScope;
 
 pub use committed::CommitState;
-pub use fetch::list_offsets::{OffsetSpec, TimestampAndOffset};
-pub use fetch::read::{FetchIsolation, LogReadInfo, ReadSpec};
+pub use fetch::read::{FetchOrigin, LogReadInfo, ReadSpec};
 pub use fetch::records::{LocatedRecords, ReadShortcuts, Records};
-pub use fetch::session_watch::Reader;
-pub(crate) use fetch::session_watch::{PartitionWatch, SessionWatcher};
-pub use fetch::stored_batches::StoredBatches;
-pub use fetch::waiter::{FetchWaiter, FetchWaiters};
-pub use follower::FollowerFetch;
-pub(crate) use follower::changed_partitions::ChangedPartitions;
-pub use follower::stall::Stall;
-use follower::validation::FetchedBatches;
-pub(crate) use follower::{FetchBlocked, FetchOutcome};
-pub use leader::{FetchOrigin, Follower};
-pub(crate) use maintenance::compaction::CleaningStep;
-pub(crate) use maintenance::log_dir_move::Switch;
-pub(crate) use maintenance::repair::Compaction;
-pub use mirror::{MirrorAppendError, MirrorLog};
+pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};
+pub use follower::{FollowerFetch, stall::Stall};
+pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};
+pub use mirror::MirrorAppendError;
 pub(crate) use observer::ReplicaObserver;
-pub(crate) use produce::ack_queue::PendingAck;
 pub use produce::append::{AppendInfo, AppendResult, ProduceContext};
-pub(crate) use produce::validation::BatchValidator;
-use produce::validation::ProducedBatch;
-pub use produce::validation::{RecordError, RefusedBatch};
-pub(crate) use state::{PartitionState, index_entry, log_config, log_offsets, replica_config};
+pub(crate) use state::{PartitionState, index_entry, log_config};
 pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};
-pub(crate) use tier::{LocalState, RemoteRead, Term, TierSignals, copy_lag};
-pub use tier::{PendingRead, TierStatus};
+pub use tier::PendingRead;
+pub(crate) use tier::{LocalState, RemoteRead, TierSignals, copy_lag};
 
 use crate::{
     log_dirs::{CurrentLogDir, LogDirHandle},
     storage_error::error_code_for,
     sync::{AtomicBool, Mutex, MutexGuard},
+};
+pub use crate::{
+    purgatory::{
+        session_watch::Reader,
+        waiter::{FetchWaiter, FetchWaiters},
+    },
+    stored_batches::StoredBatches,
+    validation::{RecordError, RefusedBatch},
 };
 
 /// A partition of which this broker hosts a replica.
@@ -84,8 +80,7 @@ pub struct Partition {
     topic_id: TopicId,
     log_dir: CurrentLogDir,
     state: Mutex<PartitionState>,
-    /// Held during a sync, retention, a step of compaction, a truncation, a switch of log
-    /// directory, closing and deletion.
+    /// Held during each job but a roll.
     maintenance_lock: Arc<tokio::sync::Mutex<()>>,
     /// Held while appends must wait: during a roll, a truncation, a switch, closing and deletion.
     roll_lock: tokio::sync::Mutex<()>,
@@ -181,67 +176,12 @@ impl Partition {
 
     /// Whether this replica is offline until a restart, although its log directory is online.
     pub(crate) fn is_offline_in_healthy_dir(&self) -> bool {
-        self.state().is_offline() && !self.log_dir.is_offline()
+        !self.state().replica.is_online() && !self.log_dir.is_offline()
     }
 
     /// Whether the log is neither closed nor deleted.
     pub fn is_in_use(&self) -> bool {
-        self.state().is_in_use()
-    }
-
-    /// Applies an assignment from the controller, together with the ELR, damage and active brokers of
-    /// the same image, and the topic configuration if it changed. Returns whether a follower may
-    /// now join the ISR.
-    pub(crate) fn assign(
-        self: &Arc<Self>,
-        assignment: &Assignment,
-        registration: &metadata::Partition,
-        compares_logs: bool,
-        config: Option<&TopicConfig>,
-        active: &Arc<ActiveBrokers>,
-    ) -> bool {
-        let mut state = self.state();
-        state.electable = [&registration.isr[..], &registration.elr].concat();
-        if !self.apply_listed_damage(&mut state, registration, compares_logs) {
-            return false;
-        }
-        let eligible = state.eligible(active);
-        let advance = state.replica.update_active_brokers(eligible);
-        state.on_external_advance(advance);
-        if let Some(config) = config {
-            // Apply the configuration and the assignment atomically. With a new ISR and a stale
-            // `min.insync.replicas`, or the reverse, the leader could acknowledge records that an
-            // eligible leader replica lacks, or that no replica still has.
-            state.replica.stage_config(replica_config(config));
-            // An election of a topic that has just become tiered must find its remote log.
-            self.update_tier(&mut state, config);
-            state.update_mirror(config.mirror.as_ref());
-        }
-        if state.log.is_truncating() && !state.is_offline() {
-            sometimes!("an assignment arrives during a truncation");
-            state.deferred_assignment = Some(assignment.clone());
-            return false;
-        }
-        let leader_epoch = state.replica.leader_epoch();
-        self.apply_assignment(&mut state, assignment);
-        // KIP-101: a follower keeps the records above its high watermark, which may lag. The
-        // leader's epochs determine which of them diverge.
-        if bug!(TruncateToHighWatermark) && state.replica.leader_epoch() != leader_epoch {
-            self.truncate_to_high_watermark(&state);
-        }
-        state.replica.any_follower_needs_expand_isr()
-    }
-
-    /// Applies a changed topic configuration.
-    pub(crate) fn configure(self: &Arc<Self>, config: Arc<TopicConfig>) {
-        let mut state = self.state();
-        self.update_tier(&mut state, &config);
-        state.update_mirror(config.mirror.as_ref());
-        state.configure(config);
-        if state.has_unsynced() && state.config.flush_messages.is_some() {
-            // Records appended before `flush.messages` was set have not requested a sync.
-            self.log_dir.request_sync(Arc::clone(self));
-        }
+        self.state().replica.phase() != Phase::Closed
     }
 
     /// The latest leader epoch known to this broker.
@@ -258,7 +198,7 @@ impl Partition {
         let state = self.state();
         state.replica.check_leader_epoch(current_leader_epoch)?;
         state.replica.leader()?;
-        state.epoch_end_offset_for_client(epoch)
+        state.replica.epoch_end_offset_for_client(epoch, state.log.epochs())
     }
 
     pub(crate) fn state(&self) -> StateGuard<'_> {
@@ -280,38 +220,39 @@ impl Partition {
         state.has_requested_checks
     }
 
-    /// Takes the replica offline after a panic outside the state lock.
-    fn handle_panic(&self, cause: &str) {
-        error!(partition = %self.name, cause, "replica is offline until the broker restarts");
-        self.state().take_offline();
+    /// Wakes the repairer for the log's due checks and its holes.
+    fn request_work(&self) {
+        self.log_dir.signals().request_work(self.key());
     }
 
+    fn report_damage(&self) {
+        self.log_dir.signals().report_damage(self.key());
+    }
+}
+
+impl StateGuard<'_> {
     /// Logs a storage error and returns the error code for the client. The replica goes offline if
     /// its log directory has; a full disk leaves both online.
-    pub(crate) fn handle_storage_error(
-        &self,
-        state: &mut PartitionState,
-        error: &storage::Error,
-    ) -> ErrorCode {
-        if self.has_moved_from(state, error) {
-            // The client retries, and then reads from the new directory.
+    fn handle_storage_error(&mut self, error: &storage::Error) -> ErrorCode {
+        let Partition { name, log_dir, .. } = self.partition;
+        if let storage::Error::Io { path, .. } = error
+            && error.is_not_found()
+            && (self.replica.phase() == Phase::Switching || !path.starts_with(log_dir.path()))
+        {
+            // The log has just left that directory. The client retries, and then reads from the new one.
             return ErrorCode::NotLeaderOrFollower;
         }
-        if !self.log_dir.is_offline()
-            && let Some(code) = self.handle_damage(state, error)
-        {
-            // The check that follows logs the damage once.
-            sometimes!(
-                "a read finds a corrupt batch",
-                matches!(error, storage::Error::Corrupt { .. })
-            );
-            base::runtime::log::debug!(partition = %self.name, error = %error, "a file of the log is damaged");
+        if log_dir.is_offline() {
+            self.take_offline();
+        } else if let Some(code) = self.handle_damage(error) {
             return code;
         }
-        error!(partition = %self.name, error = %error, "storage failed");
-        if self.log_dir.is_offline() {
-            state.take_offline();
-        }
+        error!(partition = %name, error = %error, "storage failed");
         error_code_for(error)
+    }
+
+    /// Handles the storage error of a job.
+    fn check<T>(&mut self, result: Result<T, storage::Error>) -> Result<T, Refusal> {
+        result.map_err(|error| self.handle_storage_error(&error)).or(Err(Refusal::Failed))
     }
 }

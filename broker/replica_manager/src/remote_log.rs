@@ -27,10 +27,11 @@ use base::{
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use protocol::{BrokerEpoch, ErrorCode, LeaderEpoch, limit, variation::Limit};
+use replica::Term;
 use tiering::{ObjectId, StoreError};
 use tokio::time::{Instant, sleep};
 
-use super::partition::{Partition, Term, TierSignals};
+use super::partition::{Partition, TierSignals};
 
 /// How many partitions load or write a manifest at once. After a broker's failure thousands need to.
 const MANIFEST_REQUESTS_MAX: Limit = limit!(64, 1..=4);

@@ -26,10 +26,10 @@ use protocol::{
     BrokerId, ErrorCode, TopicId, TopicName,
     api::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse},
 };
+use replica::ServedBy;
 use replica_manager::{
     fetch_session::{FetchContext, FetchPartition, FetchTopic, SessionRequest},
     partition::{FetchIsolation, Follower, Stall},
-    served_by::ServedBy,
 };
 use tokio::time::Instant;
 use tracing::{debug, warn};

@@ -13,10 +13,8 @@ use protocol::{
     },
     bug,
 };
-use replica_manager::{
-    partition::{FetchIsolation, OffsetSpec, TimestampAndOffset},
-    served_by::ServedBy,
-};
+use replica::ServedBy;
+use replica_manager::partition::{FetchIsolation, OffsetSpec, TimestampAndOffset};
 use tokio::time::Instant;
 
 use super::shared::topic_access;

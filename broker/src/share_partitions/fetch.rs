@@ -9,10 +9,8 @@ use base::{
 use bytes::Bytes;
 use coordinator::share::{AcquireLimits, SharePartition};
 use protocol::{ErrorCode, Offset, api::share_fetch::AcquiredRecords, bug};
-use replica_manager::{
-    partition::{FetchIsolation, FetchWaiter},
-    served_by::ServedBy,
-};
+use replica::ServedBy;
+use replica_manager::partition::{FetchIsolation, FetchWaiter};
 use tokio::time::{Instant, timeout};
 
 use super::{

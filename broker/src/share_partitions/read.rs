@@ -8,10 +8,8 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, api::fetch::AbortedTransaction, fetching::AbortedTransactions,
     records::Batches,
 };
-use replica_manager::{
-    partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches},
-    served_by::ServedBy,
-};
+use replica::ServedBy;
+use replica_manager::partition::{FetchIsolation, ReadShortcuts, ReadSpec, Records, StoredBatches};
 
 use super::SharePartitionHandle;
 

@@ -10,10 +10,8 @@ use metadata::config::ShareOffsetReset;
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, Timestamp, bug, share_record::ShareSnapshotValue, sometimes,
 };
-use replica_manager::{
-    partition::{FetchIsolation, FetchWaiter, OffsetSpec},
-    served_by::ServedBy,
-};
+use replica::ServedBy;
+use replica_manager::partition::{FetchIsolation, FetchWaiter, OffsetSpec};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 

@@ -76,7 +76,9 @@ impl LeaderEpochCache {
         self.entries.iter().copied()
     }
 
-    pub(crate) fn latest(&self) -> Option<EpochEntry> {
+    /// The last entry.
+    #[must_use]
+    pub fn latest(&self) -> Option<EpochEntry> {
         self.entries.last().copied()
     }
 
@@ -85,7 +87,8 @@ impl LeaderEpochCache {
     }
 
     /// The leader epoch of the record at `offset`.
-    pub(crate) fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
+    #[must_use]
+    pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         let count = self.entries.partition_point(|entry| entry.start_offset <= offset);
         count.checked_sub(1).map(|index| self.entries[index].epoch)
     }

@@ -103,10 +103,16 @@ pub struct Log {
     truncation_count: Arc<AtomicU64>,
     /// Whether a truncation has started to remove records and has not completed.
     is_partially_truncated: bool,
-    /// Whether a [`RollJob`], or the switch to a [`LogCopy`], is in progress.
-    is_rolling: bool,
-    /// Whether a working copy is being truncated, so that the files may not match this log.
-    is_truncating: bool,
+    job: Option<Job>,
+}
+
+/// A job in progress that excludes appends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Job {
+    /// A [`RollJob`], or the switch to a [`LogCopy`].
+    Roll,
+    /// A working copy is being truncated, so that the files may not match this log.
+    Truncation,
 }
 
 /// Counts of changes, such as to the partition directory's entries: all of them, and the synced ones.
@@ -150,8 +156,7 @@ impl Log {
             needs_recovery_sync: false,
             truncation_count: Arc::default(),
             is_partially_truncated: false,
-            is_rolling: false,
-            is_truncating: false,
+            job: None,
         }
     }
 
@@ -162,7 +167,7 @@ impl Log {
     /// If a roll or a truncation is in progress.
     #[must_use]
     pub fn working_copy(&self) -> Self {
-        assert!(!self.is_rolling && !self.is_truncating, "a roll or truncation is in progress");
+        assert!(self.job.is_none(), "a roll or truncation is in progress");
         Self {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
@@ -272,6 +277,12 @@ impl Log {
         let last_closed = self.all_segments().nth_back(1);
         self.recovery_point < self.active().base_offset
             || last_closed.is_some_and(|segment| !segment.is_durable())
+    }
+
+    /// The leader epoch cache.
+    #[must_use]
+    pub fn epochs(&self) -> &LeaderEpochCache {
+        &self.epochs
     }
 
     /// The latest epoch in the leader epoch cache.

@@ -1,5 +1,5 @@
-//! A broker: the production `Replica` and leader epoch cache, and a log in memory. They are called in
-//! the same order as in `replica_manager`.
+//! A broker: the production `Replica` and leader epoch cache, and a log in memory. The replica decides as it does
+//! in `replica_manager`; this module only stores the records and passes the messages.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,12 +7,13 @@ use metadata::generation::{LogPosition, ReportedLog};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionIndex, Timestamp,
     api::describe_replicas::EpochStart,
-    bug,
     records::{BatchBuilder, BatchHeader, BatchOptions},
 };
 use replica::{
-    Acks, AppendOrigin, Assignment, CommittedIsr, FetchPosition, IsrProposal, IsrRejection,
-    LogOffsets, ProduceWait, ProducerStates, Replica, ReplicaConfig, Transition, Truncation,
+    Acks, AppendOrigin, CommittedIsr, DropReason, Dropped, Fetch, FetchIsolation, FetchPosition,
+    Follower, IsrProposal, IsrRejection, LogOffsets, LogView, Operation, ProduceWait,
+    ProducerStates, Refusal, Replica, ReplicaConfig, RoleChange, ServedBy, Transition, Truncation,
+    TruncationPlan,
 };
 use storage::LeaderEpochCache;
 
@@ -35,13 +36,20 @@ pub(crate) enum Event {
     SendLogReport,
     Receive(Shared<Message>),
     Sync,
+    FinishTruncation,
+    SendDamageReport,
     Stop(Stop),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stop {
     Clean,
-    Crash { lost_records: u8, keeps_high_watermark: bool },
+    Crash {
+        lost_records: u8,
+        keeps_high_watermark: bool,
+    },
+    /// A clean stop, after which the log lacks its last record, and its opening shows that.
+    LostTail,
 }
 
 #[derive(Clone, Debug)]
@@ -58,7 +66,8 @@ pub(crate) struct Broker {
     pub(crate) proposal: Option<IsrProposal>,
     config: ReplicaConfig,
     epochs: LeaderEpochCache,
-    assignment: Option<Assignment>,
+    /// The end offset of the working copy.
+    pub(crate) truncating_to: Option<Offset>,
     waits: Vec<(ProduceWait, Record)>,
 }
 
@@ -84,6 +93,10 @@ impl Process for Broker {
                 sent = self.receive(message).map(|body| message.response(body))
             }
             Event::Sync => _ = self.replica.synced(self.log_end()),
+            Event::FinishTruncation => self.finish_truncation()?,
+            Event::SendDamageReport => {
+                sent = self.request(Body::DamageReport(self.replica.damage().report(self.id, &[])))
+            }
             Event::Stop(stop) => self.stop(*stop),
         }
         self.complete_produces();
@@ -115,7 +128,7 @@ impl Broker {
             proposal: None,
             config,
             epochs: LeaderEpochCache::default(),
-            assignment: None,
+            truncating_to: None,
             waits: Vec::new(),
         }
     }
@@ -179,42 +192,56 @@ impl Broker {
         self.log.push(record);
     }
 
-    fn truncate(&mut self, end: Offset) {
+    fn begin_truncation(&mut self, reason: &DropReason) {
+        let (epochs, last_epoch) = (&self.epochs, self.log.last().map(|it| it.epoch));
+        let log = LogView { epochs, last_epoch, holes: Vec::new(), tombstone_retention_ms: None };
+        match self.replica.decide_drop(reason, &log) {
+            Ok(Dropped::Truncated(TruncationPlan { truncation: Truncation::To(end), .. })) => {
+                self.replica.begin(Operation::Truncate);
+                self.truncating_to = Some(end);
+            }
+            Err(Refusal::Obsolete) => {}
+            other => panic!("a diverging epoch must shorten the log: {other:?}"),
+        }
+    }
+
+    fn finish_truncation(&mut self) -> Option<()> {
+        let (end, before) = (self.truncating_to.take()?, self.replica.log());
+        self.replica.finish(Operation::Truncate).ok()?;
         self.log.truncate(index(end));
         self.epochs.truncate_from_end(end);
-        let before = self.replica.log();
         let after =
             LogOffsets { log_end_offset: end, synced_end: before.synced_end.min(end), ..before };
         self.replica.truncated(after, ProducerStates::new());
+        self.update_role();
+        Some(())
     }
 
-    fn apply(&mut self, metadata: &Metadata) {
-        let Metadata { assignment, elected_in, active } = metadata;
-        let _ = self.replica.update_active_brokers(Arc::clone(active));
-        if assignment.leader == self.id {
-            return self.assign(assignment);
-        }
+    fn apply(&mut self, Metadata { partition, elected_in, active }: &Metadata) {
+        let (mut partition, follows) = (partition.clone(), partition.leader != Some(self.id));
         // A follower uses neither the active brokers nor later changes in its leader epoch. Without
         // them, more states are equal.
-        self.assign(&Assignment { partition_epoch: *elected_in, ..assignment.clone() });
-        let _ = self.replica.update_active_brokers(Arc::default());
+        if follows && !self.replica.damage().is_unreported() {
+            (partition.partition_epoch, partition.isr, partition.elr) =
+                (*elected_in, Vec::new(), Vec::new());
+        }
+        self.replica.receive_metadata(&partition, true);
+        let _ = self.replica.update_active_brokers(Arc::clone(active));
+        self.update_role();
+        if follows {
+            let _ = self.replica.update_active_brokers(Arc::default());
+        }
     }
 
-    fn assign(&mut self, assignment: &Assignment) {
-        match self.replica.assign(assignment, NOW).transition {
-            Transition::LeaderEpochStarted { leader_epoch, start_offset } => {
-                self.epochs.assign(leader_epoch, start_offset);
-            }
-            Transition::Following { leader: Some(_), .. } if bug!(TruncateToHighWatermark) => {
-                self.truncate(self.replica.high_watermark());
-            }
-            _ => {}
+    fn update_role(&mut self) {
+        let Some(RoleChange::Assigned(_, assigned)) = self.replica.update_role(NOW) else { return };
+        if let Transition::LeaderEpochStarted { leader_epoch, start_offset } = assigned.transition {
+            self.epochs.assign(leader_epoch, start_offset);
         }
-        if self.replica.partition_epoch() == Some(assignment.partition_epoch) {
-            self.assignment = self.replica.leader().is_ok().then(|| assignment.clone());
-        }
+        self.replica.truncation_for_new_leader().iter().for_each(|it| self.begin_truncation(it));
+        self.replica.end_lost_tail(None);
         // The controller would refuse a retry, and the leader would ignore that.
-        self.proposal.take_if(|proposal| proposal.partition_epoch < assignment.partition_epoch);
+        self.proposal.take_if(|it| Some(it.partition_epoch) < self.replica.partition_epoch());
     }
 
     fn check_isr(&mut self, after_lag_time: bool) {
@@ -234,26 +261,18 @@ impl Broker {
             Body::Fetch { position, last_fetched_epoch } => {
                 return self.serve_fetch(message, *position, *last_fetched_epoch);
             }
-            Body::Fetched { position, .. } | Body::Diverging { position, .. }
-                if !self.replica.can_apply_fetch_response(position) => {}
+            Body::Fetched { position, .. } if !self.replica.can_apply_fetch_response(position) => {}
             Body::Fetched { record, high_watermark, .. } => {
                 record.iter().for_each(|record| self.append(*record));
                 let _ = self.replica.update_high_watermark_from_leader(*high_watermark);
+                self.replica.end_lost_tail(Some(*high_watermark));
             }
-            Body::Diverging { leader_end, .. } => {
-                let own_end = self.epochs.end_offset_for(leader_end.0, self.log_end());
-                match Truncation::for_diverging_epoch(
-                    self.replica.log(),
-                    *leader_end,
-                    own_end,
-                    Offset(0),
-                ) {
-                    Some(Truncation::To(end)) => self.truncate(end),
-                    other => panic!("a diverging epoch must shorten the log: {other:?}"),
-                }
+            &Body::Diverging { position: fetch, leader_end } => {
+                let leader_start = Offset(0);
+                self.begin_truncation(&DropReason::Diverged { fetch, leader_end, leader_start });
             }
             Body::PartitionAltered(proposal, result) => self.on_altered(proposal, result),
-            Body::AlterPartition(_) | Body::LogReport(_) => {
+            Body::AlterPartition(_) | Body::LogReport(_) | Body::DamageReport(_) => {
                 unreachable!("it is for the controller")
             }
         }
@@ -266,20 +285,20 @@ impl Broker {
         position: FetchPosition,
         last_epoch: LeaderEpoch,
     ) -> Option<Body> {
-        self.replica.leader().ok()?;
-        if !bug!(FetchSkipsEpochCheck) {
-            self.replica.check_leader_epoch(position.leader_epoch).ok()?;
-            if last_epoch >= LeaderEpoch(0) {
-                let leader_end @ (epoch, end) =
-                    self.epochs.end_offset_for(last_epoch, self.log_end())?;
-                if epoch < last_epoch || end < position.offset {
-                    return Some(Body::Diverging { position, leader_end });
-                }
-            }
+        let fetch = Fetch {
+            offset: position.offset,
+            log_start_offset: Offset(0),
+            current_leader_epoch: position.leader_epoch,
+            last_fetched_epoch: last_epoch,
+            isolation: FetchIsolation::LogEnd,
+            served_by: ServedBy::Leader,
+        };
+        let sender = (Follower { broker: request.requester, epoch: request.broker_epoch }, None);
+        let served =
+            self.replica.serve_follower(&fetch, Some(sender), false, &self.epochs, NOW).ok()?;
+        if let Some(leader_end) = served.diverging {
+            return Some(Body::Diverging { position, leader_end });
         }
-        self.replica
-            .follower_fetched(request.requester, request.broker_epoch, position.offset, NOW)
-            .ok()?;
         let record = self.log.get(index(position.offset)).copied();
         Some(Body::Fetched { position, record, high_watermark: self.replica.high_watermark() })
     }
@@ -292,13 +311,11 @@ impl Broker {
         match result.clone().map_err(IsrRejection::from_error) {
             Err(IsrRejection::Unknown) => return,
             Err(IsrRejection::Outdated) => {}
-            Ok(committed) if !committed.is_unchanged(proposal) => {
-                let minimum = self.replica.effective_min_insync_replicas();
-                let early =
-                    self.assignment.as_ref().and_then(|it| committed.early_assignment(it, minimum));
-                early.iter().for_each(|assignment| self.assign(assignment));
+            Ok(committed) => {
+                let _ = self.replica.isr_committed(proposal, committed);
+                self.update_role();
             }
-            Ok(_) | Err(IsrRejection::Definite) => {
+            Err(IsrRejection::Definite) => {
                 let _ = self.replica.isr_rejected(proposal.leader_epoch, proposal.partition_epoch);
             }
         }
@@ -319,10 +336,10 @@ impl Broker {
         ReportedLog {
             topic_id: TOPIC_ID,
             partition: PartitionIndex(0),
-            position: Some(position),
+            position: self.replica.admit(Operation::Inspect).is_ok().then_some(position),
             leader_epoch: self.replica.leader_epoch(),
             epochs,
-            committed_end: position.high_watermark,
+            committed_end: self.replica.damage().committed_end(position.high_watermark),
             ..ReportedLog::default()
         }
     }
@@ -333,7 +350,13 @@ impl Broker {
         let mut high_watermark = before.replica.high_watermark();
         (self.log, self.epochs) = (before.log, before.epochs);
         match stop {
+            Stop::Clean if before.replica.damage().is_unreported() => {}
             Stop::Clean => self.epoch = before.epoch,
+            Stop::LostTail => {
+                self.epoch = before.epoch;
+                self.log.pop();
+                self.epochs.truncate_from_end(self.log_end());
+            }
             Stop::Crash { lost_records, keeps_high_watermark } => {
                 self.log.truncate(self.log.len() - usize::from(lost_records));
                 self.epochs.truncate_from_end(self.log_end());
@@ -347,6 +370,9 @@ impl Broker {
         let offsets = LogOffsets { log_start_offset: Offset(0), log_end_offset: end, synced_end };
         self.replica =
             Replica::open(self.id, self.config, offsets, high_watermark, ProducerStates::new());
+        if stop == Stop::LostTail {
+            self.replica.damage_mut().opened(Some(end..end.plus(1)), high_watermark);
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use protocol::BrokerId;
+use replica::Operation;
 
 use crate::{
     broker::{self, Broker, Stop},
@@ -24,6 +25,10 @@ pub struct Bounds {
     pub fencings: u8,
     /// Clean stops, and crashes with or without a lost tail.
     pub stops: u8,
+    /// Those of the stops after which a log is found to lack its last record.
+    pub lost_tails: u8,
+    /// Whether a truncation ends at any later time instead of at once.
+    pub slow_truncations: bool,
     /// Messages that arrive at any later time instead of at once.
     pub delays: u8,
     /// Brokers that apply metadata at any later time instead of at once.
@@ -61,10 +66,26 @@ pub(crate) enum BrokerAction {
     CheckIsr { after_lag_time: bool },
     AlterPartition(Delivery),
     Sync,
+    FinishTruncation,
+    ReportDamage,
     Stop(Stop),
     Start,
     Fence,
     Unfence,
+}
+
+impl Action {
+    pub(crate) fn is_fault(self) -> bool {
+        use BrokerAction::{AlterPartition, CheckIsr, Fence, Fetch, Stop};
+        match self {
+            Self::Deliver(_, it) | Self::Broker(_, Fetch(it) | AlterPartition(it)) => {
+                it != Delivery::Complete
+            }
+            _ => {
+                matches!(self, Self::Broker(_, Stop(_) | Fence | CheckIsr { after_lag_time: true }))
+            }
+        }
+    }
 }
 
 /// The steps of all processes, which the states of one search share.
@@ -151,7 +172,15 @@ impl Cluster {
         if self.is_stale[position(broker.id)] {
             add(BrokerAction::ApplyMetadata);
         }
-        if broker.replica.leader().is_ok() {
+        if broker.truncating_to.is_some() {
+            add(BrokerAction::FinishTruncation);
+        }
+        if broker.replica.damage().is_unreported()
+            || self.controller.partition().is_damaged(broker.id)
+        {
+            add(BrokerAction::ReportDamage);
+        }
+        if broker.replica.admit(Operation::Produce).is_ok() {
             add(BrokerAction::Produce);
             add(BrokerAction::CheckIsr { after_lag_time: false });
             add(BrokerAction::CheckIsr { after_lag_time: true });
@@ -166,6 +195,9 @@ impl Cluster {
         }
         if self.remaining.stops > 0 {
             add(BrokerAction::Stop(Stop::Clean));
+            if self.remaining.lost_tails > 0 && self.records_to_lose(broker) > 0 {
+                add(BrokerAction::Stop(Stop::LostTail));
+            }
             for lost_records in (0..).take(1 + self.records_to_lose(broker)) {
                 for keeps_high_watermark in [true, false] {
                     add(BrokerAction::Stop(Stop::Crash { lost_records, keeps_high_watermark }));
@@ -255,7 +287,15 @@ impl Cluster {
                 self.send(request, delivery, steps)?;
             }
             BrokerAction::Sync => _ = self.on_broker(id, broker::Event::Sync, steps),
+            BrokerAction::FinishTruncation => {
+                _ = self.on_broker(id, broker::Event::FinishTruncation, steps)
+            }
+            BrokerAction::ReportDamage => {
+                let report = self.on_broker(id, broker::Event::SendDamageReport, steps)?;
+                self.on_controller(controller::Event::Receive(report), steps);
+            }
             BrokerAction::Stop(stop) => {
+                self.remaining.lost_tails -= u8::from(stop == Stop::LostTail);
                 spend(&mut self.remaining.stops)?;
                 self.has_stopped = true;
                 self.on_broker(id, broker::Event::Stop(stop), steps);
@@ -336,7 +376,12 @@ impl Cluster {
         event: broker::Event,
         steps: &mut AllSteps,
     ) -> Option<Shared<Message>> {
-        steps.brokers.take(&mut self.brokers[position(id)], event)
+        let broker = &mut self.brokers[position(id)];
+        let sent = steps.brokers.take(broker, event);
+        if broker.truncating_to.is_some() && !self.remaining.slow_truncations {
+            steps.brokers.take(broker, broker::Event::FinishTruncation);
+        }
+        sent
     }
 
     fn on_controller(

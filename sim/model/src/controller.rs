@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use metadata::{
-    ClusterImage, DecideContext, Decision, Feature, LeaderRecoveryState, Partition, Settings,
+    ClusterImage, DamagedLog, DecideContext, Decision, Feature, Partition, Settings,
     generation::LogReports, record::FenceReason,
 };
 use protocol::{
@@ -19,7 +19,7 @@ use protocol::{
         },
     },
 };
-use replica::{Assignment, CommittedIsr, IsrProposal};
+use replica::{CommittedIsr, IsrProposal};
 
 use crate::{
     message::{BROKERS, Body, MIN_INSYNC_REPLICAS, Message, Metadata, TOPIC_ID},
@@ -98,6 +98,13 @@ impl Process for Controller {
                 self.commit(self.image.elect_from_reports(&reports, &BTreeSet::new(), settings));
             }
             Event::Receive(ref message) => {
+                if let Body::DamageReport(ranges) = message.body.clone() {
+                    let logs =
+                        [DamagedLog { topic_id: TOPIC_ID, partition: PartitionIndex(0), ranges }];
+                    let (id, epoch) = (message.requester, message.broker_epoch);
+                    self.commit(self.image.record_damage(id, epoch, &logs, settings));
+                    return None;
+                }
                 let Body::AlterPartition(proposal) = &message.body else {
                     unreachable!("it is for a broker")
                 };
@@ -132,23 +139,14 @@ impl Controller {
 
     fn metadata(&self) -> Metadata {
         let partition = self.partition();
-        let assignment = Assignment {
-            partition_epoch: partition.partition_epoch,
-            leader_epoch: partition.leader_epoch,
-            leader: partition.leader.unwrap_or(BrokerId(-1)),
-            replicas: partition.replicas.clone(),
-            adding_replicas: partition.adding_replicas.clone(),
-            isr: partition.isr.clone(),
-            is_recovering: partition.leader_recovery_state == LeaderRecoveryState::Recovering,
-        };
         let active = self.image.brokers().iter().filter(|broker| broker.is_active());
         let earlier = self
             .published
             .as_ref()
-            .filter(|it| it.assignment.leader_epoch == partition.leader_epoch);
+            .filter(|it| it.partition.leader_epoch == partition.leader_epoch);
         let elected_in = earlier.map_or(partition.partition_epoch, |it| it.elected_in);
         Metadata {
-            assignment,
+            partition: partition.clone(),
             elected_in,
             active: Arc::new(active.map(|broker| (broker.id, broker.epoch)).collect()),
         }

@@ -33,11 +33,12 @@ pub(crate) fn violated(cluster: &Cluster) -> Option<&'static str> {
 }
 
 /// A member of the ISR or the ELR has every committed record. A crashed broker is exempt until it
-/// registers, which tells the controller of the crash.
+/// registers, which tells the controller of the crash. So is a replica that takes no role before it reports its loss.
 fn is_complete_if_electable(cluster: &Cluster, broker: &Broker) -> bool {
     let partition = cluster.controller.partition();
     let is_electable = partition.isr.contains(&broker.id) || partition.elr.contains(&broker.id);
-    !is_electable || !broker.is_running || broker.log.starts_with(&cluster.committed)
+    let takes_roles = broker.is_running && !broker.replica.damage().is_unreported();
+    !is_electable || !takes_roles || broker.log.starts_with(&cluster.committed)
 }
 
 /// Two logs with the same leader epoch at an offset are equal up to that offset.

@@ -11,4 +11,4 @@ mod process;
 mod search;
 
 pub use cluster::Bounds;
-pub use search::{Counterexample, check};
+pub use search::{Counterexample, check, walk};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use metadata::generation::ReportedLog;
+use metadata::{Partition, generation::ReportedLog, record::ReplicaDamage};
 use protocol::{
     BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, PartitionEpoch, TopicId, Uuid,
 };
-use replica::{ActiveBrokers, Assignment, CommittedIsr, FetchPosition, IsrProposal};
+use replica::{ActiveBrokers, CommittedIsr, FetchPosition, IsrProposal};
 
 pub(crate) const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
 pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
@@ -23,7 +23,7 @@ pub(crate) struct Record {
 /// The part of a metadata image that a broker applies.
 #[derive(Clone, Debug)]
 pub(crate) struct Metadata {
-    pub(crate) assignment: Assignment,
+    pub(crate) partition: Partition,
     /// The partition epoch in which the leader epoch started.
     pub(crate) elected_in: PartitionEpoch,
     pub(crate) active: Arc<ActiveBrokers>,
@@ -57,6 +57,7 @@ pub(crate) enum Body {
     AlterPartition(IsrProposal),
     PartitionAltered(IsrProposal, Result<CommittedIsr, ErrorCode>),
     LogReport(ReportedLog),
+    DamageReport(Vec<ReplicaDamage>),
     /// A registration's response, with the new broker epoch.
     Registered,
 }

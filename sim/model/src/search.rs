@@ -1,4 +1,4 @@
-//! The breadth-first search of all states, which finds a shortest counterexample.
+//! The breadth-first search of all states, which finds a shortest counterexample, and random walks beyond its reach.
 
 use std::{
     collections::VecDeque,
@@ -14,7 +14,10 @@ use crate::{
     process::fingerprint,
 };
 
-/// A shortest execution that violates an invariant.
+/// One in this many steps of a walk may be a fault. The seed chooses the interval.
+const FAULT_INTERVALS: [u64; 3] = [16, 48, 128];
+
+/// An execution that violates an invariant.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Counterexample {
@@ -72,6 +75,35 @@ pub fn check(bounds: Bounds) -> Result<usize, Counterexample> {
         }
     }
     Ok(seen.len())
+}
+
+/// Checks one random execution of up to `length` actions, and returns the number of committed records.
+///
+/// # Errors
+/// A violated invariant.
+pub fn walk(bounds: Bounds, seed: u64, length: usize) -> Result<usize, Counterexample> {
+    let steps = &mut AllSteps::default();
+    let start = Cluster::start(bounds, steps);
+    let (mut state, mut origins, mut actions) = (start.clone(), vec![None], Vec::new());
+    let interval = FAULT_INTERVALS[(seed % 3) as usize];
+    for step in 0..length {
+        state.add_actions(&mut actions);
+        // Faults are most of the actions, and at that rate no record would be committed.
+        actions.retain(|it| !it.is_fault() || fingerprint((seed, step)).is_multiple_of(interval));
+        let chosen =
+            (0..).zip(actions.drain(..)).min_by_key(|(index, _)| fingerprint((seed, step, *index)));
+        let Some((next, action)) = chosen.and_then(|(_, it)| Some((state.after(it, steps)?, it)))
+        else {
+            continue;
+        };
+        state = next;
+        origins.push(Some((origins.len() - 1, action)));
+        if let Some(invariant) = invariants::violated(&state) {
+            let trace = trace_of_last(&origins, start, steps);
+            return Err(Counterexample { invariant, states: origins.len(), trace });
+        }
+    }
+    Ok(state.committed.len())
 }
 
 fn trace_of_last(origins: &[Origin], mut state: Cluster, steps: &mut AllSteps) -> Vec<String> {

@@ -4,7 +4,7 @@
 #![cfg(planted_bugs)]
 #![allow(clippy::print_stdout, reason = "the tests report their states")]
 
-use model::{Bounds, check};
+use model::{Bounds, check, walk};
 use protocol::Bug;
 
 const ONE_RECORD: Bounds = Bounds {
@@ -13,6 +13,8 @@ const ONE_RECORD: Bounds = Bounds {
     isr_changes: 1,
     fencings: 0,
     stops: 0,
+    lost_tails: 0,
+    slow_truncations: false,
     delays: 0,
     stale_brokers: 0,
     loses_responses: false,
@@ -30,6 +32,9 @@ const LATE_FETCH: Bounds =
     Bounds { records: 2, isr_changes: 0, fencings: 1, delays: 1, ..ONE_RECORD };
 const THREE_ELECTIONS: Bounds = Bounds { elections: 3, isr_changes: 0, fencings: 3, ..ONE_RECORD };
 
+const SLOW_TRUNCATION: Bounds =
+    Bounds { slow_truncations: true, elections: 2, fencings: 2, ..THREE_ELECTIONS };
+const LOST_TAIL: Bounds = Bounds { stops: 1, lost_tails: 1, ..ONE_RECORD };
 const THREE_RECORDS: Bounds = Bounds { records: 3, ..THREE_ELECTIONS };
 const THREE_CRASHES: Bounds = Bounds { elections: 3, isr_changes: 0, stops: 3, ..ONE_RECORD };
 
@@ -61,6 +66,30 @@ fn small_bounds() {
     assert_finds_only(&[StaleAlterPartitionExpandsIsr], LATE_PROPOSAL);
     assert_finds_only(&[AppendStaleFetchResponse, FetchSkipsEpochCheck], LATE_FETCH);
     assert_finds_only(&[UncleanElectionWhileDisabled], THREE_ELECTIONS);
+    assert_finds_only(&[], SLOW_TRUNCATION);
+    assert_finds_only(&[ShortLogStaysEligible], LOST_TAIL);
+}
+
+#[test]
+fn long_executions_keep_the_invariants_and_commit_records() {
+    let many = u8::MAX;
+    let bounds = Bounds {
+        records: many,
+        elections: many,
+        isr_changes: many,
+        fencings: many,
+        stops: many,
+        delays: many,
+        slow_truncations: true,
+        ..STALE_METADATA
+    };
+    let committed = (0..300).map(|seed| {
+        walk(Bounds { syncs: seed % 2 == 0, ..bounds }, seed, 600)
+            .unwrap_or_else(|it| panic!("seed {seed}: {it}"))
+    });
+    let committed: usize = committed.sum();
+    println!("{committed} records are committed");
+    assert!(committed > 3 * 300);
 }
 
 #[test]
@@ -73,6 +102,7 @@ fn large_bounds() {
         Bounds { records: 2, stops: 2, ..THREE_CRASHES },
         Bounds { records: 2, ..STALE_METADATA },
         Bounds { delays: 1, ..CRASH },
+        Bounds { records: 2, stops: 1, lost_tails: 1, fencings: 1, ..SLOW_TRUNCATION },
     ] {
         assert_finds_only(&[], bounds);
     }

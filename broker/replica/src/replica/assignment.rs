@@ -1,7 +1,8 @@
 //! Leader and follower transitions, driven by the partition state from the controller.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
+use metadata::{LeaderRecoveryState, Partition};
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
 use super::{Advance, Replica, initial_copy::InitialCopy};
@@ -27,13 +28,24 @@ pub struct Assignment {
     pub is_recovering: bool,
 }
 
+impl From<&Partition> for Assignment {
+    fn from(registration: &Partition) -> Self {
+        Self {
+            partition_epoch: registration.partition_epoch,
+            leader_epoch: registration.leader_epoch,
+            leader: registration.leader.unwrap_or(BrokerId(-1)),
+            replicas: registration.replicas.clone(),
+            adding_replicas: registration.adding_replicas.clone(),
+            isr: registration.isr.clone(),
+            is_recovering: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
+        }
+    }
+}
+
 /// A replica's current role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// The disk failed or the state is inconsistent. Requests get KAFKA_STORAGE_ERROR until the
-    /// replica is reopened.
-    Offline,
-    /// A follower, possibly of a partition without a leader.
+    /// A follower, possibly of a partition without a leader. An offline replica has no leader.
     Follower {
         /// The leader, if there is one.
         leader: Option<BrokerId>,
@@ -77,19 +89,53 @@ pub struct Assigned {
 }
 
 impl Replica {
+    /// Takes in the partition's state in a metadata image. Its assignment is pending until
+    /// [`Replica::update_role`]. Returns the ranges that the log must check, with the first image.
+    pub fn receive_metadata(
+        &mut self,
+        listed: &Partition,
+        compares_logs: bool,
+    ) -> Option<Vec<Range<Offset>>> {
+        self.electable = [&listed.isr[..], &listed.elr].concat();
+        self.receive(listed.into());
+        self.damage.apply_metadata(self.local, listed, compares_logs)
+    }
+
+    /// Whether the current assignment has this replica in the ISR.
+    pub fn is_in_isr(&self) -> bool {
+        self.assignment().is_some_and(|it| it.isr.contains(&self.local))
+    }
+
+    /// Whether this replica is the leader in that epoch.
+    pub fn leads_in(&self, epoch: LeaderEpoch) -> bool {
+        self.leader().is_ok() && self.leader_epoch == epoch
+    }
+
+    /// Ends the loss of the log's end, and returns it, once the replica leads or has fetched the committed part again.
+    pub fn end_lost_tail(
+        &mut self,
+        leader_high_watermark: Option<Offset>,
+    ) -> Option<Range<Offset>> {
+        let end = self.log.log_end_offset;
+        let committed = if self.leader().is_ok() { end } else { leader_high_watermark? };
+        self.damage.end_lost_tail(end, committed)
+    }
+
     /// Applies partition state from the controller. Late and duplicate assignments are ignored, by
     /// partition epoch. `now` is monotonic time, with the same origin in all calls.
-    pub fn assign(&mut self, assignment: &Assignment, now: Duration) -> Assigned {
-        let is_stale =
-            self.partition_epoch.is_some_and(|epoch| assignment.partition_epoch <= epoch);
-        if is_stale || self.role == Role::Offline {
+    pub(super) fn assign(&mut self, assignment: &Assignment, now: Duration) -> Assigned {
+        let is_stale = Some(assignment.partition_epoch) <= self.partition_epoch();
+        if is_stale || !self.is_online() {
             return Assigned { transition: Transition::None, advance: None };
         }
         let before = self.visible_offsets();
         let leader_epoch = assignment.leader_epoch;
         let is_new_leader_epoch = leader_epoch != self.leader_epoch;
         assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
-        self.partition_epoch = Some(assignment.partition_epoch);
+        self.assignment = Some(assignment.clone());
+        if assignment.leader >= BrokerId(0) {
+            self.damage.leader_known();
+        }
         self.leader_epoch = leader_epoch;
         let is_copying = assignment.adding_replicas.contains(&self.local)
             && !assignment.isr.contains(&self.local);
@@ -135,15 +181,8 @@ impl Replica {
     }
 
     /// Stops leading or following until the next assignment.
-    pub fn resign(&mut self) {
-        if self.role != Role::Offline {
-            self.role = Role::Follower { leader: None };
-            self.verifications.clear();
-        }
-    }
-
-    /// Takes the replica offline after a disk failure or an inconsistency, until it is reopened.
-    pub fn mark_offline(&mut self) {
-        self.role = Role::Offline;
+    pub(super) fn resign(&mut self) {
+        self.role = Role::Follower { leader: None };
+        self.verifications.clear();
     }
 }

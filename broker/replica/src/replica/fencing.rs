@@ -26,6 +26,8 @@ impl Replica {
         let is_same = leader == Some(position.leader)
             && self.leader_epoch == position.leader_epoch
             && self.truncations == position.truncations;
-        (is_same || bug!(AppendStaleFetchResponse)) && self.log.log_end_offset == position.offset
+        self.admit(Operation::Replicate).is_ok()
+            && (is_same || bug!(AppendStaleFetchResponse))
+            && self.log.log_end_offset == position.offset
     }
 }

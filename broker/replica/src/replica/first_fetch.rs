@@ -17,7 +17,7 @@ impl Replica {
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE if the follower must restart
     /// an empty log.
-    pub fn check_first_fetch(
+    pub(super) fn check_first_fetch(
         &self,
         broker: BrokerId,
         follower_log: Range<Offset>,

@@ -1,7 +1,9 @@
 //! The leader side of replication: follower fetches and ISR changes.
 
+use std::collections::BTreeMap;
+
 use super::*;
-use crate::IsrProposal;
+use crate::{CommittedIsr, IsrProposal};
 
 impl Replica {
     /// Records a follower's fetch, which acknowledges everything before `fetch_offset`. The caller
@@ -85,8 +87,8 @@ impl Replica {
         }
     }
 
-    /// The smallest log start offset among the replicas on active brokers (KIP-107). -1 until each
-    /// of them has reported one.
+    /// The smallest log start offset among the replicas on active brokers (KIP-107) and the bucket.
+    /// -1 until each of them has reported one.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
@@ -94,6 +96,7 @@ impl Replica {
         let leader = self.leader()?;
         Ok(leader
             .follower_log_start_offsets(&self.active)
+            .chain(self.tier().and_then(Tier::low_watermark))
             .fold(self.log.log_start_offset, Offset::min))
     }
 
@@ -114,8 +117,11 @@ impl Replica {
         })
     }
 
-    /// Updates the set of active brokers.
-    pub fn update_active_brokers(&mut self, active: Arc<ActiveBrokers>) -> Option<Advance> {
+    /// Updates the set of active brokers. Those with a damaged replica may not join the ISR.
+    pub fn update_active_brokers(&mut self, mut active: Arc<ActiveBrokers>) -> Option<Advance> {
+        for broker in self.damage.damaged_replicas() {
+            Arc::make_mut(&mut active).remove(broker);
+        }
         let before = self.visible_offsets();
         if let Role::Leader(leader) = &mut self.role {
             leader.remove_isr_candidates(|leader, broker| leader.is_ineligible(broker, &active));
@@ -147,22 +153,36 @@ impl Replica {
     pub fn isr_change(&self, now: Duration, lag_time_max: Duration) -> Option<IsrProposal> {
         let leader = self.leader().ok()?;
         let (end, high_watermark) = (self.log.log_end_offset, self.high_watermark);
-        let isr = leader.target_isr(end, high_watermark, &self.active, (now, lag_time_max))?;
-        let partition_epoch = self.partition_epoch?;
+        let isr = leader
+            .target_isr(end, high_watermark, &self.active, (now, lag_time_max))
+            .or_else(|| self.recovery_end(leader))?;
+        let partition_epoch = self.partition_epoch()?;
         Some(IsrProposal { isr, leader_epoch: self.leader_epoch, partition_epoch })
     }
 
-    /// A proposal of the leader as the only member, which ends the recovery after an unclean election without
-    /// changing the ISR (KIP-704). `None` as for [`Replica::isr_change`].
-    #[must_use]
-    pub fn recovery_end(&self) -> Option<IsrProposal> {
-        self.leader().ok().filter(|leader| leader.isr().len() == 1 && !leader.has_pending_isr())?;
-        let isr = [(self.local, BrokerEpoch(-1))].into();
-        Some(IsrProposal {
-            isr,
-            leader_epoch: self.leader_epoch,
-            partition_epoch: self.partition_epoch?,
-        })
+    /// The ISR with which the only replica of a tiered partition ends its recovery (KIP-704). Otherwise no ISR
+    /// change ever would, and each of its later elections would wait for the store.
+    fn recovery_end(&self, leader: &Leader) -> Option<BTreeMap<BrokerId, BrokerEpoch>> {
+        let is_alone =
+            self.assignment().is_some_and(|it| it.is_recovering && it.replicas.len() == 1);
+        (self.tier.is_some() && is_alone && !leader.has_pending_isr())
+            .then(|| [(self.local, BrokerEpoch(-1))].into())
+    }
+
+    /// Takes in the ISR of an AlterPartition response, ahead of the metadata image that will contain it.
+    /// The caller runs [`Replica::update_role`] next.
+    pub fn isr_committed(
+        &mut self,
+        proposal: &IsrProposal,
+        committed: CommittedIsr,
+    ) -> Option<Advance> {
+        if committed.is_unchanged(proposal) {
+            return self.isr_rejected(proposal.leader_epoch, proposal.partition_epoch);
+        }
+        self.receive(
+            committed.early_assignment(self.assignment()?, self.effective_min_insync_replicas())?,
+        );
+        None
     }
 
     /// Records that an ISR was proposed to the controller. While the proposal is pending, the high
@@ -185,7 +205,7 @@ impl Replica {
     ) -> Option<Advance> {
         let before = self.visible_offsets();
         let is_latest =
-            leader_epoch == self.leader_epoch && Some(partition_epoch) == self.partition_epoch;
+            leader_epoch == self.leader_epoch && Some(partition_epoch) == self.partition_epoch();
         if is_latest && let Role::Leader(leader) = &mut self.role {
             leader.clear_pending_isr();
         }

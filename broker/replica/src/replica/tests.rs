@@ -1,5 +1,7 @@
 //! Tests of one replica under produces, syncs, fetches and leader elections.
 
+mod dropping;
+mod lifecycle;
 mod transactions;
 
 use proptest::{collection::vec, prelude::*};
@@ -64,6 +66,17 @@ fn leader(min_insync_replicas: usize, isr: &[i32]) -> Replica {
     let assigned = replica.assign(&assignment(1, LOCAL, isr), NOW);
     let (leader_epoch, start_offset) = (LeaderEpoch(1), Offset(0));
     assert_eq!(assigned.transition, Transition::LeaderEpochStarted { leader_epoch, start_offset });
+    replica
+}
+
+/// A follower with ten records, of which six are committed.
+fn follower(isr: &[i32]) -> Replica {
+    let log = LogOffsets { log_end_offset: Offset(10), ..LogOffsets::default() };
+    let mut replica =
+        Replica::open(LOCAL, ReplicaConfig::default(), log, Offset(6), ProducerStates::new());
+    let assignment = assignment(1, FOLLOWERS[0], isr);
+    let _ = replica.assign(&assignment, NOW);
+    replica.electable = assignment.isr;
     replica
 }
 
@@ -275,7 +288,7 @@ fn only_the_leader_accepts_appends() {
     let _ = replica.assign(&assignment(1, FOLLOWERS[0], &[1, 2]), NOW);
     let refused = replica.append(&plain(1), Acks::Leader, AppendOrigin::default());
     assert_eq!(refused, Err(ErrorCode::NotLeaderOrFollower));
-    replica.mark_offline();
+    replica.fail();
     assert_eq!(
         replica.append(&plain(1), Acks::Leader, AppendOrigin::default()),
         Err(ErrorCode::KafkaStorageError)
@@ -313,14 +326,16 @@ fn duplicate_gets_the_original_offset_and_waits_for_replication() {
 fn read_bounds_follow_the_isolation_level() {
     let mut replica = leader(1, &[1, 2]);
     produce(&mut replica, plain(1), Acks::All).unwrap();
-    replica.begin(TransactionProtocol::V1, 0, 0);
+    replica.begin_transaction(TransactionProtocol::V1, 0, 0);
     produce(&mut replica, plain(2), Acks::All).unwrap();
     let advance =
         replica.follower_fetched(FOLLOWERS[0], BrokerEpoch(1), Offset(3), NOW).unwrap().unwrap();
     assert_eq!(advance, Advance { high_watermark: Offset(3), last_stable_offset: Offset(1) });
-    for (up_to, end) in
-        [(ReadUpTo::LogEnd, 4), (ReadUpTo::HighWatermark, 3), (ReadUpTo::LastStableOffset, 1)]
-    {
+    for (up_to, end) in [
+        (FetchIsolation::LogEnd, 4),
+        (FetchIsolation::ReadUncommitted, 3),
+        (FetchIsolation::ReadCommitted, 1),
+    ] {
         let bounds = replica.read_bounds(up_to);
         assert_eq!(bounds.up_to, Offset(end));
         assert_eq!(bounds.check(Offset(4)), Ok(()));
@@ -332,7 +347,7 @@ fn read_bounds_follow_the_isolation_level() {
 #[test]
 fn transaction_is_stable_once_its_marker_is_replicated() {
     let mut replica = leader(1, &[1, 2]);
-    replica.begin(TransactionProtocol::V1, 0, 0);
+    replica.begin_transaction(TransactionProtocol::V1, 0, 0);
     let marker = EndTransactionMarker { committed: true, coordinator_epoch: 1 };
     let mut control = transactional(-1);
     control.attributes = control.attributes.with_control(true);

@@ -11,7 +11,10 @@ use std::{
 use tokio::time::Instant;
 
 use super::{ANY_HIGH_WATERMARK, CachedOffsets, FetchKey, FetchPartition};
-use crate::partition::{FetchWaiter, PartitionWatch, Reader, SessionWatcher};
+use crate::{
+    partition::{FetchWaiter, Reader},
+    purgatory::session_watch::{PartitionWatch, SessionWatcher},
+};
 
 /// The facts that the reads of all partitions depend on. When they change, all partitions are due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

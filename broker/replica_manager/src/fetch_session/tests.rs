@@ -1,12 +1,10 @@
 //! Tests of the fetch session cache, and of the partitions that a session reads.
 
 use protocol::{BrokerEpoch, BrokerId};
+use replica::ServedBy;
 
 use super::*;
-use crate::{
-    partition::{FetchIsolation, Follower, Reader},
-    served_by::ServedBy,
-};
+use crate::partition::{FetchIsolation, Follower, Reader};
 
 const SCOPE: ReadScope = ReadScope {
     reader: Reader {

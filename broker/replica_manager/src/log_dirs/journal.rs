@@ -118,7 +118,7 @@ impl LogDirHandle {
                 Err(error) => error!(%error, "journal sync failed"),
             }
         }
-        waiting.iter().for_each(|it| it.update_durability(&mut it.state()));
+        waiting.iter().for_each(|it| it.state().update_durability());
         self.journal.was_used.store(true, Ordering::Relaxed);
         if self.dir.journal().needs_drain() {
             self.journal.drain_requested.notify_one();

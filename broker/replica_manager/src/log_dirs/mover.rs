@@ -182,7 +182,7 @@ impl LogMover {
         let (name, from, to) = (&request.name, from.path().display(), to.path().display());
         info!(partition = %name, %from, %to, "moving the log to another log directory");
         let moved = Box::pin(self.move_log(&partition, request, target)).await;
-        partition.pause_compaction(false);
+        partition.state().replica.set_moving(false);
         match moved {
             Ok(pause) => {
                 let pause_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
@@ -212,7 +212,7 @@ impl LogMover {
         };
         let permit = self.unless_interrupted(request, self.copies.acquire()).await;
         let _permit = permit.ok_or(Dropped::Interrupted)?;
-        partition.pause_compaction(true);
+        partition.state().replica.set_moving(true);
         let mut conflicts = 0;
         loop {
             let bytes_max = self.wait_for_throttle(partition, request, target).await?;

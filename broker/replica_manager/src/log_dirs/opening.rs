@@ -327,11 +327,11 @@ impl LogManager {
         log: &Log,
         producers: ProducerStates,
     ) -> Replica {
-        let offsets = partition::log_offsets(log);
+        let offsets = replica::LogOffsets::from(log);
         let producers =
             if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
         let high_watermark = handle.dir.high_watermark(&request.name).unwrap_or(Offset(0));
-        let config = partition::replica_config(&request.config);
+        let config = replica::ReplicaConfig::from(&*request.config);
         Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
     }
 

@@ -5,11 +5,11 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, TransactionProtocol};
-use replica::AppendOrigin;
+use replica::{AppendOrigin, Operation, ServedBy};
 use storage::FirstBatch;
 
-use super::{Acks, FetchWaiter, Partition, ProducedBatch, produce::append::Append};
-use crate::log_dirs::DiskSpaceState;
+use super::{Acks, FetchWaiter, Partition, produce::append::Append};
+use crate::{log_dirs::DiskSpaceState, validation::ProducedBatch};
 
 /// A snapshot of a replica's offsets and leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Partition {
         let log_end = state.log.log_end_offset();
         // If the log was truncated below `end` and has grown again, the new records have another
         // epoch.
-        let (found, found_end) = state.epoch_end_offset(epoch);
+        let (found, found_end) = state.replica.epoch_end_offset(epoch, state.log.epochs());
         CommitState {
             log_start_offset: state.log.log_start_offset(),
             high_watermark: state.replica.high_watermark(),
@@ -74,7 +74,7 @@ impl Partition {
                 let mut state = self.state();
                 let end = high_watermark.min(state.replica.high_watermark());
                 let located = state.log.locate(offset, bytes_max, end, first);
-                located.map_err(|error| self.handle_storage_error(&mut state, &error))?
+                located.map_err(|error| state.handle_storage_error(&error))?
             };
             let bytes = self.read_slice(slice.clone(), offset).await?;
             // A slice of a log that was truncated meanwhile reads as empty.
@@ -83,9 +83,7 @@ impl Partition {
             }
             // Wait until the truncation is finished.
             drop(self.roll_lock.lock().await);
-            if self.state().is_offline() {
-                return Err(ErrorCode::KafkaStorageError);
-            }
+            self.state().replica.admit(Operation::Read(ServedBy::AnyReplica))?;
         }
     }
 

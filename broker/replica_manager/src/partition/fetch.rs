@@ -4,8 +4,3 @@ pub(super) mod list_offsets;
 pub(super) mod read;
 pub(super) mod read_ahead;
 pub(super) mod records;
-pub(super) mod session_watch;
-pub(super) mod stored_batches;
-pub(super) mod tail_cache;
-pub(super) mod uncommitted_sizes;
-pub(super) mod waiter;

@@ -2,24 +2,23 @@
 
 pub(super) mod changed_partitions;
 pub(super) mod stall;
-pub(super) mod truncation;
-pub(super) mod validation;
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::sync::Arc;
 
-use base::runtime::log::{error, warn};
+use base::runtime::log::error;
 use protocol::{
     BrokerId, LeaderEpoch, Offset, Timestamp,
     api::fetch::{EpochEndOffset, PartitionData},
     records::BatchHeader,
     sometimes,
 };
-use replica::{FetchPosition, Truncation};
+use replica::{DropReason, FetchPosition, Operation, Refusal, Replica};
 
-use super::{ChangedPartitions, FetchedBatches, Partition, PartitionState, log_offsets};
-use crate::log_dirs::DiskSpaceState;
-use truncation::Cause;
-use validation::first_base_offset;
+use super::{ChangedPartitions, Partition, StateGuard};
+use crate::{
+    log_dirs::DiskSpaceState,
+    validation::fetched::{FetchedBatches, first_base_offset},
+};
 
 /// The parameters of a follower's next fetch for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +50,15 @@ pub(crate) enum FetchOutcome {
     Failed,
 }
 
+impl From<Result<(), Refusal>> for FetchOutcome {
+    fn from(result: Result<(), Refusal>) -> Self {
+        match result {
+            Ok(()) | Err(Refusal::Obsolete | Refusal::Closed) => Self::Processed,
+            Err(_) => Self::Failed,
+        }
+    }
+}
+
 impl Partition {
     /// The parameters of the next fetch from `leader`. The partition is marked in `changed` when
     /// anything but a fetch response or a sync may have changed the result.
@@ -65,12 +73,16 @@ impl Partition {
         }
         state.fetchers.register(changed);
         // The controller has taken a replica on a hung file system out of the ISR. A fetch would rejoin it.
-        let local = state.observer.replica_id.broker;
         let is_hung = || {
-            state.assignment.as_ref().is_some_and(|it| !it.isr.contains(&local))
+            state.replica.assignment().is_some()
+                && !state.replica.is_in_isr()
                 && self.log_dir.is_hung()
         };
-        if (state.log.is_truncating() || is_hung()) && !state.is_offline() {
+        if state
+            .replica
+            .admit(Operation::Replicate)
+            .map_or_else(|it| it == Refusal::Busy, |()| is_hung())
+        {
             return Err(FetchBlocked::WaitingForDisk);
         }
         let position = state.replica.fetch_position().filter(|position| position.leader == leader);
@@ -80,10 +92,14 @@ impl Partition {
             true => FetchBlocked::WaitingForDisk,
             false => FetchBlocked::NotFollowing,
         })?;
+        let log = state.replica.log();
         Ok(FollowerFetch {
             position,
             last_fetched_epoch: state.log.last_epoch().unwrap_or_default(),
-            log_start_offset: state.fetch_log_start_offset(),
+            log_start_offset: state
+                .replica
+                .tier()
+                .map_or(log.log_start_offset, |it| it.fetch_start_offset(log)),
         })
     }
 
@@ -92,27 +108,34 @@ impl Partition {
     pub(crate) async fn process_partition_data(
         self: &Arc<Self>,
         requested: &FetchPosition,
-        mut data: PartitionData,
+        data: PartitionData,
         now: Timestamp,
     ) -> FetchOutcome {
+        self.apply_response(*requested, data, now).await.into()
+    }
+
+    async fn apply_response(
+        self: &Arc<Self>,
+        mut fetch: FetchPosition,
+        mut data: PartitionData,
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        let leader_start = data.log_start_offset;
         if data.diverging_epoch != EpochEndOffset::default() {
             sometimes!("a fetch response has a diverging epoch");
             // Ignore the response's high watermark: the local records below it may be the ones that
             // diverge (KAFKA-14704).
-            let EpochEndOffset { epoch, end_offset } = data.diverging_epoch;
-            let leader_start = data.log_start_offset;
-            let decide = move |state: &PartitionState| {
-                let (log, own_end) = (log_offsets(&state.log), state.log.epoch_end_offset(epoch));
-                Truncation::for_diverging_epoch(log, (epoch, end_offset), own_end, leader_start)
-            };
+            let leader_end = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
             return self
-                .truncate(*requested, Cause::Divergence(epoch, end_offset), now, decide)
+                .truncate(DropReason::Diverged { fetch, leader_end, leader_start }, None, now)
                 .await;
         }
-        if data.tombstones_removed_before > requested.offset
-            && let ControlFlow::Break(outcome) = self.check_tombstones(requested, &data, now).await
+        if data.tombstones_removed_before > fetch.offset
+            && !self.inherit_removed_tombstones(&fetch, data.tombstones_removed_before)?
         {
-            return outcome;
+            return self
+                .truncate(DropReason::MissedTombstones { fetch, leader_start }, None, now)
+                .await;
         }
         let mut records = data.records.take().unwrap_or_default();
         // On a full disk, drop the records but keep fetching: the leader's high watermark and log
@@ -122,183 +145,132 @@ impl Partition {
         if !has_space {
             records.clear();
         }
-        let first = first_base_offset(&records).filter(|first| *first < requested.offset);
-        let mut position =
-            FetchPosition { offset: first.unwrap_or(requested.offset), ..*requested };
+        let base_offset =
+            first_base_offset(&records).map_or(fetch.offset, |it| it.min(fetch.offset));
         // Verify the CRCs outside the lock, because that is slow.
-        let fetched = match FetchedBatches::check(records, position.offset, position.leader_epoch) {
-            Ok(fetched) => fetched,
-            Err(invalid) => {
-                sometimes!("a follower refuses a corrupt batch");
-                error!(
-                    partition = %self.name,
-                    leader = %requested.leader,
-                    error = %invalid,
-                    "fetched records are invalid; not appending them"
-                );
-                return FetchOutcome::Failed;
-            }
+        let checked = FetchedBatches::check(records, base_offset, fetch.leader_epoch);
+        let fetched = checked.map_err(|error| {
+            sometimes!("a follower refuses a corrupt batch");
+            let (partition, leader) = (&self.name, fetch.leader);
+            error!(%partition, %leader, %error, "fetched records are invalid; not appending them");
+            Refusal::Failed
+        })?;
+        if base_offset < fetch.offset {
+            self.truncate(
+                DropReason::OverlappingBatch { fetch, base_offset, leader_start },
+                None,
+                now,
+            )
+            .await?;
+            fetch.truncations += 1;
+        }
+        let is_current = move |it: &Replica, offset| {
+            it.can_apply_fetch_response(&FetchPosition { offset, ..fetch })
         };
-        if let Some(first) = first {
-            let leader_start = data.log_start_offset;
-            let decide = move |state: &PartitionState| {
-                // Two leaders of a mirror may have skipped different offsets, in the same source epoch.
-                let is_replaced = state.mirror.is_some() && first >= state.replica.high_watermark();
-                Truncation::for_overlapping_batch(log_offsets(&state.log), first, leader_start)
-                    .or_else(|| is_replaced.then_some(Truncation::To(first)))
-            };
-            if self.truncate(*requested, Cause::OutOfRange, now, decide).await
-                == FetchOutcome::Failed
-            {
-                return FetchOutcome::Failed;
-            }
-            position.truncations += 1;
-        }
-        if let ControlFlow::Break(outcome) = self.append_fetched(&fetched, &mut position, now).await
-        {
-            return outcome;
-        }
+        let end = self.append_fetched(&fetched, base_offset, is_current, now).await?;
         let mut state = self.state();
-        if !state.is_fetch_current(&position) {
-            return FetchOutcome::Processed;
+        if !is_current(&state.replica, end) {
+            return Err(Refusal::Obsolete);
         }
-        if let Err(error) = state.apply_leader_offsets(&data) {
-            self.handle_storage_error(&mut state, &error);
-            return FetchOutcome::Failed;
+        state.leader_high_watermark = Some(data.high_watermark);
+        state.last_leader_high_watermark =
+            Some((state.replica.leader_epoch(), data.high_watermark));
+        let advance = state.replica.update_high_watermark_from_leader(data.high_watermark);
+        state.complete_delayed_requests(advance);
+        if leader_start > state.log.log_start_offset() {
+            state.drop_records(&DropReason::LeaderStart(leader_start))?;
         }
-        self.check_lost_tail(&mut state);
-        if has_space { FetchOutcome::Processed } else { FetchOutcome::Failed }
+        state.check_lost_tail();
+        if has_space { Ok(()) } else { Err(Refusal::Failed) }
     }
 
-    /// Discards the log if the leader has removed a tombstone or a marker that this replica has not
-    /// fetched. The records that it deletes would stay forever, and spread if this replica led. A log
-    /// that was copied after the removal lacks those records too.
-    async fn check_tombstones(
-        self: &Arc<Self>,
-        requested: &FetchPosition,
-        data: &PartitionData,
-        now: Timestamp,
-    ) -> ControlFlow<FetchOutcome> {
-        {
-            let mut state = self.state();
-            let removed_before = data.tombstones_removed_before;
-            if !state.is_fetch_current(requested) {
-                return ControlFlow::Break(FetchOutcome::Processed);
-            }
-            if state.log.size_in_bytes() == 0
-                || state.log.tombstones_removed_before() >= removed_before
-            {
-                state.log.inherit_tombstones_removed_before(removed_before);
-                return ControlFlow::Continue(());
-            }
-            // A damaged leader may need this log for its repair.
-            if state.damage.damaged_replicas.contains(&requested.leader) || state.is_electable() {
-                return ControlFlow::Break(FetchOutcome::Failed);
-            }
+    /// Returns whether the log is copied after the leader's removal of tombstones, and so lacks their records too.
+    fn inherit_removed_tombstones(
+        &self,
+        fetch: &FetchPosition,
+        before: Offset,
+    ) -> Result<bool, Refusal> {
+        let mut state = self.state();
+        if !state.replica.can_apply_fetch_response(fetch) {
+            return Err(Refusal::Obsolete);
         }
-        warn!(partition = %self.name, "the log has missed tombstones that the leader has removed; fetching it anew");
-        let start = data.log_start_offset;
-        let decide = move |_: &PartitionState| Some(Truncation::FullyAndStartAt(start));
-        ControlFlow::Break(self.truncate(*requested, Cause::MissedTombstones, now, decide).await)
+        let is_later =
+            state.log.size_in_bytes() == 0 || state.log.tombstones_removed_before() >= before;
+        if is_later {
+            state.log.inherit_tombstones_removed_before(before);
+        }
+        Ok(is_later)
     }
 
-    /// Appends fetched batches, rolling the log where needed, and moves the position past them. Breaks
-    /// if a write fails, or the position is out of date.
-    async fn append_fetched(
+    /// Appends the batches of a leader or of a mirror's source at `end`, with rolls where needed, as long as
+    /// `is_current` holds for the replica and that end. Returns the new end.
+    pub(super) async fn append_fetched(
         self: &Arc<Self>,
         fetched: &FetchedBatches,
-        position: &mut FetchPosition,
+        mut end: Offset,
+        is_current: impl Fn(&Replica, Offset) -> bool + Copy + Send + 'static,
         now: Timestamp,
-    ) -> ControlFlow<FetchOutcome> {
+    ) -> Result<Offset, Refusal> {
         if fetched.is_empty() {
-            return ControlFlow::Continue(());
+            return Ok(end);
         }
         let bytes_max = usize::try_from(self.state().config.segment_bytes).unwrap_or(usize::MAX);
         for (bytes, headers) in fetched.runs(bytes_max) {
-            while !self.try_append_fetched(bytes, headers, position, now)? {
-                let (headers, position) = (headers.to_vec(), *position);
-                let rolled = self.roll(move |state| {
-                    state
-                        .is_fetch_current(&position)
-                        .then(|| state.begin_roll_for(&headers, now))?
-                });
-                if rolled.await.is_err() {
-                    return ControlFlow::Break(FetchOutcome::Failed);
+            end = loop {
+                match self.state() {
+                    state if !is_current(&state.replica, end) => return Err(Refusal::Obsolete),
+                    mut state if state.can_append(headers, now) => {
+                        break state.write_fetched(bytes, headers, now)?;
+                    }
+                    _ => {}
                 }
-            }
+                let headers = headers.to_vec();
+                self.roll(move |it| {
+                    is_current(&it.replica, end).then(|| it.begin_roll_for(&headers, now))?
+                })
+                .await?;
+            };
         }
-        ControlFlow::Continue(())
-    }
-
-    /// Appends batches to one segment. Continues with false if the log has to roll first.
-    fn try_append_fetched(
-        self: &Arc<Self>,
-        bytes: &[u8],
-        headers: &[BatchHeader],
-        position: &mut FetchPosition,
-        now: Timestamp,
-    ) -> ControlFlow<FetchOutcome, bool> {
-        let mut state = self.state();
-        if !state.is_fetch_current(position) {
-            return ControlFlow::Break(FetchOutcome::Processed);
-        }
-        if !state.log.can_append(headers, now) {
-            return ControlFlow::Continue(false);
-        }
-        let _watched = self.log_dir.begin_append(bytes.len());
-        if let Err(error) = state.append_fetched(bytes, headers, now) {
-            self.handle_storage_error(&mut state, &error);
-            return ControlFlow::Break(FetchOutcome::Failed);
-        }
-        position.offset = state.log.log_end_offset();
-        self.count_replicated(bytes.len());
-        self.request_syncs_after_append(&state);
-        ControlFlow::Continue(true)
+        Ok(end)
     }
 
     /// Handles OFFSET_OUT_OF_RANGE from the leader. Restarts the log at the leader's log start
     /// offset if this replica is behind it.
     pub(crate) async fn handle_out_of_range(
         self: &Arc<Self>,
-        requested: FetchPosition,
-        leader_log_start_offset: Offset,
+        fetch: FetchPosition,
+        leader_start: Offset,
         now: Timestamp,
     ) -> FetchOutcome {
-        if leader_log_start_offset < Offset(0) {
+        if leader_start < Offset(0) {
             return FetchOutcome::Failed;
         }
-        self.truncate(requested, Cause::OutOfRange, now, move |state| {
-            Truncation::for_out_of_range(state.replica.log(), leader_log_start_offset)
-        })
-        .await
+        self.truncate(DropReason::OutOfRange { fetch, leader_start }, None, now).await.into()
     }
+}
 
-    /// Returns whether the next fetch must wait for a sync, and requests that sync. A sync that
-    /// found the disk full is not requested again, because it is retried periodically.
-    pub(crate) fn maybe_request_sync(self: &Arc<Self>) -> bool {
-        let state = self.state();
-        let is_needed = state.is_fetch_blocked_on_sync();
-        if is_needed && state.log.offsets_awaiting_sync() > 0 && !state.has_sync_failed() {
-            self.log_dir.request_sync(Arc::clone(self));
+impl StateGuard<'_> {
+    /// Appends batches to one segment, and returns the log end offset.
+    fn write_fetched(
+        &mut self,
+        bytes: &[u8],
+        headers: &[BatchHeader],
+        now: Timestamp,
+    ) -> Result<Offset, Refusal> {
+        let partition = self.partition;
+        let _watched = partition.log_dir.begin_append(bytes.len());
+        self.record_idle_fetches();
+        let result = self.append_fetched(bytes, headers, now);
+        self.check(result)?;
+        if self.replica.leader().is_ok() {
+            self.followers.progress_in_turn(bytes.len());
+            headers
+                .iter()
+                .for_each(|it| partition.count_produced(it.size_in_bytes(), it.record_count));
+        } else {
+            partition.count_replicated(bytes.len());
         }
-        is_needed
-    }
-
-    /// Waits until the appended records are synced and may be acknowledged, or the sync has failed.
-    pub(crate) async fn wait_for_sync(&self) {
-        let synced = Arc::clone(self.state().sync_ended());
-        loop {
-            let ended = synced.notified();
-            tokio::pin!(ended);
-            ended.as_mut().enable();
-            let is_done = {
-                let state = self.state();
-                !state.is_fetch_blocked_on_sync() || state.has_sync_failed()
-            };
-            if is_done {
-                return;
-            }
-            ended.await;
-        }
+        self.request_due_syncs();
+        Ok(self.log.log_end_offset())
     }
 }

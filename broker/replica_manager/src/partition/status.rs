@@ -6,7 +6,7 @@ use protocol::{
     BrokerId, DirectoryId, ErrorCode, LeaderEpoch, Offset,
     api::describe_replicas::{DescribedReplica, EPOCHS_MAX, EpochStart, FollowerPosition},
 };
-use replica::Role;
+use replica::{Operation, Role};
 use storage::{CleanerBacklog, Log, LogExtent};
 
 use super::Partition;
@@ -77,7 +77,7 @@ impl Partition {
         let lag =
             |ahead: i64, behind: i64| u64::try_from(ahead.saturating_sub(behind)).unwrap_or(0);
         match state.replica.role() {
-            Role::Offline => ReplicaStatus::Offline,
+            _ if !state.replica.is_online() => ReplicaStatus::Offline,
             Role::Follower { .. } => {
                 let leader_high_watermark = state.leader_high_watermark;
                 ReplicaStatus::Follower {
@@ -86,7 +86,8 @@ impl Partition {
                 }
             }
             Role::Leader(leader) => {
-                let replicas = state.assignment.iter().flat_map(|known| &known.replicas);
+                let replicas =
+                    state.replica.assignment().into_iter().flat_map(|known| &known.replicas);
                 let committed = state.replica.high_watermark();
                 let lags = replicas.filter_map(|broker| {
                     let known = leader.follower_end_offset(*broker);
@@ -157,11 +158,11 @@ impl Partition {
     /// `None` if the log is offline, or is being truncated.
     pub(crate) fn log_end(&self) -> Option<LogEnd> {
         let state = self.state();
-        let is_readable = state.is_in_use() && !state.is_offline() && !state.log.is_truncating();
-        is_readable.then(|| LogEnd {
+        state.replica.admit(Operation::Inspect).ok()?;
+        Some(LogEnd {
             extent: log_extent(&state.log, state.replica.high_watermark()),
             epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),
-            committed_end: state.replica.high_watermark().max(state.damage.committed_end),
+            committed_end: state.replica.damage().committed_end(state.replica.high_watermark()),
         })
     }
 
@@ -170,13 +171,8 @@ impl Partition {
     /// Errors: NOT_LEADER_OR_FOLLOWER if the log was closed, KAFKA_STORAGE_ERROR.
     pub fn describe(&self, include_epochs: bool) -> Result<DescribedReplica, ErrorCode> {
         let state = self.state();
-        if !state.is_in_use() {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        if state.is_offline() {
-            return Err(ErrorCode::KafkaStorageError);
-        }
-        let replicas = state.assignment.iter().flat_map(|known| &known.replicas);
+        state.replica.admit(Operation::Describe)?;
+        let replicas = state.replica.assignment().into_iter().flat_map(|known| &known.replicas);
         let followers = replicas.filter_map(|broker| {
             let log_end_offset = state.replica.leader().ok()?.follower_end_offset(*broker)?;
             Some(FollowerPosition { broker_id: *broker, log_end_offset })

@@ -85,7 +85,9 @@ fn end_of_a_leadership_ends_every_wait() {
         match choose(&["election", "close", "deletion"]) {
             "election" => assign(partition, FOLLOWERS[0], 1),
             "close" => assert!(partition.close().await),
-            _ => assert!(partition.delete(Uuid([1; 16])).await.is_some()),
+            _ => assert!(
+                partition.delete(replica::DropReason::Unassigned, Uuid([1; 16])).await.is_some()
+            ),
         }
         let end = partition.state().log.log_end_offset();
         try_join_all(writers.into_iter().chain(readers)).await.unwrap();

@@ -12,6 +12,7 @@ use base::{
 };
 use client::backoff::Backoff;
 use protocol::{Offset, ProducerStateEntry, bug, rarely, sometimes};
+use replica::TierUpdate;
 use tiering::{
     Manifest, Page, Retention, SweepScope, copy_backlog, is_roll_due, local_start, next_to_copy,
     seal,
@@ -82,14 +83,16 @@ pub(super) async fn run(context: Context) {
             Ok(loaded) => break loaded,
             Err(failure) => {
                 let next = FailedStep::after(backoff.take(), failure, &context);
-                context.partition.report_tier_problem(&context.term, next.problem.clone());
+                context
+                    .partition
+                    .update_tier(&context.term, TierUpdate::Problem(next.problem.clone()));
                 sleep(next.remaining()).await;
                 backoff = Some(next);
             }
         }
     };
-    context.partition.refuse_producers(&context.term, !lost_markers.is_empty());
-    context.partition.publish_manifest(&context.term, Arc::clone(&manifest), false);
+    context.partition.update_tier(&context.term, TierUpdate::LostMarkers(!lost_markers.is_empty()));
+    context.partition.update_tier(&context.term, TierUpdate::Loaded(Arc::clone(&manifest)));
     let mut leader = Leader {
         manifest: Manifest::clone(&manifest),
         commit_at: Some(Instant::now()),
@@ -191,16 +194,16 @@ impl Leader {
 
     fn report(&self) {
         let Context { partition, term, .. } = &self.context;
-        partition.report_tier_problem(
+        partition.update_tier(
             term,
-            self.backoffs.iter().flatten().find_map(|it| it.problem.clone()),
+            TierUpdate::Problem(self.backoffs.iter().flatten().find_map(|it| it.problem.clone())),
         );
         let entries =
             self.confirmed.iter().flat_map(|it| it.live_entries(self.first_page.as_deref()));
         let (bytes, segments) = entries.fold((0, 0), |(bytes, segments), entry| {
             (entry.size.saturating_add(bytes), entry.segment_count.saturating_add(segments))
         });
-        partition.report_remote_size(term, bytes, segments);
+        partition.update_tier(term, TierUpdate::Size { bytes, segments });
     }
 
     /// Updates the manifest's description of the topic. Returns whether it has changed.
@@ -240,7 +243,7 @@ impl Leader {
             partition.append_lost_marker(term, producer, committed, now).await?;
             self.lost_markers.pop();
         }
-        partition.refuse_producers(term, false);
+        partition.update_tier(term, TierUpdate::LostMarkers(false));
         Ok(false)
     }
 
@@ -340,8 +343,7 @@ impl Leader {
         });
         self.commit_at = None;
         let Context { partition, term, .. } = &self.context;
-        partition.publish_manifest(term, confirmed, true);
-        partition.take_held_role(term);
+        partition.update_tier(term, TierUpdate::Confirmed(confirmed));
         Ok(true)
     }
 

@@ -62,7 +62,7 @@ impl Log {
             return Ok(());
         }
 
-        assert!(!self.is_rolling && !self.is_truncating, "a roll or truncation is in progress");
+        assert!(self.job.is_none(), "a roll or truncation is in progress");
         self.dir.before_write()?;
         if let Some(job) = self.begin_roll_for(headers, now, producers) {
             self.run_roll(job)?;

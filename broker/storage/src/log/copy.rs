@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use protocol::{Offset, TopicId, TopicPartition, bug, limit, variation::Limit};
 
-use super::{Changes, Log};
+use super::{Changes, Job, Log};
 use crate::{
     Error, LogDir, MoveDir, MoveRole,
     disk::Mode,
@@ -364,7 +364,7 @@ impl Log {
     #[must_use]
     pub fn begin_switch(&mut self) -> Self {
         let frozen = self.working_copy();
-        self.is_rolling = true;
+        self.job = Some(Job::Roll);
         frozen
     }
 
@@ -372,7 +372,7 @@ impl Log {
     /// Returns the former log, to be dropped outside the lock.
     #[must_use]
     pub fn finish_switch(&mut self, moved: Option<Self>) -> Option<Self> {
-        self.is_rolling = false;
+        self.job = None;
         let mut moved = moved?;
         // These change under the partition lock alone, and may have since `begin_switch`.
         moved.config = self.config.clone();

@@ -22,7 +22,6 @@ impl Log {
             self.epochs.latest().is_none_or(|latest| latest.start_offset <= end),
             "a leader epoch starts after the log's end"
         );
-        assert!(!(self.is_rolling && self.is_truncating), "a roll overlaps a truncation");
         for changes in [self.dir_changes, self.checksum_changes] {
             assert!(changes.synced <= changes.changed);
         }

@@ -126,7 +126,7 @@ impl Log {
             up_to,
             max_bytes,
             first_batch,
-            segments: if from < up_to && !self.is_truncating {
+            segments: if from < up_to && !self.is_truncating() {
                 [segment(), segment()]
             } else {
                 [None, None]

@@ -143,15 +143,35 @@ impl Log {
         now: Timestamp,
         last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, Error> {
+        let (count, start) = self.expired_segments(now, last_stable_offset)?;
+        self.advance_log_start_offset(start)?;
+        Ok(self.begin_deletion_of(count))
+    }
+
+    /// The number of closed segments that exceed retention, and the log start offset without them.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn expired_segments(
+        &self,
+        now: Timestamp,
+        last_stable_offset: Offset,
+    ) -> Result<(usize, Offset), Error> {
         let count = self.deletable_segments(now, last_stable_offset)?.min(self.segments.len() - 1);
-        let segments: Vec<Segment> = self.all_segments().take(count).cloned().collect();
-        let Some(last) = segments.last() else {
+        let kept = self.segment_base_offsets().nth(count).filter(|_| count > 0);
+        Ok((count, kept.unwrap_or_default().clamp(self.log_start_offset, self.log_end_offset)))
+    }
+
+    /// Like [`Log::begin_deletion`], for the first `count` segments, as far as the log start offset has passed them.
+    pub fn begin_deletion_of(&mut self, count: usize) -> Option<DeletionJob> {
+        let end = |it: &Segment| self.segment_end_offset(it.base_offset).min(self.log_end_offset);
+        let passed = self.all_segments().take_while(|it| end(it) <= self.log_start_offset);
+        let segments: Vec<Segment> = passed.take(count).cloned().collect();
+        if segments.is_empty() {
             self.close_idle_files();
-            return Ok(None);
-        };
-        let end = self.segment_end_offset(last.base_offset).min(self.log_end_offset);
-        self.update_log_start_offset(self.log_start_offset.max(end));
-        Ok(Some(DeletionJob {
+            return None;
+        }
+        Some(DeletionJob {
             dir: Arc::clone(&self.dir),
             path: self.path.clone(),
             segments,
@@ -161,7 +181,7 @@ impl Log {
             deleted: 0,
             is_complete: false,
             files: DeletedFiles::new(&self.dir),
-        }))
+        })
     }
 
     /// Drops the segments that a job has deleted, whether or not it failed. Returns how many. The

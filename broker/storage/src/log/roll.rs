@@ -12,7 +12,7 @@ use protocol::{
     Offset, ProducerStateEntry, Timestamp, TopicPartition, records::BatchHeader, sometimes,
 };
 
-use super::{Log, recovery_sync, write_snapshot_file};
+use super::{Job, Log, recovery_sync, write_snapshot_file};
 use crate::{
     Error, LogDir,
     offset_index::fits_relative_offset,
@@ -105,7 +105,7 @@ impl Log {
     /// [`Log::begin_roll_for`], or waits for the roll that is in progress.
     #[must_use]
     pub fn can_append(&self, headers: &[BatchHeader], now: Timestamp) -> bool {
-        !self.is_rolling && !self.is_truncating && self.append_prerequisite(headers, now).is_none()
+        self.job.is_none() && self.append_prerequisite(headers, now).is_none()
     }
 
     /// Starts the work that must precede the append of these batches; `None` if there is none.
@@ -146,7 +146,7 @@ impl Log {
 
     /// Applies the completed part of a job, whether or not it failed.
     pub fn finish_roll(&mut self, job: RollJob) {
-        self.is_rolling = false;
+        self.job = None;
         self.needs_recovery_sync &= job.unsynced_path.is_some();
         self.dir_changes.changed += 1;
         self.active_mut().adopt_files(job.active);
@@ -232,8 +232,8 @@ impl Log {
     }
 
     fn roll_job(&mut self, roll: Option<Roll>) -> RollJob {
-        assert!(!self.is_rolling, "a roll is already in progress");
-        self.is_rolling = true;
+        assert!(self.job.is_none(), "a roll or truncation is in progress");
+        self.job = Some(Job::Roll);
         let unsynced_path = self.needs_recovery_sync.then(|| self.path.clone());
         RollJob { dir: Arc::clone(&self.dir), active: self.active().clone(), unsynced_path, roll }
     }

@@ -17,7 +17,7 @@ use std::sync::{
 
 use protocol::{LeaderEpoch, Offset, Timestamp, bug};
 
-use super::{Log, copy::copy_range};
+use super::{Job, Log, copy::copy_range};
 use crate::{
     Error, Hole, checksums, disk::replace_file_unsynced, error::is_resource_exhausted,
     leader_epoch_cache, segment::Segment, segment_file::SegmentFile,
@@ -41,7 +41,7 @@ impl Log {
     pub(super) fn watch_truncations(&self) -> TruncationWatch {
         let count = Arc::clone(&self.truncation_count);
         // During a truncation every read must be outdated, so use a value that the count never has.
-        let then = if self.is_truncating { u64::MAX } else { count.load(Ordering::Acquire) };
+        let then = if self.is_truncating() { u64::MAX } else { count.load(Ordering::Acquire) };
         TruncationWatch { count, initial_count: then }
     }
 
@@ -54,14 +54,14 @@ impl Log {
     #[must_use]
     pub fn begin_truncation(&mut self) -> Self {
         let copy = self.working_copy();
-        self.is_truncating = true;
+        self.job = Some(Job::Truncation);
         copy
     }
 
     /// Whether a truncation is in progress.
     #[must_use]
     pub fn is_truncating(&self) -> bool {
-        self.is_truncating
+        self.job == Some(Job::Truncation)
     }
 
     /// Replaces this log with its working copy, whether or not the truncation failed. Returns the old

@@ -25,16 +25,26 @@ const AREAS: [(&str, &[&str]); 8] = [
         "tiered storage",
         &[
             "broker/tiering/src/",
+            "broker/replica/src/tier",
             "broker/base/src/remote_storage/",
             "broker/src/node/remote_log_purger",
             "broker/replica_manager/src/remote_log",
             "broker/replica_manager/src/partition/tier",
         ],
     ),
-    ("mirrors", &["broker/src/mirroring", "broker/replica_manager/src/partition/mirror"]),
+    (
+        "mirrors",
+        &[
+            "broker/src/mirroring",
+            "broker/replica/src/mirror",
+            "broker/replica/src/replica/mirroring",
+            "broker/replica_manager/src/partition/mirror",
+        ],
+    ),
     (
         "repair",
         &[
+            "broker/replica/src/damage",
             "broker/replica_manager/src/repairer",
             "broker/replica_manager/src/scrubber",
             "broker/replica_manager/src/partition/maintenance/damage",

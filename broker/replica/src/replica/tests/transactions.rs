@@ -62,7 +62,12 @@ impl Replica {
         self.write(header, AppendOrigin::Client { protocol, verification })
     }
 
-    pub(super) fn begin(&mut self, protocol: TransactionProtocol, epoch: i16, sequence: i32) {
+    pub(super) fn begin_transaction(
+        &mut self,
+        protocol: TransactionProtocol,
+        epoch: i16,
+        sequence: i32,
+    ) {
         let guard = self.verify(epoch, sequence);
         self.send(protocol, batch(epoch, sequence), guard).unwrap();
     }
@@ -76,7 +81,7 @@ impl Replica {
 fn only_the_first_batch_of_a_transaction_needs_a_guard() {
     let mut replica = leader(1, &[1]);
     assert_eq!(replica.send(V1, batch(0, 0), None), Err(ErrorCode::InvalidTxnState));
-    replica.begin(V1, 0, 0);
+    replica.begin_transaction(V1, 0, 0);
     assert_eq!(replica.verify(0, 1), None);
     assert_eq!(replica.send(V1, batch(0, 1), None), Ok(()));
     replica.end(abort(V1, 0, 0)).unwrap();
@@ -124,12 +129,12 @@ fn stale_epoch_is_reported_before_a_voided_guard() {
 #[test]
 fn protocol_2_batch_that_races_the_previous_marker_is_retried() {
     let mut replica = leader(1, &[1]);
-    replica.begin(V2, 0, 0);
+    replica.begin_transaction(V2, 0, 0);
     let guard = replica.verify(1, 0);
     assert_eq!(replica.send(V2, batch(1, 0), guard), Err(ErrorCode::ConcurrentTransactions));
     replica.end(abort(V2, 1, 0)).unwrap();
     assert_eq!(replica.send(V2, batch(1, 0), guard), Err(ErrorCode::ConcurrentTransactions));
-    replica.begin(V2, 1, 0);
+    replica.begin_transaction(V2, 1, 0);
 }
 
 #[test]
@@ -139,7 +144,7 @@ fn protocol_2_transaction_starts_at_sequence_zero() {
         let guard = replica.verify(epoch, 5);
         let refused = replica.send(V2, batch(epoch, 5), guard);
         assert_eq!(refused, Err(ErrorCode::OutOfOrderSequenceNumber));
-        replica.begin(V2, epoch, 0);
+        replica.begin_transaction(V2, epoch, 0);
         replica.end(abort(V2, epoch + 1, 0)).unwrap();
     }
 }
@@ -156,10 +161,10 @@ fn batch_of_an_unknown_producer_does_not_overtake_a_waiting_one() {
 #[test]
 fn late_duplicate_does_not_block_the_next_transaction() {
     let mut replica = leader(1, &[1]);
-    replica.begin(V1, 0, 0);
+    replica.begin_transaction(V1, 0, 0);
     replica.end(abort(V1, 0, 0)).unwrap();
     replica.verify(0, 0);
-    replica.begin(V1, 0, 1);
+    replica.begin_transaction(V1, 0, 1);
 }
 
 #[test]
@@ -182,7 +187,7 @@ fn guard_dropped_by_an_election_or_a_limit_gives_a_retriable_error() {
         let guard = replica.verify(0, 0);
         drop_guard(&mut replica);
         assert_eq!(replica.send(V1, batch(0, 0), guard), Err(ErrorCode::NotLeaderOrFollower));
-        replica.begin(V1, 0, 0);
+        replica.begin_transaction(V1, 0, 0);
     }
 }
 
@@ -199,7 +204,7 @@ fn deposed_coordinator_is_fenced_also_after_a_snapshot() {
 fn operator_may_only_abort_in_the_current_epoch() {
     let mut replica = leader(1, &[1]);
     replica.end(abort(V1, 0, 5)).unwrap();
-    replica.begin(V1, 0, 0);
+    replica.begin_transaction(V1, 0, 0);
     let fenced = Err(ErrorCode::TransactionCoordinatorFenced);
     assert_eq!(replica.end(TransactionMarker { committed: true, ..abort(V1, 0, -1) }), fenced);
     assert_eq!(replica.end(abort(V1, 1, -1)), fenced);
@@ -219,10 +224,10 @@ fn marker_with_a_negative_producer_id_or_epoch_is_refused() {
 #[test]
 fn repeated_protocol_2_marker_succeeds_until_the_next_transaction_opens() {
     let mut replica = leader(1, &[1]);
-    replica.begin(V2, 0, 0);
+    replica.begin_transaction(V2, 0, 0);
     replica.end(abort(V2, 1, 0)).unwrap();
     assert_eq!(replica.end(abort(V2, 1, 1)), Ok(()));
-    replica.begin(V2, 1, 0);
+    replica.begin_transaction(V2, 1, 0);
     assert_eq!(replica.end(abort(V2, 1, 1)), Err(ErrorCode::InvalidProducerEpoch));
     assert_eq!(replica.end(abort(V1, 0, 1)), Err(ErrorCode::InvalidProducerEpoch));
 }
@@ -230,19 +235,19 @@ fn repeated_protocol_2_marker_succeeds_until_the_next_transaction_opens() {
 #[test]
 fn transaction_in_the_largest_epoch_can_end() {
     let mut replica = leader(1, &[1]);
-    replica.begin(V2, i16::MAX, 0);
+    replica.begin_transaction(V2, i16::MAX, 0);
     assert_eq!(replica.end(abort(V2, i16::MAX, 0)), Ok(()));
 }
 
 #[test]
 fn last_stable_offset_moves_when_the_marker_is_replicated() {
     let mut replica = leader(1, &[1, 2]);
-    replica.begin(V1, 0, 0);
+    replica.begin_transaction(V1, 0, 0);
     replica.end(abort(V1, 0, 0)).unwrap();
     fetch(&mut replica, FOLLOWERS[0], 1);
-    assert_eq!(replica.read_bounds(ReadUpTo::LastStableOffset).up_to, Offset(0));
+    assert_eq!(replica.read_bounds(FetchIsolation::ReadCommitted).up_to, Offset(0));
     fetch(&mut replica, FOLLOWERS[0], 2);
-    assert_eq!(replica.read_bounds(ReadUpTo::LastStableOffset).up_to, Offset(2));
+    assert_eq!(replica.read_bounds(FetchIsolation::ReadCommitted).up_to, Offset(2));
 }
 
 #[test]

@@ -4,62 +4,24 @@ use std::{ops::Range, sync::Arc};
 
 use base::runtime::{blocking, observer::Event};
 use bytes::Bytes;
-use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
-use replica::{ReadUpTo, Role};
+use protocol::{BrokerId, ErrorCode, LeaderEpoch, Offset};
+use replica::{Fetch, FetchIsolation, Follower, Operation, Served, ServedBy};
 use storage::Slice;
-use tiering::{FollowerLog, FollowerStart};
+use tokio::time::Instant;
 
-use crate::partition::{
-    FetchOrigin, FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts,
+use crate::fetch_session::CachedOffsets;
+use crate::{
+    fetch_session::FetchPartition,
+    partition::{FetchWaiter, LocatedRecords, Partition, PartitionState, ReadShortcuts},
+    purgatory::session_watch::{PartitionWatch, Reader},
 };
-use crate::{fetch_session::CachedOffsets, served_by::ServedBy};
 
-impl ServedBy {
-    /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
-    pub(crate) fn check(self, state: &PartitionState) -> Result<(), ErrorCode> {
-        match (state.replica.leader(), self) {
-            (Err(ErrorCode::NotLeaderOrFollower), Self::AnyReplica) if state.is_in_use() => Ok(()),
-            (_, Self::InSyncReplica) if is_in_sync_follower(state) => Ok(()),
-            (leader, _) => leader.map(drop),
-        }
-    }
-}
-
-/// Whether the replica follows a leader as a member of the ISR. Any other follower may be far
-/// behind, or hold records that an unclean election has lost, so its consumers go to the leader.
-fn is_in_sync_follower(state: &PartitionState) -> bool {
-    let local = state.observer.replica_id.broker;
-    matches!(state.replica.role(), Role::Follower { leader: Some(_) })
-        && !state.log.is_truncating()
-        && state.assignment.as_ref().is_some_and(|assignment| assignment.isr.contains(&local))
-}
-
-/// The offset up to which a fetch may read.
+/// The follower that sent a Fetch request, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FetchIsolation {
-    /// The log end offset, for replicas.
-    LogEnd,
-    ReadUncommitted,
-    ReadCommitted,
-}
-
-impl FetchIsolation {
-    /// The isolation of a request. A negative replica id is a consumer; any other is a replica.
-    pub fn for_request(replica: BrokerId, isolation_level: i8) -> Self {
-        match (replica >= BrokerId(0), isolation_level) {
-            (true, _) => Self::LogEnd,
-            (false, 1) => Self::ReadCommitted,
-            (false, _) => Self::ReadUncommitted,
-        }
-    }
-
-    pub(crate) fn up_to(self) -> ReadUpTo {
-        match self {
-            Self::LogEnd => ReadUpTo::LogEnd,
-            Self::ReadUncommitted => ReadUpTo::HighWatermark,
-            Self::ReadCommitted => ReadUpTo::LastStableOffset,
-        }
-    }
+pub struct FetchOrigin {
+    pub follower: Follower,
+    /// A time after which the follower certainly sent the request.
+    pub sent_after: Option<Instant>,
 }
 
 /// The parameters of a read from one partition.
@@ -103,33 +65,28 @@ pub struct LogReadInfo {
     pub records: Option<LocatedRecords>,
 }
 
-/// The epoch and its end offset at which the fetcher's log diverges from this one (KIP-595).
-fn diverging_epoch(
-    state: &PartitionState,
-    spec: &ReadSpec,
-) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
-    if spec.last_fetched_epoch < LeaderEpoch(0) {
-        return Ok(None);
-    }
-    let (epoch, end) = match spec.isolation {
-        FetchIsolation::LogEnd => state.epoch_end_offset(spec.last_fetched_epoch),
-        _ => state.epoch_end_offset_for_client(spec.last_fetched_epoch)?,
-    };
-    if epoch < LeaderEpoch(0) {
-        return Err(ErrorCode::OffsetOutOfRange);
-    }
-    Ok((epoch < spec.last_fetched_epoch || end < spec.offset).then_some((epoch, end)))
-}
-
-/// Checks that a follower of a tiered partition can continue from the local log.
-///
-/// Errors: OFFSET_MOVED_TO_TIERED_STORAGE; REPLICA_NOT_AVAILABLE until the leader knows where to send it.
-fn check_follower_start(state: &PartitionState, spec: &ReadSpec) -> Result<(), ErrorCode> {
-    let offsets = spec.log_start_offset..spec.offset;
-    match state.follower_start(&FollowerLog { offsets, last_epoch: spec.last_fetched_epoch }) {
-        FollowerStart::Continue => Ok(()),
-        FollowerStart::Restart(_) => Err(ErrorCode::OffsetMovedToTieredStorage),
-        FollowerStart::Wait => Err(ErrorCode::ReplicaNotAvailable),
+impl PartitionState {
+    fn serve(&mut self, spec: &ReadSpec) -> Result<Served, ErrorCode> {
+        let fetch = Fetch {
+            offset: spec.offset,
+            log_start_offset: spec.log_start_offset,
+            current_leader_epoch: spec.current_leader_epoch,
+            last_fetched_epoch: spec.last_fetched_epoch,
+            isolation: spec.isolation,
+            served_by: spec.served_by,
+        };
+        if spec.isolation != FetchIsolation::LogEnd {
+            return self.replica.serve_consumer(
+                &fetch,
+                self.log.epochs(),
+                self.leader_high_watermark,
+            );
+        }
+        let since_open = |at: Instant| at.checked_duration_since(self.opened_at);
+        let sender = spec.follower.map(|it| (it.follower, it.sent_after.and_then(since_open)));
+        let skips_tiered = spec.offset <= spec.log_start_offset && self.skips_tiered();
+        self.record_idle_fetches();
+        self.replica.serve_follower(&fetch, sender, skips_tiered, self.log.epochs(), self.age())
     }
 }
 
@@ -138,50 +95,29 @@ impl Partition {
     /// bytes.
     pub fn read(self: &Arc<Self>, spec: &ReadSpec) -> Result<LogReadInfo, ErrorCode> {
         let mut state = self.state();
-        let is_replica = spec.isolation == FetchIsolation::LogEnd;
-        let checks_epochs = !(is_replica && bug!(FetchSkipsEpochCheck));
-        if checks_epochs {
-            state.replica.check_leader_epoch(spec.current_leader_epoch)?;
-        }
-        spec.served_by.check(&state)?;
-        if is_replica {
-            check_follower_start(&state, spec)?;
-        }
-        let mut bounds = state.read_bounds(spec.isolation);
-        let is_follower_read =
-            spec.served_by == ServedBy::InSyncReplica && state.replica.leader().is_err();
-        if is_follower_read {
-            bounds.check_on_follower(spec.offset, state.leader_high_watermark)?;
-            if bug!(FollowerServesBeyondHighWatermark) {
-                bounds.up_to = bounds.log_end_offset;
-            }
-        }
+        let Served { bounds, diverging, acknowledged } = state.serve(spec)?;
         let mut read = LogReadInfo {
             offsets: CachedOffsets::of(&bounds),
             readable_end: bounds.up_to,
-            diverging: None,
+            diverging,
             may_join_isr: false,
             tombstones_removed_before: Some(state.log.tombstones_removed_before())
                 .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
             records: None,
         };
-        // Only the leader can report a divergence: a follower does not know the epochs without records.
-        if checks_epochs && !is_follower_read {
-            read.diverging = diverging_epoch(&state, spec)?;
-        }
-        if let Some((_, end)) = read.diverging {
-            spec.follower.iter().for_each(|it| state.follower_diverged(*it, end, spec.offset));
+        if diverging.is_some() {
             return Ok(read);
         }
-        bounds.check(spec.offset)?;
-        if let Some(origin) =
-            spec.follower.filter(|it| !state.may_precede_truncation(*it, spec.offset))
+        if let Some((origin, (fetch_offset, advance))) = spec.follower.zip(acknowledged) {
+            let Follower { broker: follower, epoch: broker_epoch } = origin.follower;
+            state.observer.emit(&Event::FollowerFetched { follower, broker_epoch, fetch_offset });
+            state.complete_delayed_requests(advance);
+            read.may_join_isr = state.replica.needs_expand_isr(follower);
+            read.offsets.high_watermark = state.replica.high_watermark();
+            read.offsets.last_stable_offset = state.replica.last_stable_offset();
+        } else if spec.isolation != FetchIsolation::LogEnd
+            && (spec.served_by != ServedBy::AnyReplica || state.replica.leader().is_ok())
         {
-            Self::count_follower_fetch(&mut state, spec, origin, &mut read)?;
-            if read.diverging.is_some() {
-                return Ok(read);
-            }
-        } else if is_follower_read || (!is_replica && state.replica.leader().is_ok()) {
             let (up_to, leader_epoch) = (bounds.up_to, bounds.leader_epoch);
             state.observer.emit(&Event::Served { from: spec.offset, up_to, leader_epoch });
         }
@@ -190,32 +126,6 @@ impl Partition {
                 Some(self.locate_records(&mut state, spec, spec.offset..bounds.up_to)?);
         }
         Ok(read)
-    }
-
-    /// Takes a follower's fetch offset as its log end, unless its first fetch shows that it diverges.
-    fn count_follower_fetch(
-        state: &mut PartitionState,
-        spec: &ReadSpec,
-        origin: FetchOrigin,
-        read: &mut LogReadInfo,
-    ) -> Result<(), ErrorCode> {
-        let (broker, log) = (origin.follower.broker, spec.log_start_offset..spec.offset);
-        // An empty log of a tiered partition may start at the tiered offset, above this one's start.
-        let is_tiered_start = state.tier.is_some() && log.is_empty();
-        if !state.electable.contains(&broker)
-            && !is_tiered_start
-            && let Some(end) = state.replica.check_first_fetch(broker, log)?
-        {
-            read.diverging = Some((spec.last_fetched_epoch, end));
-            return Ok(());
-        }
-        // Count the fetch offset only now that the follower's log is known not to diverge
-        // (KAFKA-8400).
-        read.may_join_isr = Self::update_follower_fetch_state(state, origin, spec.offset)?;
-        state.replica.update_follower_log_start_offset(broker, spec.log_start_offset);
-        read.offsets.high_watermark = state.replica.high_watermark();
-        read.offsets.last_stable_offset = state.replica.last_stable_offset();
-        Ok(())
     }
 
     /// Reads a located slice: inline if it is in the page cache, otherwise on the blocking pool.
@@ -241,7 +151,7 @@ impl Partition {
         if error.is_not_found() && offset < state.log.log_start_offset() {
             return ErrorCode::OffsetOutOfRange;
         }
-        self.handle_storage_error(&mut state, error)
+        state.handle_storage_error(error)
     }
 
     /// The offsets that a consumer can read, if this broker is the leader in `leader_epoch`.
@@ -252,7 +162,7 @@ impl Partition {
     ) -> Result<Range<Offset>, ErrorCode> {
         let state = self.state();
         state.replica.leader()?;
-        let bounds = state.read_bounds(isolation);
+        let bounds = state.replica.read_bounds(isolation);
         match bounds.leader_epoch == leader_epoch {
             true => Ok(bounds.log_start_offset..bounds.up_to),
             false => Err(ErrorCode::NotLeaderOrFollower),
@@ -290,7 +200,37 @@ impl Partition {
     /// The low watermark: the smallest log start offset among the replicas on active brokers
     /// (KIP-107).
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
-        self.state().low_watermark()
+        self.state().replica.low_watermark()
+    }
+
+    /// Registers a watch after a read that found no records up to `seen_end`. Returns false if the
+    /// session must read the partition again: it has changed since, or the reader is a follower outside
+    /// the ISR, whose every fetch may let it join.
+    pub fn watch(
+        &self,
+        watch: &PartitionWatch,
+        reader: Reader,
+        requested: &FetchPartition,
+        (seen_end, seen): (Offset, CachedOffsets),
+    ) -> bool {
+        let mut state = self.state();
+        let bounds = state.replica.read_bounds(reader.isolation);
+        let is_unchanged = (bounds.up_to, CachedOffsets::of(&bounds)) == (seen_end, seen)
+            && state.replica.check_leader_epoch(requested.current_leader_epoch).is_ok()
+            && state.replica.admit(Operation::Read(reader.served_by)).is_ok();
+        if !is_unchanged {
+            return false;
+        }
+        if let Some(follower) = reader.follower {
+            if !state.replica.is_follower_idle(follower.broker) {
+                return false;
+            }
+            // This also removes the follower's earlier watch.
+            state.record_idle_fetches();
+            state.idle_followers.push(follower, watch);
+        }
+        state.fetch_waiters(reader.isolation).watch(watch);
+        true
     }
 
     /// Registers a waiting fetch. Returns true instead if the fetch should read again now, because
@@ -306,8 +246,8 @@ impl Partition {
         known_high_watermark: Offset,
     ) -> bool {
         let mut state = self.state();
-        let bounds = state.replica.read_bounds(isolation.up_to());
-        if bounds.up_to != seen_end || served_by.check(&state).is_err() {
+        let bounds = state.replica.read_bounds(isolation);
+        if bounds.up_to != seen_end || state.replica.admit(Operation::Read(served_by)).is_err() {
             return true;
         }
         let is_replica = isolation == FetchIsolation::LogEnd;

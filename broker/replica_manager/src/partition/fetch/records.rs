@@ -10,7 +10,7 @@ use storage::{AbortedLookup, AbortedTxn, Fetched, FirstBatch, Slice, ZeroCopy};
 
 use super::read_ahead::ReadAhead;
 use crate::partition::{
-    FetchIsolation, Partition, PartitionState, ReadSpec, RemoteRead, StoredBatches,
+    FetchIsolation, Partition, ReadSpec, RemoteRead, StateGuard, StoredBatches,
 };
 
 /// The ways in which a fetch may avoid copying and verifying batches again.
@@ -66,7 +66,7 @@ impl Partition {
     /// Locates the records of `spec` within `offsets`.
     pub(crate) fn locate_records(
         &self,
-        state: &mut PartitionState,
+        state: &mut StateGuard<'_>,
         spec: &ReadSpec,
         mut offsets: Range<Offset>,
     ) -> Result<LocatedRecords, ErrorCode> {
@@ -84,7 +84,7 @@ impl Partition {
             return Ok(LocatedRecords::InMemory(batches));
         }
         let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
-        let mut slice = located.map_err(|error| self.handle_storage_error(state, &error))?;
+        let mut slice = located.map_err(|error| state.handle_storage_error(&error))?;
         let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
         let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
         // Without a verified index, the batches' headers show whether the read needs one.
@@ -109,7 +109,7 @@ impl Partition {
         let located = {
             let mut state = self.state();
             // The log may have been truncated or deleted from since the first read.
-            let bounds = state.read_bounds(spec.isolation);
+            let bounds = state.replica.read_bounds(spec.isolation);
             if bounds.check(offsets.start).is_err() {
                 return Ok(Records::default());
             }
@@ -144,7 +144,7 @@ impl Partition {
                 if batches.any(|(header, _)| header.attributes.is_transactional()) {
                     // The consumer fetches again, and gets the batches once the index is verified.
                     self.state().log.verify_for(&lookup);
-                    self.log_dir.signals().request_work(self.key());
+                    self.request_work();
                     return Ok(Records::default());
                 }
                 None
@@ -200,7 +200,9 @@ impl Partition {
                 });
                 let (fetched, terms, compared) =
                     fetching.await.expect("reading a slice does not panic");
-                self.ok_or_report(compared);
+                if let Err(error) = compared {
+                    self.state().handle_storage_error(&error);
+                }
                 (fetched, terms)
             }
         };

@@ -22,7 +22,7 @@ impl Partition {
     /// As a follower: the stall, if the next fetch waits for a sync that found the disk full.
     pub(crate) fn sync_stall(&self) -> Option<Stall> {
         let state = self.state();
-        (state.is_fetch_blocked_on_sync() && state.has_sync_failed()).then(|| Stall {
+        (state.is_fetch_blocked_on_sync() && state.syncs.has_failed).then(|| Stall {
             leader_epoch: state.replica.leader_epoch(),
             offset: state.replica.acknowledged_end(),
         })
@@ -35,6 +35,6 @@ impl Partition {
         let advance = state.replica.follower_stalled(broker, epoch, leader_epoch, offset);
         // Only a read clears the stall.
         state.followers.mark_changed();
-        state.on_external_advance(advance);
+        state.complete_delayed_requests(advance);
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use base::runtime::observer::Event;
 use protocol::{Offset, Timestamp, sometimes};
-use storage::{CleanedSegment, Cleaner, CleanerStep, Log, LogToClean};
+use replica::{Operation, Refusal};
+use storage::{Cleaner, CleanerStep, Log, LogToClean};
 
-use crate::partition::{Partition, PartitionState};
+use crate::partition::{Partition, PartitionState, StateGuard, jobs::drop_on_pool};
 
 /// The outcome of a compaction step.
 #[derive(Debug)]
@@ -29,36 +30,39 @@ impl Partition {
     pub(crate) async fn log_to_clean(self: &Arc<Self>, now: Timestamp) -> Option<LogToClean> {
         {
             let mut state = self.state();
-            if !state.config.cleanup_policy.compact || state.is_compaction_paused {
+            if !state.config.cleanup_policy.compact
+                || state.replica.admit(Operation::Clean).is_err()
+            {
                 return None;
             }
             // The cleaner relies on the transaction indexes.
             state.log.verify_txn_indexes_in(&(Offset(0)..Offset(i64::MAX)));
             if state.log.has_suspects() {
-                self.log_dir.signals().request_work(self.key());
+                self.request_work();
             }
         }
-        self.run_to_completion(async move |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
+        let found = self.locked(Operation::Maintain, async move |this: Arc<Self>| {
             // Compact only below the checkpointed high watermark. A crash may reset the high
             // watermark to it, and a compacted log that is truncated below its high watermark
             // restarts empty.
-            let (log_dir, name) = (Arc::clone(&partition.log_dir), partition.name.clone());
-            let durable = partition.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
+            let (log_dir, name) = (Arc::clone(&this.log_dir), this.name.clone());
+            let durable = this.on_pool(move || log_dir.durable_high_watermark(&name)).await?;
             let find = |state: &mut PartitionState| {
                 let end = state.replica.last_stable_offset().min(durable);
-                Ok((state.log.log_to_clean(now, end)?, state.is_fully_replicated()))
+                let mut log = state.log.log_to_clean(now, end)?;
+                if state.replica.assignment().is_none_or(|it| it.isr.len() != it.replicas.len()) {
+                    log.iter_mut().for_each(LogToClean::keep_tombstones);
+                }
+                Ok(log)
             };
-            let (log, has_all_replicas) =
-                partition.with_segment_ages(Log::age_lookup_for_cleaning, find).await?;
-            let mut log = log?;
-            if !has_all_replicas {
-                log.keep_tombstones();
-            }
-            let (is_due, log) = partition.on_pool(move || (log.is_due(), log)).await?;
-            partition.ok_or_report(is_due)?.then_some(log)
-        })
-        .await
+            let Some(log) = this.with_segment_ages(Log::age_lookup_for_cleaning, find).await?
+            else {
+                return Ok(None);
+            };
+            let due = this.on_pool(move || Ok(log.is_due()?.then_some(log))).await?;
+            this.state().check(due)
+        });
+        found.await.ok()?
     }
 
     /// Creates the cleaner for a compaction.
@@ -68,112 +72,85 @@ impl Partition {
         memory_bytes: usize,
         hash_key: [u8; 16],
     ) -> CleaningStep {
-        let started = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
-            let producers: Option<Vec<_>> = {
-                let state = partition.state();
+        let started = self.job(
+            Operation::Maintain,
+            |state| {
+                let producers = state.replica.producers();
                 sometimes!("a compaction starts");
                 sometimes!(
                     "a compaction starts during a transaction",
-                    state.replica.producers().first_unstable_offset().is_some()
+                    producers.first_unstable_offset().is_some()
                 );
-                state.is_in_use().then(|| state.replica.producers().entries().collect())
-            };
-            let start = move || {
-                let Some(producers) = producers else { return Ok(CleaningStep::Finished) };
-                match Cleaner::start(log, &producers, memory_bytes, hash_key) {
-                    // The log has moved to another log directory since it was selected.
-                    Err(error) if error.is_not_found() => Ok(CleaningStep::Finished),
-                    started => Ok(CleaningStep::InProgress(Box::new(started?), 0)),
-                }
-            };
-            partition.on_pool(start).await
-        });
+                Ok(Vec::from_iter(producers.entries()))
+            },
+            move |producers| match Cleaner::start(log, &producers, memory_bytes, hash_key) {
+                // The log has moved to another log directory since it was selected.
+                Err(error) if error.is_not_found() => Ok(CleaningStep::Finished),
+                started => Ok(CleaningStep::InProgress(Box::new(started?), 0)),
+            },
+            |_, step| Ok(step),
+        );
         self.cleaning_outcome(started.await)
     }
 
-    /// Runs the next step, if the disk has space for it. The cleaner is dropped on the blocking
-    /// pool, because it may hold the last handle of a deleted segment.
+    /// Runs the next step, if the disk has space for it.
     pub(crate) async fn clean_step(
         self: &Arc<Self>,
         mut cleaner: Box<Cleaner>,
         now: Timestamp,
     ) -> CleaningStep {
-        let step = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
-            let (is_in_use, needs_repair) = {
-                let state = partition.state();
-                (state.is_in_use(), state.log.needs_repair())
-            };
-            let log_dir = Arc::clone(&partition.log_dir);
-            let step = move || {
-                if !is_in_use {
-                    return Ok((CleaningStep::Finished, None));
-                }
-                if needs_repair {
+        let step = self.locked(Operation::Maintain, async move |this: Arc<Self>| {
+            let log_dir = Arc::clone(&this.log_dir);
+            let run = move |is_damaged| {
+                if is_damaged || !log_dir.has_space_to_compact() {
                     cleaner.abort();
-                    return Ok((CleaningStep::Damaged, None));
-                }
-                if !log_dir.has_space_to_compact() {
-                    cleaner.abort();
-                    return Ok((CleaningStep::OutOfSpace, None));
+                    return Ok((
+                        if is_damaged { CleaningStep::Damaged } else { CleaningStep::OutOfSpace },
+                        None,
+                    ));
                 }
                 Ok(match cleaner.step(now)? {
                     CleanerStep::Worked(bytes) => (CleaningStep::InProgress(cleaner, bytes), None),
+                    CleanerStep::Cleaned(it) => (CleaningStep::InProgress(cleaner, 0), Some(it)),
                     CleanerStep::Done => (CleaningStep::Finished, None),
-                    CleanerStep::Cleaned(segment) => {
-                        (CleaningStep::InProgress(cleaner, 0), Some(segment))
-                    }
                 })
             };
-            match partition.on_pool(step).await? {
-                Ok((CleaningStep::InProgress(cleaner, _), Some(segment))) => {
-                    partition.swap_cleaned_segment(cleaner, segment).await
+            let step = this.run_job(
+                Operation::Maintain,
+                |it| Ok(it.log.needs_repair()),
+                run,
+                |_, it| Ok(it),
+            );
+            let (cleaner, cleaned) = match step.await? {
+                Ok((CleaningStep::InProgress(cleaner, _), Some(cleaned))) => (cleaner, cleaned),
+                step => return Ok(step.map(|(cleaning, _)| cleaning)),
+            };
+            let event = Event::Compacted { end_offset: cleaned.end_offset() };
+            let report = |state: &mut StateGuard<'_>, _: &_, is_done| {
+                if is_done {
+                    state.observer.emit(&event)
                 }
-                step => Some(step.map(|(cleaning, _)| cleaning)),
+            };
+            let swapped = this.swap(|log| log.begin_swap(&cleaned), report).await;
+            drop_on_pool(cleaned);
+            if let Err(Refusal::Obsolete) = swapped {
+                return this.on_pool(move || cleaner.abort()).await.and(Err(Refusal::Obsolete));
             }
+            Ok(swapped?.map(|()| CleaningStep::InProgress(cleaner, 0)))
         });
         self.cleaning_outcome(step.await)
     }
 
-    /// Replaces segments with the cleaned one. The caller holds `maintenance_lock`.
-    async fn swap_cleaned_segment(
+    fn cleaning_outcome(
         &self,
-        cleaner: Box<Cleaner>,
-        cleaned: CleanedSegment,
-    ) -> Option<Result<CleaningStep, storage::Error>> {
-        let job = self.state().log.begin_swap(&cleaned);
-        let Some(mut job) = job else {
-            let abort = move || {
-                cleaner.abort();
-                drop(cleaned);
-                Ok(CleaningStep::Finished)
-            };
-            return self.on_pool(abort).await;
-        };
-        let (result, job) = self.on_pool(move || (job.run(), job)).await?;
-        {
-            let mut state = self.state();
-            state.finish_swap(&job);
-            if result.is_ok() {
-                state.observer.emit(&Event::Compacted { end_offset: cleaned.end_offset() });
-            }
-        }
-        let close = move || {
-            drop(cleaned);
-            job.into_deleted_files()
-        };
-        self.delete_later(close).await;
-        Some(result.map(|()| CleaningStep::InProgress(cleaner, 0)))
-    }
-
-    /// Maps a step's result to its outcome. `None` means that the step panicked.
-    fn cleaning_outcome(&self, step: Option<Result<CleaningStep, storage::Error>>) -> CleaningStep {
-        let failed = match &step {
-            Some(Err(error)) if error.is_resource_exhausted() => CleaningStep::OutOfSpace,
-            Some(Err(storage::Error::Corrupt { .. })) => CleaningStep::Damaged,
+        step: Result<Result<CleaningStep, storage::Error>, Refusal>,
+    ) -> CleaningStep {
+        let otherwise = match &step {
+            Ok(Err(error)) if error.is_resource_exhausted() => CleaningStep::OutOfSpace,
+            Ok(Err(storage::Error::Corrupt { .. })) => CleaningStep::Damaged,
+            Err(Refusal::Closed | Refusal::Obsolete) => CleaningStep::Finished,
             _ => CleaningStep::Failed,
         };
-        step.and_then(|step| self.ok_or_report(step)).unwrap_or(failed)
+        step.and_then(|step| self.state().check(step)).unwrap_or(otherwise)
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use base::runtime::log::error;
 use protocol::{Offset, rarely, sometimes};
-use storage::{CopySource, LogCopy, SwitchFailure};
+use replica::{Operation, Refusal};
+use storage::{CopySource, Log, LogCopy, SwitchFailure};
 use tokio::time::Instant;
 
-use crate::partition::{Partition, PartitionState};
+use crate::partition::{Partition, PartitionState, jobs::drop_on_pool};
 
 /// The outcome of [`Partition::switch_log_dir`].
 #[derive(Debug)]
@@ -27,13 +28,14 @@ pub(crate) enum Switch {
 impl Partition {
     /// Whether the replica and its log directory are in use and have not failed.
     pub(crate) fn is_online(&self) -> bool {
-        self.state().is_writable() && !self.log_dir.is_offline()
+        self.state().replica.is_online() && !self.log_dir.is_offline()
     }
 
     /// The log's segments and end offset. `None` if the replica is offline.
     pub(crate) fn copy_source(&self) -> Option<(CopySource, Offset)> {
         let state = self.state();
-        state.is_writable().then(|| (state.log.copy_source(), state.log.log_end_offset()))
+        state.replica.admit(Operation::Maintain).ok()?;
+        Some((state.log.copy_source(), state.log.log_end_offset()))
     }
 
     /// The offsets that a copy lacks if it has reached `copied_end`.
@@ -41,11 +43,6 @@ impl Partition {
         let state = self.state();
         let from = copied_end.unwrap_or(Offset(0)).max(state.log.log_start_offset());
         (state.log.log_end_offset().0 - from.0).max(0)
-    }
-
-    /// Holds back new rounds of compaction, as Kafka does: each would make the copy start again.
-    pub(crate) fn pause_compaction(&self, is_paused: bool) {
-        self.state().is_compaction_paused = is_paused;
     }
 
     /// Waits for the end of the job that is changing the log's files.
@@ -62,70 +59,58 @@ impl Partition {
         bytes_max: u64,
         relocate: impl FnOnce(),
     ) -> Switch {
-        let exclusive = self.lock_exclusive().await;
-        let started_at = Instant::now();
-        let (frozen, high_watermark) = {
-            let mut state = self.state();
-            if !state.is_writable() {
-                return Switch::Offline;
+        let _locks = self.lock_for(Operation::Switch).await;
+        let (started_at, mut copy) = (Instant::now(), Some(copy));
+        let switch = self.run_job(
+            Operation::Switch,
+            |state| {
+                let caught_up = copy.take_if(|it| {
+                    it.progress(&state.log.copy_source()).is_within(bytes_max)
+                        && !rarely!("a moving log falls behind before its switch")
+                });
+                let copy = caught_up.ok_or(Refusal::Obsolete)?;
+                sometimes!("a log switches to another directory");
+                Ok((copy, state.log.begin_switch(), state.replica.high_watermark()))
+            },
+            |(copy, frozen, high_watermark)| copy.switch(&frozen, high_watermark),
+            |state, result| Ok(self.finish_switch(state, result, target)),
+        );
+        match (switch.await, copy) {
+            (Ok(Ok(())), _) => {
+                relocate();
+                Switch::Done { pause: started_at.elapsed() }
             }
-            if !copy.progress(&state.log.copy_source()).is_within(bytes_max)
-                || rarely!("a moving log falls behind before its switch")
-            {
-                return Switch::Behind(copy);
-            }
-            state.is_switching = true;
-            (state.log.begin_switch(), state.replica.high_watermark())
-        };
-        sometimes!("a log switches to another directory");
-        let Some(result) = self.on_pool(move || copy.switch(&frozen, high_watermark)).await else {
-            return Switch::Offline;
-        };
-        let (outcome, former) = {
-            let mut state = self.state();
-            state.is_switching = false;
-            match result {
-                Ok(moved) => {
-                    let former = state.log.finish_switch(Some(moved));
-                    self.log_dir.switch_to(target);
-                    state.staged_high_watermark = Offset(-1);
-                    // The coordinator's view follows its log.
-                    state.consumers.wake_all();
-                    (Switch::Done { pause: started_at.elapsed() }, former)
-                }
-                Err(failure) => {
-                    let former = state.log.finish_switch(None);
-                    (self.switch_failed(&mut state, failure), former)
-                }
-            }
-        };
-        if former.is_some() {
-            relocate();
+            (Ok(Err(error)), _) => Switch::Failed(error),
+            (Err(Refusal::Obsolete), Some(copy)) => Switch::Behind(copy),
+            (Err(_), _) => Switch::Offline,
         }
-        drop(exclusive);
-        self.on_pool(move || drop(former)).await;
-        outcome
     }
 
-    fn switch_failed(&self, state: &mut PartitionState, failure: SwitchFailure) -> Switch {
-        let SwitchFailure { error, is_undone } = failure;
-        if !is_undone {
-            error!(
-                partition = %self.name,
-                %error,
-                "the switch to another log directory failed halfway; the replica is offline until \
-                 the broker restarts"
-            );
-        }
-        if !is_undone || self.log_dir.is_offline() {
-            state.take_offline();
-        }
-        Switch::Failed(error)
-    }
-
-    /// Whether a read only looked for a file in the directory that the log has just left.
-    pub(crate) fn has_moved_from(&self, state: &PartitionState, error: &storage::Error) -> bool {
-        let storage::Error::Io { path, .. } = error else { return false };
-        error.is_not_found() && (state.is_switching || !path.starts_with(self.log_dir.path()))
+    fn finish_switch(
+        &self,
+        state: &mut PartitionState,
+        result: Result<Log, SwitchFailure>,
+        target: usize,
+    ) -> Result<(), storage::Error> {
+        let moved = result.map_err(|SwitchFailure { error, is_undone }| {
+            drop(state.log.finish_switch(None));
+            if !is_undone {
+                error!(
+                    partition = %self.name, %error,
+                    "the switch to another log directory failed halfway; the replica is offline \
+                     until the broker restarts"
+                );
+            }
+            if !is_undone || self.log_dir.is_offline() {
+                state.take_offline();
+            }
+            error
+        })?;
+        drop_on_pool(state.log.finish_switch(Some(moved)));
+        self.log_dir.switch_to(target);
+        state.staged_high_watermark = Offset(-1);
+        // The coordinator's view follows its log.
+        state.consumers.wake_all();
+        Ok(())
     }
 }

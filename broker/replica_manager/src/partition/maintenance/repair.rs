@@ -9,11 +9,12 @@ use protocol::{
     records::Batches,
     sometimes,
 };
+use replica::{DropReason, Operation, Refusal};
 use storage::{FirstBatch, Hole, Repair, RepairPlan};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::log_dirs::ProducerStateReplay;
-use crate::partition::Partition;
+use crate::partition::{Partition, jobs::drop_on_pool};
 
 /// How often a repair rolls or syncs the log before it gives up for now. It needs one of each.
 const PREPARATIONS_MAX: usize = 4;
@@ -37,9 +38,7 @@ impl Partition {
         let (mut response, slice) = {
             let state = self.state();
             let log = &state.log;
-            if !state.is_writable() || log.is_truncating() {
-                return Err(ErrorCode::KafkaStorageError);
-            }
+            state.replica.admit(Operation::Inspect).or(Err(ErrorCode::KafkaStorageError))?;
             let mut readable_from = offsets.start.max(log.log_start_offset());
             for hole in log.holes() {
                 if hole.offsets.contains(&readable_from) {
@@ -80,7 +79,8 @@ impl Partition {
     /// See [`storage::Log::hole_after`].
     pub(crate) fn hole_after(&self, offset: Offset) -> Option<Hole> {
         let state = self.state();
-        state.log.hole_after(offset).filter(|_| state.is_writable())
+        state.replica.admit(Operation::Maintain).ok()?;
+        state.log.hole_after(offset)
     }
 
     pub(crate) fn compaction(&self) -> Compaction {
@@ -123,18 +123,9 @@ impl Partition {
         mut repair: Box<Repair>,
         step: impl FnOnce(&mut Repair) -> Result<T, storage::Error> + Send + 'static,
     ) -> Option<(Box<Repair>, T)> {
-        let stepping = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
-            if !partition.state().is_writable() {
-                return None;
-            }
-            let run = move || {
-                step(&mut repair).inspect_err(|_| repair.abort()).map(|result| (repair, result))
-            };
-            let result = partition.on_pool(run).await?;
-            partition.ok_or_report(result)
-        });
-        stepping.await
+        let run =
+            move |()| step(&mut repair).inspect_err(|_| repair.abort()).map(|it| (repair, it));
+        self.job(Operation::Maintain, |_| Ok(()), run, |state, it| state.check(it)).await.ok()
     }
 
     /// Swaps in the segments of a repair that is done. Returns whether the log has them.
@@ -143,41 +134,29 @@ impl Partition {
         repair: Box<Repair>,
         tombstones_removed_before: Offset,
     ) -> bool {
-        let committing = self.run_to_completion(async move |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
-            let job = {
-                let state = partition.state();
-                state
-                    .is_writable()
-                    .then(|| state.log.begin_repair_swap(&repair, tombstones_removed_before))?
-            };
-            let Some(mut job) = job else {
-                return partition.on_pool(move || repair.abort()).await.and(None);
-            };
-            let (result, job) = partition.on_pool(move || (job.run(), job)).await?;
-            {
-                let mut state = partition.state();
-                state.finish_swap(&job);
-                state.log.verify_txn_indexes_in(&job.offsets());
-                partition.holes_changed(&mut state);
+        let committed = self.locked(Operation::Maintain, async move |this: Arc<Self>| {
+            let swap = this.swap(
+                |log| log.begin_repair_swap(&repair, tombstones_removed_before),
+                |state, job, _| {
+                    state.log.verify_txn_indexes_in(&job.offsets());
+                    state.holes_changed();
+                    state.partition.request_work();
+                },
+            );
+            let swapped = swap.await;
+            if let Err(Refusal::Obsolete) = swapped {
+                this.on_pool(move || repair.abort()).await?;
             }
-            partition.log_dir.signals().request_work(partition.key());
-            partition.delete_later(move || job.into_deleted_files()).await;
-            partition.ok_or_report(result)
+            this.state().check(swapped?)
         });
-        committing.await.is_some()
+        committed.await.is_ok()
     }
 
     /// Gives up the records before the first segment.
     pub(crate) fn discard_start(&self, end: Offset) -> bool {
         let mut state = self.state();
-        // In a tiered log, that would leave a gap after the remote records.
-        let is_possible = state.is_writable()
-            && state.tier.is_none()
-            && !state.log.is_truncating()
-            && end <= state.replica.high_watermark();
-        let is_done = is_possible && state.advance_log_start_offset(end).is_ok();
-        self.holes_changed(&mut state);
+        let is_done = state.drop_records(&DropReason::DiscardedDamage(end)).is_ok();
+        state.holes_changed();
         is_done
     }
 
@@ -186,36 +165,29 @@ impl Partition {
         if !self.state().log.has_incomplete_producer_state() {
             return;
         }
-        let reloading = self.run_to_completion(async |partition: Arc<Self>| {
-            let _exclusive = partition.lock_exclusive().await;
-            let mut log = {
-                let mut state = partition.state();
+        let replayed = self.job(
+            Operation::Replay,
+            |state| {
                 let is_due = state.log.has_incomplete_producer_state() && !state.log.needs_repair();
-                (is_due && state.is_writable()).then(|| state.log.begin_truncation())?
-            };
-            sometimes!("a repair replays the producer state");
-            let replay = move || {
+                sometimes!("a repair replays the producer state", is_due);
+                is_due.then(|| state.log.begin_truncation()).ok_or(Refusal::Obsolete)
+            },
+            |mut log| {
                 let mut producers = ProducerStateReplay::new(log.config());
                 (log.replay_producers(&mut producers).map(|()| producers.states), log)
-            };
-            let (result, log) = partition.on_pool(replay).await?;
-            let old_log = {
-                let mut state = partition.state();
-                let old_log = state.log.finish_replay(log);
-                match result {
-                    Ok(producers) => state.producers_replayed(producers),
-                    Err(error) => drop(partition.handle_storage_error(&mut state, &error)),
-                }
-                if let Some(assignment) = state.deferred_assignment.take() {
-                    partition.apply_assignment(&mut state, &assignment);
-                }
-                partition.update_durability(&mut state);
-                partition.report_holes(&state, &[]);
-                old_log
-            };
-            info!(partition = %partition.name, "replayed the producer state after a repair");
-            partition.on_pool(move || drop(old_log)).await
-        });
-        reloading.await;
+            },
+            |state, (result, log)| {
+                drop_on_pool(state.log.finish_replay(log));
+                state.report_holes(&state.holes());
+                state.mark_changed();
+                let producers = state.check(result)?;
+                let advance = state.replica.producers_replayed(producers);
+                state.complete_delayed_requests(advance);
+                Ok(())
+            },
+        );
+        if replayed.await.is_ok() {
+            info!(partition = %self.name, "replayed the producer state after a repair");
+        }
     }
 }

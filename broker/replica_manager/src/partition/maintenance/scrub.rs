@@ -5,11 +5,12 @@ use std::{ops::Range, sync::Arc, time::Duration};
 use base::runtime::log::warn;
 use client::env::Clock;
 use protocol::{ErrorCode, Offset, Timestamp};
+use replica::{Operation, Refusal};
 use storage::{CheckOutcome, SegmentCheck};
 use tokio::time::{Instant, sleep_until};
 
 use crate::log_dirs::ProducerStateReplay;
-use crate::partition::Partition;
+use crate::partition::{Partition, StateGuard, jobs::drop_on_pool};
 
 /// A check and its replay, which move to the blocking pool together.
 type Job = Box<(SegmentCheck, ProducerStateReplay)>;
@@ -20,7 +21,7 @@ impl Partition {
         loop {
             let check = {
                 let state = self.state();
-                state.log.begin_due_check().filter(|_| state.is_writable())
+                state.log.begin_due_check().filter(|_| state.replica.is_online())
             };
             let Some(check) = check else { break };
             // A consumer waits for the search around damage, which is short.
@@ -33,7 +34,12 @@ impl Partition {
                 return false;
             }
         }
-        self.finish_checks();
+        {
+            let mut state = self.state();
+            if !state.log.has_suspects() && state.replica.damage_mut().finish_checks() {
+                self.report_damage();
+            }
+        }
         self.write_checksums().await;
         true
     }
@@ -41,7 +47,7 @@ impl Partition {
     /// The base offset of the first segment from `from` on that was not verified since `since`.
     pub(crate) fn segment_to_scrub(&self, from: Offset, since: Timestamp) -> Option<Offset> {
         let state = self.state();
-        state.log.segment_to_scrub(from, since).filter(|_| state.is_writable())
+        state.log.segment_to_scrub(from, since).filter(|_| state.replica.is_online())
     }
 
     /// Verifies the segment that contains `offset` on the device, and digests its batches in `digested`.
@@ -77,76 +83,62 @@ impl Partition {
         let replay = ProducerStateReplay::new(self.state().log.config());
         let mut job: Job = Box::new((check, replay));
         loop {
-            if !self.state().is_in_use() {
-                return Err(ErrorCode::NotLeaderOrFollower);
-            }
-            let started_at = Instant::now();
-            let stepped = self.on_pool(move || (job.0.step(&mut job.1), job)).await;
-            let (result, returned) = stepped.ok_or(ErrorCode::KafkaStorageError)?;
-            job = returned;
-            let Some(bytes) = self.ok_or_report(result).ok_or(ErrorCode::KafkaStorageError)? else {
-                break;
-            };
+            let (started_at, step) = (Instant::now(), |()| Ok((job.0.step(&mut job.1)?, job)));
+            // A step only reads, and so needs no lock.
+            let stepped = self
+                .run_job(Operation::Maintain, |_| Ok(()), step, |state, it| state.check(it))
+                .await?;
+            job = stepped.1;
+            let Some(bytes) = stepped.0 else { break };
             if let Some(rate) = bytes_per_second {
-                sleep_until(
-                    started_at + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64),
-                )
-                .await;
+                let time = Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
+                sleep_until(started_at + time).await;
             }
         }
         let now = clock.now();
-        let finishing = self.run_to_completion(async move |partition: Arc<Self>| {
-            partition.finish_check(job, now).await
-        });
-        finishing.await.ok_or(ErrorCode::KafkaStorageError)
-    }
-
-    /// Rebuilds the derived files, and applies the findings. `None` after a failure.
-    async fn finish_check(
-        self: &Arc<Self>,
-        mut job: Job,
-        now: Timestamp,
-    ) -> Option<Option<CheckOutcome>> {
-        let _maintenance = self.maintenance_lock.lock().await;
-        let is_current = {
-            let state = self.state();
-            state.is_writable().then(|| state.log.resume_check(&mut job.0))?
-        };
-        if !is_current {
-            return self.on_pool(move || drop(job)).await.map(|()| None);
-        }
-        let rebuild = |(check, replay): &mut (SegmentCheck, ProducerStateReplay)| {
-            while check.step(replay)?.is_some() {}
-            check.rebuild(replay)
-        };
-        let (result, mut job) = self.on_pool(move || (rebuild(&mut job), job)).await?;
-        self.ok_or_report(result)?;
-        let mut state = self.state();
-        let known: Vec<_> = state.log.holes().map(|hole| hole.offsets).collect();
-        let outcome = state.log.finish_check(&mut job.0, now);
-        let found: Vec<_> =
-            state.log.holes().filter(|hole| !known.contains(&hole.offsets)).collect();
-        self.report_holes(&state, &found);
-        for path in &outcome.rebuilt_files {
-            warn!(partition = %self.name, path = %path.display(), "rebuilt a damaged file from the log");
-            self.metrics.rebuilt_files.increment();
-            self.log_dir.request_sync(Arc::clone(self));
-        }
-        Some(Some(outcome))
+        let finished = self.job(
+            Operation::Maintain,
+            |state| Ok((state.log.resume_check(&mut job.0), job)),
+            |(is_current, job)| is_current.then(|| rebuild(job)).transpose(),
+            move |state, rebuilt| {
+                Ok(state.check(rebuilt)?.map(|job| state.finish_check(job.0, now)))
+            },
+        );
+        Ok(finished.await?)
     }
 
     /// Writes the log's checksums, if they have changed.
     pub async fn write_checksums(self: &Arc<Self>) {
-        let writing = self.run_to_completion(async |partition: Arc<Self>| {
-            let _maintenance = partition.maintenance_lock.lock().await;
-            let job = {
-                let state = partition.state();
-                state.log.begin_checksums().filter(|_| state.is_writable())?
-            };
-            let (result, job) = partition.on_pool(move || (job.run(), job)).await?;
-            partition.state().log.finish_checksums(&job);
-            partition.ok_or_report(result)
-        });
-        writing.await;
+        let written = self.job(
+            Operation::Maintain,
+            |state| state.log.begin_checksums().ok_or(Refusal::Obsolete),
+            |job| (job.run(), job),
+            |state, (result, job)| {
+                state.log.finish_checksums(&job);
+                state.check(result)
+            },
+        );
+        let _logged = written.await;
+    }
+}
+
+/// Checks the batches that were appended meanwhile, and rebuilds the derived files. Blocks.
+fn rebuild(mut job: Job) -> Result<Job, storage::Error> {
+    while job.0.step(&mut job.1)?.is_some() {}
+    job.0.rebuild(&job.1).map(|()| job)
+}
+
+impl StateGuard<'_> {
+    fn finish_check(&mut self, mut check: SegmentCheck, now: Timestamp) -> CheckOutcome {
+        let known = self.holes();
+        let outcome = self.log.finish_check(&mut check, now);
+        drop_on_pool(check);
+        self.report_holes(&known);
+        for path in &outcome.rebuilt_files {
+            warn!(partition = %self.partition.name, path = %path.display(), "rebuilt a damaged file from the log");
+            self.partition.metrics.rebuilt_files.increment();
+            self.request_sync();
+        }
+        outcome
     }
 }

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use protocol::{
     ErrorCode, Offset, Timestamp, TransactionProtocol, bug,
-    records::{set_base_offset, set_partition_leader_epoch},
+    records::{BatchHeader, set_base_offset, set_partition_leader_epoch},
 };
-use replica::{Acks, Append as AppendDecision, AppendOrigin, VerificationGuard};
+use replica::{
+    Acks, Append as AppendDecision, AppendOrigin, Operation, Refusal, VerificationGuard,
+};
 
-use crate::log_dirs::DiskSpaceState;
-use crate::partition::{
-    BatchValidator, Partition, PartitionState, PendingAck, ProducedBatch, RefusedBatch,
+use crate::partition::{Partition, RefusedBatch, StateGuard};
+use crate::{
+    log_dirs::DiskSpaceState, purgatory::ack_queue::PendingAck, validation::BatchValidator,
+    validation::ProducedBatch,
 };
 
 /// The fields of a produce response for an appended batch.
@@ -74,7 +77,7 @@ impl Partition {
         // Check leadership first: whatever else fails here, the real leader may accept the batch.
         let config = {
             let state = self.state();
-            state.check_accepts_producers()?;
+            state.replica.admit(Operation::Produce).map_err(ErrorCode::from)?;
             Arc::clone(&state.config)
         };
         if self.log_dir.disk_space_state() < DiskSpaceState::Normal {
@@ -129,10 +132,24 @@ impl Partition {
         }
     }
 
+    /// Prepares the log for a leader's append of this batch.
+    pub(crate) async fn roll_for_leader(
+        self: &Arc<Self>,
+        header: BatchHeader,
+        now: Timestamp,
+    ) -> Result<(), ErrorCode> {
+        let rolled = self.roll(move |state| {
+            state.replica.leader().ok()?;
+            let header = BatchHeader { base_offset: state.log.log_end_offset(), ..header };
+            state.begin_roll_for(&[header], now)
+        });
+        Ok(rolled.await?)
+    }
+
     /// Assigns offsets to a batch and writes it. `None` if the log has to roll first.
     pub(crate) fn try_append(
         self: &Arc<Self>,
-        state: &mut PartitionState,
+        state: &mut StateGuard<'_>,
         batch: &mut ProducedBatch,
         Append { acks, origin, follows_refused, now }: Append,
     ) -> Result<Option<AppendResult>, RefusedBatch> {
@@ -143,8 +160,11 @@ impl Partition {
             AppendOrigin::Marker(_) => !bug!(MirrorAcceptsLocalMarkers),
             AppendOrigin::Client { .. } | AppendOrigin::Coordinator { .. } => true,
         };
-        if is_checked {
-            state.check_accepts_local_batches()?;
+        if is_checked && let Err(refusal) = state.replica.admit(Operation::AppendLocal) {
+            return Err(match (refusal, state.replica.mirror()) {
+                (Refusal::ReadOnly, Some(mirror)) => RefusedBatch::read_only(mirror.record()),
+                _ => ErrorCode::from(refusal).into(),
+            });
         }
         let decision = state.replica.append(&header, acks, origin)?;
         if follows_refused && !state.replica.producers().contains(header.producer_id) {
@@ -154,12 +174,12 @@ impl Partition {
         let mut appended = AppendInfo {
             base_offset: decision.base_offset(),
             log_append_time,
-            log_start_offset: state.log_start_offset(),
+            log_start_offset: state.replica.log_start_offset(),
         };
         match decision {
             AppendDecision::New { base_offset, leader_epoch } => {
                 (header.base_offset, header.partition_leader_epoch) = (base_offset, leader_epoch);
-                if !state.log.can_append(std::slice::from_ref(&header), now) {
+                if !state.can_append(std::slice::from_ref(&header), now) {
                     return Ok(None);
                 }
                 set_base_offset(bytes, base_offset);
@@ -167,9 +187,9 @@ impl Partition {
                 let _watched = self.log_dir.begin_append(bytes.len());
                 state
                     .append_as_leader(bytes, &header, batch.marker, now)
-                    .map_err(|error| self.handle_storage_error(state, &error))?;
+                    .map_err(|error| state.handle_storage_error(&error))?;
                 self.count_produced(bytes.len(), header.record_count);
-                self.request_syncs_after_append(state);
+                state.request_due_syncs();
             }
             AppendDecision::Duplicate { batch, .. } => {
                 appended.log_append_time = log_append_time.map(|_| batch.timestamp);

@@ -13,7 +13,10 @@ use replica::AppendOrigin;
 use tokio::time::sleep;
 
 use super::append::Append;
-use crate::partition::{Acks, Partition, PartitionState, ProducedBatch};
+use crate::{
+    partition::{Acks, Partition, PartitionState},
+    validation::ProducedBatch,
+};
 
 /// With this many bytes queued, further appends are refused.
 const QUEUED_BYTES_MAX: Limit = limit!(8 << 20, 256..=16_384);

@@ -8,10 +8,15 @@ use protocol::{
     ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp,
     TransactionProtocol,
 };
-use replica::{ActiveProducer, AppendOrigin, TransactionMarker, VerificationGuard};
+use replica::{
+    ActiveProducer, AppendOrigin, Operation, Refusal, Replica, TransactionMarker, VerificationGuard,
+};
 
 use super::append::Append;
-use crate::partition::{Acks, AppendResult, Partition, ProducedBatch};
+use crate::{
+    partition::{Acks, AppendResult, Partition},
+    validation::ProducedBatch,
+};
 
 impl Partition {
     /// Takes the guard that the append of a transaction's first batch needs, before the coordinator
@@ -70,7 +75,41 @@ impl Partition {
         self.append_or_queue(leader_epoch, batch, AppendOrigin::Marker(marker), now)
     }
 
-    pub(crate) fn marker_batch(&self, marker: &TransactionMarker, now: Timestamp) -> ProducedBatch {
+    /// Appends a marker that no coordinator will send, if it is still due. Returns whether it was. Nothing waits for
+    /// its replication: followers may join the ISR only later, and a later leader that lacks it writes it again.
+    pub(crate) async fn append_own_marker(
+        self: &Arc<Self>,
+        marker: TransactionMarker,
+        origin: AppendOrigin,
+        is_due: impl Fn(&Replica) -> Result<bool, Refusal>,
+        now: Timestamp,
+    ) -> Result<bool, ErrorCode> {
+        let (mut batch, append) =
+            (self.marker_batch(&marker, now), Append::internal(Acks::None, origin, now));
+        loop {
+            {
+                let mut state = self.state();
+                if !is_due(&state.replica)? {
+                    return Ok(false);
+                }
+                if self.try_append(&mut state, &mut batch, append).map_err(|it| it.error)?.is_some()
+                {
+                    return Ok(true);
+                }
+            }
+            self.roll_for_leader(batch.header, now).await?;
+        }
+    }
+
+    /// Removes the producers that were idle for longer than `producer.id.expiration.ms`.
+    pub fn expire_producers(&self, now: Timestamp, expiration_ms: i64) {
+        let mut state = self.state();
+        let end = state.replica.log().log_end_offset;
+        let active_from = std::mem::replace(&mut state.producers_expired_at, end);
+        state.replica.expire_producers(now, expiration_ms, active_from);
+    }
+
+    fn marker_batch(&self, marker: &TransactionMarker, now: Timestamp) -> ProducedBatch {
         let timestamp_type = self.state().config.message_timestamp_type;
         ProducedBatch::for_marker(marker, timestamp_type, now)
     }
@@ -80,12 +119,7 @@ impl Partition {
     /// Errors: NOT_LEADER_OR_FOLLOWER if the log is closed or deleted, KAFKA_STORAGE_ERROR.
     pub fn active_producers(&self) -> Result<Vec<ActiveProducer>, ErrorCode> {
         let state = self.state();
-        if !state.is_in_use() {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        if state.is_offline() {
-            return Err(ErrorCode::KafkaStorageError);
-        }
+        state.replica.admit(Operation::Describe)?;
         Ok(state.replica.producers().active_producers().collect())
     }
 

@@ -7,7 +7,7 @@ impl PartitionState {
     /// # Panics
     /// If the state is inconsistent. That takes the replica offline.
     pub(in crate::partition) fn assert_invariants(&self) {
-        if self.is_offline() {
+        if !self.replica.is_online() {
             // Only recovery can tell how much of a failed change the log has.
             debug_assert!(
                 self.acks.first_waits().next().is_none(),
@@ -24,7 +24,6 @@ impl PartitionState {
             self.log.assert_invariants();
             self.assert_offsets();
             self.assert_role();
-            self.assert_tier();
         }
     }
 
@@ -37,31 +36,30 @@ impl PartitionState {
             (replica.high_watermark(), replica.last_stable_offset()),
             "the waiting fetches have missed an advance"
         );
-        // A configuration that came with a deferred assignment takes effect with it.
-        for wait in self.acks.first_waits().filter(|_| self.deferred_assignment.is_none()) {
+        // A configuration that came with a pending assignment takes effect with it.
+        for wait in self.acks.first_waits().filter(|_| replica.pending().is_none()) {
             assert_eq!(replica.completion(wait), None, "a produce waits although it is complete");
         }
     }
 
     fn assert_role(&self) {
-        assert!(self.is_in_use(), "a closed or deleted log has a role");
-        assert!(
-            self.queued.is_empty() || self.replica.leader().is_ok(),
-            "a follower has queued appends"
-        );
+        let replica = &self.replica;
+        let leads_in = replica.leader().ok().map(|_| replica.leader_epoch());
+        assert!(self.queued.is_empty() || leads_in.is_some(), "a follower has queued appends");
         self.queued.assert_invariants();
+        assert_eq!(replica.has_working_copy(), self.log.is_truncating());
         assert!(
-            self.deferred_assignment.is_none() || self.log.is_truncating(),
-            "an assignment is deferred without a truncation"
-        );
-        assert_eq!(
-            self.assignment.as_ref().map(|it| it.partition_epoch),
-            self.replica.partition_epoch(),
-            "the replica follows another assignment"
+            replica.pending().is_none() || replica.holds().count() > 0,
+            "an assignment is pending without a reason"
         );
         assert!(
-            !self.damage.is_unreported() || self.assignment.is_none(),
+            !replica.damage().is_unreported() || replica.assignment().is_none(),
             "a log takes a role before the controller knows of its loss"
+        );
+        let term = leads_in.xor(replica.elected_in());
+        assert!(
+            replica.tier().is_none_or(|tier| tier.leader_epoch() == term),
+            "the tier and the replica have different roles"
         );
     }
 }

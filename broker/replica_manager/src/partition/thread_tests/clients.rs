@@ -7,6 +7,7 @@ use protocol::{
     BrokerId, ErrorCode, LeaderEpoch, Offset,
     records::{Batch, BatchBuilder, BatchOptions, Batches},
 };
+use replica::ServedBy;
 
 use super::{
     Records,
@@ -15,10 +16,11 @@ use super::{
 use crate::{
     fetch_session::{FetchPartition, FetchTopic},
     partition::{
-        Acks, BatchValidator, FetchIsolation, FetchOrigin, FetchWaiter, Follower, Partition,
-        ProduceContext, ReadShortcuts, ReadSpec, Reader, SessionWatcher, StoredBatches,
+        Acks, FetchIsolation, FetchOrigin, FetchWaiter, Follower, Partition, ProduceContext,
+        ReadShortcuts, ReadSpec, Reader, StoredBatches,
     },
-    served_by::ServedBy,
+    purgatory::session_watch::SessionWatcher,
+    validation::BatchValidator,
 };
 
 pub(super) fn batch(base_offset: Offset, value: u8) -> BytesMut {

@@ -11,7 +11,7 @@ use base::{
     runtime::{Env, Shutdown},
 };
 use futures_util::future::try_join_all;
-use metadata::{LeaderRecoveryState, config::TopicConfig};
+use metadata::{config::TopicConfig, record::PartitionRecord};
 use protocol::{
     BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Timestamp, TopicPartition,
     Uuid,
@@ -25,7 +25,7 @@ use storage::LogDir;
 
 use crate::{
     log_dirs::{LogManager, OpenRequest},
-    partition::{Assignment, Partition},
+    partition::Partition,
 };
 
 pub(super) const LOCAL: BrokerId = BrokerId(1);
@@ -91,34 +91,16 @@ impl Host {
 /// Starts a leader epoch with all replicas in the ISR.
 pub(super) fn assign(partition: &Arc<Partition>, leader: BrokerId, epoch: i32) {
     let replicas = [&[LOCAL][..], &FOLLOWERS].concat();
-    let (leader_epoch, partition_epoch) = (LeaderEpoch(epoch), PartitionEpoch(epoch));
-    let registration = metadata::Partition {
-        replicas: replicas.clone(),
-        directories: Vec::new(),
-        adding_replicas: Vec::new(),
-        removing_replicas: Vec::new(),
-        previous_replicas: Vec::new(),
-        empty_replicas: Vec::new(),
-        isr: replicas.clone(),
-        elr: Vec::new(),
-        last_known_elr: Vec::new(),
-        former_elr: Vec::new(),
-        damage: Vec::new(),
-        lossy_epoch: LeaderEpoch(-1),
-        leader: Some(leader),
-        leader_epoch,
-        partition_epoch,
-        leader_recovery_state: LeaderRecoveryState::Recovered,
-    };
     let active = Arc::new(replicas.iter().map(|id| (*id, BROKER_EPOCH)).collect());
-    let assignment = Assignment {
-        partition_epoch,
-        leader_epoch,
-        leader,
-        isr: replicas.clone(),
+    let (leader_epoch, partition_epoch, isr) =
+        (LeaderEpoch(epoch), PartitionEpoch(epoch), replicas.clone());
+    let record = PartitionRecord {
         replicas,
-        adding_replicas: Vec::new(),
-        is_recovering: false,
+        isr,
+        leader,
+        leader_epoch,
+        partition_epoch,
+        ..Default::default()
     };
-    partition.assign(&assignment, &registration, true, None, &active);
+    partition.assign(&(&record).into(), true, None, &active);
 }

@@ -5,10 +5,10 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 use metadata::config::TopicConfig;
 use protocol::{ErrorCode, LeaderEpoch, Offset, Timestamp, bug};
+use replica::{DropReason, Operation, Refusal, Term};
 use storage::{AbortedTxn, FirstBatch, Log, SegmentSummary};
 
-use super::Term;
-use crate::partition::{Partition, PartitionState};
+use crate::partition::{Partition, PartitionState, StateGuard};
 
 /// The leader's local log at one moment.
 #[derive(Debug)]
@@ -20,28 +20,24 @@ pub(crate) struct LocalState {
     pub(crate) config: Arc<TopicConfig>,
 }
 
-impl PartitionState {
-    /// Errors: NOT_LEADER_OR_FOLLOWER unless the replica leads in `term`; REPLICA_NOT_AVAILABLE while its producer
-    /// state is being replayed.
-    fn check_leads(&mut self, term: &Term) -> Result<(), ErrorCode> {
-        self.tier_in(term)?;
-        self.replica.leader()?;
-        if self.log.is_truncating() { Err(ErrorCode::ReplicaNotAvailable) } else { Ok(()) }
-    }
-}
-
 impl Partition {
+    /// Locks the state, if the replica may upload in `term`.
+    fn uploading(&self, term: &Term) -> Result<StateGuard<'_>, Refusal> {
+        let state = self.state();
+        state.replica.tier_in(term)?;
+        state.replica.admit(Operation::Upload).map(|()| state)
+    }
+
     /// Errors: as for a produce request.
     pub(crate) async fn local_state(&self, term: &Term) -> Result<LocalState, ErrorCode> {
         if self.state().log.age_lookup_for_tiering().is_some() {
             let _maintenance = self.maintenance_lock.lock().await;
             // A segment whose age cannot be read counts as recent.
-            self.with_segment_ages(Log::age_lookup_for_tiering, |_| Ok(())).await;
+            let _logged = self.with_segment_ages(Log::age_lookup_for_tiering, |_| Ok(())).await;
         }
-        let mut state = self.state();
-        state.check_leads(term)?;
+        let state = self.uploading(term)?;
         Ok(LocalState {
-            requested_start: state.tier_in(term)?.leadership.requested_start,
+            requested_start: state.replica.tier_in(term)?.requested_start(),
             segments: state.log.segment_summaries(),
             last_stable_offset: state.replica.last_stable_offset(),
             config: Arc::clone(&state.config),
@@ -55,13 +51,7 @@ impl Partition {
 
     /// Moves the local log's start offset towards `offset`. Followers follow, and retention deletes the files.
     pub(crate) fn advance_local_start(&self, term: &Term, offset: Offset) -> Result<(), ErrorCode> {
-        let mut state = self.state();
-        state.check_leads(term)?;
-        // A new leader's high watermark may be behind the tiered offset.
-        let offset = offset.min(state.replica.high_watermark());
-        state
-            .advance_log_start_offset(offset)
-            .map_err(|error| self.handle_storage_error(&mut state, &error))
+        Ok(self.state().drop_records(&DropReason::Uploaded(term.clone(), offset)).map(drop)?)
     }
 
     /// Closes the active segment if it still starts at `base_offset`, so that it can be copied.
@@ -74,7 +64,7 @@ impl Partition {
             let is_same = state.log.segment_base_offsets().last() == Some(base_offset);
             (is_same && state.replica.leader().is_ok()).then(|| state.begin_roll(now))?
         };
-        self.roll(begin).await
+        Ok(self.roll(begin).await?)
     }
 
     /// The aborted transactions that overlap a closed segment's `offsets`, and the producer snapshot at its end.
@@ -86,19 +76,18 @@ impl Partition {
         offsets: Range<Offset>,
     ) -> Result<(Vec<AbortedTxn>, Bytes), ErrorCode> {
         let (lookup, snapshot) = {
-            let mut state = self.state();
-            state.check_leads(term)?;
+            let mut state = self.uploading(term)?;
             let lookup = state.log.locate_aborted(&offsets);
             if !lookup.is_verified() {
                 state.log.verify_for(&lookup);
-                self.log_dir.signals().request_work(self.key());
+                self.request_work();
                 return Err(ErrorCode::KafkaStorageError);
             }
             (lookup, state.log.locate_snapshot(offsets.end))
         };
         let Range { start, end } = offsets;
         let read = move || Ok((lookup.find(&offsets)?, snapshot.run()?, lookup.is_outdated()));
-        let read = self.on_pool(read).await.ok_or(ErrorCode::KafkaStorageError)?;
+        let read = self.on_pool(read).await?;
         match read.map_err(|error| self.handle_read_error(&error, start))? {
             (_, _, true) => Err(ErrorCode::ReplicaNotAvailable),
             (mut aborted, Some(snapshot), false) => {
@@ -108,7 +97,7 @@ impl Partition {
             }
             (_, None, false) => {
                 self.state().log.rebuild_snapshot(end);
-                self.log_dir.signals().request_work(self.key());
+                self.request_work();
                 Err(ErrorCode::KafkaStorageError)
             }
         }
@@ -126,22 +115,17 @@ impl Partition {
         digest: impl FnOnce(Bytes) -> T + Send + 'static,
     ) -> Result<T, ErrorCode> {
         let slice = {
-            let mut state = self.state();
-            state.check_leads(term)?;
-            if state
-                .log
-                .holes()
-                .any(|it| it.offsets.start < offsets.end && offsets.start < it.offsets.end)
-            {
+            let mut state = self.uploading(term)?;
+            if state.holes().iter().any(|it| it.start < offsets.end && offsets.start < it.end) {
                 return Err(ErrorCode::KafkaStorageError);
             }
             let located =
                 state.log.locate(offsets.start, bytes_max, offsets.end, FirstBatch::Whole);
-            located.map_err(|error| self.handle_storage_error(&mut state, &error))?
+            located.map_err(|error| state.handle_storage_error(&error))?
         };
         let read =
             move || slice.read().map(|batches| (!slice.is_outdated()).then(|| digest(batches)));
-        let read = self.on_pool(read).await.ok_or(ErrorCode::KafkaStorageError)?;
+        let read = self.on_pool(read).await?;
         read.map_err(|error| self.handle_read_error(&error, offsets.start))?
             .ok_or(ErrorCode::ReplicaNotAvailable)
     }

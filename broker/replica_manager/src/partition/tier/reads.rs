@@ -1,5 +1,5 @@
-//! The requests that reach below a tiered partition's local log: Fetch, ListOffsets, OffsetForLeaderEpoch, and the
-//! repair of a local segment.
+//! The requests that reach below a tiered partition's local log: Fetch, a search by timestamp, and the repair of
+//! a local segment.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use base::{
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
 use protocol::{
-    ErrorCode, LeaderEpoch, Offset, Timestamp,
+    ErrorCode, Offset, Timestamp,
     api::read_replica::{BYTES_MAX, ReadReplicaResponse},
     records::Batches,
     sometimes,
@@ -20,7 +20,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::partition::{
     FetchIsolation, OffsetSpec, Partition, PartitionState, ReadSpec, Records, StoredBatches,
-    TimestampAndOffset,
 };
 
 /// A read of the remote log that is located but not done yet.
@@ -59,17 +58,11 @@ pub(crate) struct RemoteSearch {
 }
 
 impl PartitionState {
-    /// The remote log, if the partition has records below its local log.
-    ///
-    /// Errors: NOT_LEADER_OR_FOLLOWER on a follower; `unloaded` until the leader has loaded the manifest.
+    /// A reader of [`replica::Replica::remote_part`].
     fn remote_part(&self, unloaded: ErrorCode) -> Result<Option<RemoteLogReader>, ErrorCode> {
-        let local_start = self.log.log_start_offset();
-        let Some(tier) = self.tier.as_ref().filter(|tier| tier.log_start_offset < local_start)
-        else {
-            return Ok(None);
-        };
-        self.replica.leader()?;
-        tier.reader().map(Some).ok_or(unloaded)
+        let parts =
+            self.replica.remote_part(unloaded)?.cloned().zip(self.remote_storage().cloned());
+        Ok(parts.map(|(manifest, storage)| RemoteLogReader { storage, manifest }))
     }
 
     /// Locates a consumer's read in the remote log. If it belongs to the local log, returns `None`, and moves the
@@ -103,55 +96,6 @@ impl PartitionState {
         })))
     }
 
-    /// Like [`PartitionState::epoch_end_offset`], with the epochs of the remote log.
-    ///
-    /// Errors: REPLICA_NOT_AVAILABLE while the manifest is being loaded.
-    pub(crate) fn epoch_end_offset_for_client(
-        &self,
-        epoch: LeaderEpoch,
-    ) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-        let (local, local_start) = (self.epoch_end_offset(epoch), self.log.log_start_offset());
-        let is_older =
-            epoch >= LeaderEpoch(0) && self.log.epoch_for_offset(local_start) > Some(epoch);
-        let Some(tier) = self.tier.as_ref().filter(|_| is_older) else { return Ok(local) };
-        match self.remote_part(ErrorCode::ReplicaNotAvailable) {
-            Ok(Some(remote)) => Ok(remote.manifest.epoch_end_offset(epoch, local_start)),
-            // A consumer at the tail must get on while the store is down. The local start is an upper bound.
-            Err(_) if tier.leadership.problem.is_some() || tier.storage.is_none() => Ok(local),
-            other => other.map(|_| local),
-        }
-    }
-
-    /// The lookups of ListOffsets that depend on the boundary between the tiers (KIP-405, KIP-1005, KIP-1023).
-    ///
-    /// Errors: OFFSET_NOT_AVAILABLE while the manifest is being loaded.
-    pub(crate) fn tier_boundary(
-        &self,
-        spec: OffsetSpec,
-    ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-        let tier = self.tier.as_ref().filter(|_| self.replica.leader().is_ok());
-        let manifest = tier.and_then(|tier| tier.leadership.manifest.as_deref());
-        let local_start = self.log.log_start_offset().max(self.log_start_offset());
-        let offset = match (spec, manifest) {
-            (OffsetSpec::Earliest, _) if tier.is_some() => {
-                self.remote_part(ErrorCode::OffsetNotAvailable)?;
-                self.log_start_offset()
-            }
-            (OffsetSpec::Earliest | OffsetSpec::EarliestLocal, _) => local_start,
-            (_, None) if tier.is_some() => return Err(ErrorCode::OffsetNotAvailable),
-            (_, None) => return Ok(None),
-            (_, Some(manifest)) if manifest.segments.is_empty() => return Ok(None),
-            (OffsetSpec::LatestTiered, Some(manifest)) => manifest.end_offset.plus(-1),
-            (_, Some(manifest)) => manifest.end_offset,
-        };
-        let epoch = match offset < local_start {
-            true => manifest.and_then(|manifest| manifest.epoch_for_offset(offset)),
-            false => self.log.epoch_for_offset(offset),
-        };
-        let leader_epoch = epoch.unwrap_or_else(|| self.replica.leader_epoch());
-        Ok(Some(TimestampAndOffset { timestamp: Timestamp(-1), offset, leader_epoch }))
-    }
-
     /// Prepares the search of the records below the local log. The debugging replica searches a follower's
     /// local log only.
     pub(crate) fn remote_search(&self) -> Result<Option<RemoteSearch>, ErrorCode> {
@@ -159,7 +103,7 @@ impl PartitionState {
             return Ok(None);
         }
         let local_start = self.log.log_start_offset();
-        if local_start < self.log_start_offset() {
+        if local_start < self.replica.log_start_offset() {
             // The local log still has deleted records, which its search would find.
             return Err(ErrorCode::OffsetNotAvailable);
         }
@@ -244,28 +188,21 @@ impl Partition {
     /// would skip the records.
     fn handle_remote_error(&self, reader: &RemoteLogReader, failure: &StoreError) -> ErrorCode {
         let mut state = self.state();
-        // With a newer manifest, the object may have expired meanwhile.
-        let is_current = |tier: &&mut Box<super::Tier>| {
-            tier.leadership.manifest.is_some()
-                && tier.log_start_offset == reader.manifest.start_offset
-        };
-        match state.tier.as_mut().filter(is_current).filter(|_| failure.is_about_object()) {
-            Some(tier) => {
-                self.metrics.remote.unreadable_objects.increment();
-                let known =
-                    tier.leadership.read_failure.replace((Instant::now(), failure.to_string()));
-                if known.is_none_or(|(_, known)| known != failure.message) {
-                    error!(partition = %self.name, error = %failure, "an object of the remote log is unreadable");
-                }
-            }
-            None => debug!(partition = %self.name, error = %failure, "remote read failed"),
+        let now = state.age();
+        let tier = state.replica.tier_mut().filter(|_| failure.is_about_object());
+        let is_new = tier.and_then(|it| it.read_failed(&reader.manifest, &failure.message, now));
+        self.metrics.remote.unreadable_objects.add(is_new.is_some().into());
+        if is_new == Some(true) {
+            error!(partition = %self.name, error = %failure, "an object of the remote log is unreadable");
+        } else {
+            debug!(partition = %self.name, error = %failure, "remote read failed");
         }
         ErrorCode::KafkaStorageError
     }
 
     /// Whether the topic is tiered.
     pub fn is_tiered(&self) -> bool {
-        self.state().tier.is_some()
+        self.state().replica.tier().is_some()
     }
 
     /// Reads the first batches of a range for this replica's repair, as another replica would. `None` if the
@@ -277,9 +214,9 @@ impl Partition {
     ) -> Option<ReadReplicaResponse> {
         let (storage, prefix, loaded) = {
             let state = self.state();
-            let tier = state.tier.as_ref()?;
-            let prefix = tier.log.prefix(cluster_id);
-            (tier.storage.clone()?, prefix, tier.leadership.manifest.clone())
+            let tier = state.replica.tier()?;
+            let prefix = tier.log().prefix(cluster_id);
+            (Arc::clone(state.remote_storage()?), prefix, tier.manifest().cloned())
         };
         let directory = Directory { prefix: &prefix, partition: self.name.partition };
         let manifest = match loaded {

@@ -8,15 +8,11 @@
 
 use std::sync::{Arc, OnceLock, Weak, atomic::Ordering};
 
-use protocol::Offset;
+use replica::{FetchIsolation, Follower, Replica, ServedBy};
 use tokio::time::Instant;
 
-use crate::partition::{FetchIsolation, FetchWaiter, Follower, Partition, PartitionState};
+use super::waiter::FetchWaiter;
 use crate::sync::{AtomicBool, Mutex, MutexGuard};
-use crate::{
-    fetch_session::{CachedOffsets, FetchPartition},
-    served_by::ServedBy,
-};
 
 /// The arrival times of a session's last two fetches, the older one first.
 type FetchTimes = [Option<Instant>; 2];
@@ -126,49 +122,21 @@ impl Watch {
 }
 
 /// The watches of the followers that are at the log end.
-pub(crate) type IdleFollowers = Vec<(Follower, Arc<Watch>)>;
+#[derive(Debug, Default)]
+pub(crate) struct IdleFollowers(Vec<(Follower, Arc<Watch>)>);
 
-impl Partition {
-    /// Registers a watch after a read that found no records up to `seen_end`. Returns false if the
-    /// session must read the partition again: it has changed since, or the reader is a follower outside
-    /// the ISR, whose every fetch may let it join.
-    pub fn watch(
-        &self,
-        watch: &PartitionWatch,
-        reader: Reader,
-        requested: &FetchPartition,
-        (seen_end, seen): (Offset, CachedOffsets),
-    ) -> bool {
-        let mut state = self.state();
-        let bounds = state.read_bounds(reader.isolation);
-        let is_unchanged = (bounds.up_to, CachedOffsets::of(&bounds)) == (seen_end, seen)
-            && state.replica.check_leader_epoch(requested.current_leader_epoch).is_ok()
-            && reader.served_by.check(&state).is_ok();
-        if !is_unchanged {
-            return false;
-        }
-        if let Some(follower) = reader.follower {
-            if !state.replica.is_follower_idle(follower.broker) {
-                return false;
-            }
-            // This also removes the follower's earlier watch.
-            state.record_idle_fetches();
-            state.idle_followers.push((follower, Arc::clone(&watch.0)));
-        }
-        state.fetch_waiters(reader.isolation).watch(watch);
-        true
+impl IdleFollowers {
+    pub(crate) fn push(&mut self, follower: Follower, watch: &PartitionWatch) {
+        self.0.push((follower, Arc::clone(&watch.0)));
     }
-}
 
-impl PartitionState {
     /// Updates the replica with the fetches of idle followers. Called before the log end moves, and
     /// before any use of a follower's fetch times.
-    pub(crate) fn record_idle_fetches(&mut self) {
-        let Self { idle_followers, replica, opened_at, .. } = self;
-        idle_followers.retain(|(Follower { broker, epoch }, watch)| {
+    pub(crate) fn record_fetches(&mut self, replica: &mut Replica, opened_at: Instant) {
+        self.0.retain(|(Follower { broker, epoch }, watch)| {
             // The session's next fetch reads a partition whose watch has ended.
             let has_ended = watch.is_released() || watch.is_marked.load(Ordering::Relaxed);
-            let since_open = |at: Instant| at.saturating_duration_since(*opened_at);
+            let since_open = |at: Instant| at.saturating_duration_since(opened_at);
             let [previous, last] = watch.fetch_times().map(|at| at.map(since_open));
             if let Some(at) = last {
                 replica.idle_follower_fetched(*broker, *epoch, at);

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use protocol::{Offset, limit, variation::Limit};
 use storage::FirstBatch;
 
-use crate::partition::StoredBatches;
+use crate::stored_batches::StoredBatches;
 
 /// A smaller batch is copied, which is cheap, and frees the request's buffer.
 const SHARED_BYTES_MIN: Limit = limit!(8 << 10, 64..=1024);

@@ -212,7 +212,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::partition::SessionWatcher;
+    use crate::purgatory::session_watch::SessionWatcher;
 
     #[test]
     fn waiter_wakes_when_min_bytes_is_reached() {

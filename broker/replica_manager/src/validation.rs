@@ -5,6 +5,7 @@
 //! Two kinds of batch that Kafka stores are refused here, because consumers misread them: an
 //! uncompressed one whose offsets don't count up, and a compressed one with a wrong record length.
 
+pub(crate) mod fetched;
 mod record_rules;
 mod validator;
 

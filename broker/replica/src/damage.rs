@@ -1,0 +1,224 @@
+//! The records that a replica knows it lacks, and their place in the partition's metadata.
+//!
+//! A replica reports its holes, and the controller takes it out of the ISR. A replica that has lost the end of its
+//! log also takes no role until the metadata shows that. The log itself lists the holes.
+
+use std::ops::Range;
+
+use metadata::{
+    DAMAGED_RANGES_MAX, Partition,
+    record::{DamageKind, ReplicaDamage},
+};
+use protocol::{BrokerId, DirectoryId, LeaderEpoch, Offset, bug};
+
+type Offsets = Range<Offset>;
+
+/// The records that the log has lost at its end, until it has them again or leads without them.
+#[derive(Clone, Debug)]
+enum LostTail {
+    Unreported(Offsets),
+    Reported(Offsets),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Damage {
+    lost_tail: Option<LostTail>,
+    /// The highest offset that was known to be committed when the log was opened.
+    committed_end: Option<Offset>,
+    /// The ranges that no other replica could supply.
+    no_copy: Vec<Offsets>,
+    /// The ranges that the operator has given up.
+    discarded: Vec<Offsets>,
+    /// The holes that the metadata lists from before the log was opened, until they are checked again.
+    unchecked: Option<Vec<ReplicaDamage>>,
+    damaged_replicas: Vec<BrokerId>,
+    /// See [`Partition::lossy_epoch`].
+    lossy_epoch: LeaderEpoch,
+}
+
+impl Damage {
+    /// Takes in the findings of opening the log.
+    pub fn opened(&mut self, lost_tail: Option<Offsets>, committed_end: Offset) {
+        self.lost_tail =
+            lost_tail.filter(|_| !bug!(ShortLogStaysEligible)).map(LostTail::Unreported);
+        self.committed_end = Some(committed_end);
+    }
+
+    /// Takes in the damage that the metadata lists. The first call returns the ranges to check again.
+    pub(crate) fn apply_metadata(
+        &mut self,
+        local: BrokerId,
+        listed: &Partition,
+        compares_logs: bool,
+    ) -> Option<Vec<Offsets>> {
+        let own = || listed.damage.iter().filter(move |it| it.broker == local);
+        self.damaged_replicas =
+            listed.replicas.iter().copied().filter(|id| listed.is_damaged(*id)).collect();
+        self.lossy_epoch = listed.lossy_epoch;
+        let is_listed = match compares_logs {
+            true => own().any(|it| it.kind == DamageKind::LostTail),
+            // A lower `metadata.version` has only the report of a lost directory.
+            false => listed.directory(local) == Some(DirectoryId::LOST),
+        };
+        let is_known = is_listed && !listed.isr.contains(&local) && !listed.elr.contains(&local);
+        if is_known && let Some(LostTail::Unreported(offsets)) = &self.lost_tail {
+            self.lost_tail = Some(LostTail::Reported(offsets.clone()));
+        }
+        self.unchecked.is_none().then(|| {
+            let holes = own().filter(|it| it.kind != DamageKind::LostTail).copied().collect();
+            self.unchecked.insert(holes).iter().map(|it| it.start_offset..it.end_offset).collect()
+        })
+    }
+
+    /// Whether the log has lost its end, and the controller does not know yet.
+    pub fn is_unreported(&self) -> bool {
+        matches!(self.lost_tail, Some(LostTail::Unreported(_)))
+    }
+
+    /// The replicas that the metadata lists as damaged.
+    pub(crate) fn damaged_replicas(&self) -> &[BrokerId] {
+        &self.damaged_replicas
+    }
+
+    pub(crate) fn precedes_lossy_election(&self, epoch: LeaderEpoch) -> bool {
+        epoch < self.lossy_epoch
+    }
+
+    /// The highest offset that is known to be committed. The high watermark was clamped to the log.
+    pub fn committed_end(&self, high_watermark: Offset) -> Offset {
+        self.committed_end.map_or(high_watermark, |end| end.max(high_watermark))
+    }
+
+    /// From here on, that leader's log defines the committed records.
+    pub(crate) fn leader_known(&mut self) {
+        self.committed_end = None;
+    }
+
+    /// Ends a reported loss, and returns it, if the log has its records up to `committed` again.
+    pub(crate) fn end_lost_tail(&mut self, log_end: Offset, committed: Offset) -> Option<Offsets> {
+        let Some(LostTail::Reported(lost)) = self.lost_tail.clone() else { return None };
+        self.lost_tail.take_if(|_| log_end >= committed.min(lost.end)).map(|_| lost)
+    }
+
+    /// The ranges for a ReportLogs request.
+    pub fn report(&self, broker: BrokerId, holes: &[Offsets]) -> Vec<ReplicaDamage> {
+        let tail = self
+            .lost_tail
+            .iter()
+            .map(|(LostTail::Unreported(it) | LostTail::Reported(it))| (it, DamageKind::LostTail));
+        let kind = |hole| {
+            if overlaps(&self.no_copy, hole) { DamageKind::NoCopy } else { DamageKind::Hole }
+        };
+        let ranges =
+            tail.chain(holes.iter().map(|hole| (hole, kind(hole)))).take(DAMAGED_RANGES_MAX);
+        let ranges: Vec<_> = ranges
+            .map(|(it, kind)| ReplicaDamage {
+                broker,
+                start_offset: it.start,
+                end_offset: it.end,
+                kind,
+            })
+            .collect();
+        if ranges.is_empty() { self.unchecked.clone().unwrap_or_default() } else { ranges }
+    }
+
+    /// Stops repeating the holes that the metadata listed, after their check. Returns whether there were any.
+    pub fn finish_checks(&mut self) -> bool {
+        self.unchecked.as_mut().is_some_and(|it| !std::mem::take(it).is_empty())
+    }
+
+    /// Records that all other replicas lack a range too. Returns whether that is new.
+    pub fn set_no_copy(&mut self, offsets: &Offsets) -> bool {
+        let is_new = !offsets.is_empty() && !overlaps(&self.no_copy, offsets);
+        self.no_copy.extend(is_new.then(|| offsets.clone()));
+        is_new
+    }
+
+    /// Whether the log has a hole that no repair can fill.
+    pub fn has_no_copy(&self) -> bool {
+        !self.no_copy.is_empty()
+    }
+
+    /// Gives up the holes within `offsets`. Returns whether there are any.
+    pub fn discard(&mut self, offsets: &Offsets, mut holes: Vec<Offsets>) -> bool {
+        holes.retain(|hole| contains(offsets, hole));
+        self.discarded.retain(|range| !holes.contains(range));
+        self.discarded.extend_from_slice(&holes);
+        !holes.is_empty()
+    }
+
+    pub fn is_discarded(&self, offsets: &Offsets) -> bool {
+        self.discarded.iter().any(|it| contains(it, offsets))
+    }
+
+    /// Forgets the decisions about the holes that are gone.
+    pub fn holes_changed(&mut self, holes: &[Offsets]) {
+        self.no_copy.retain(|it| overlaps(holes, it));
+        self.discarded.retain(|it| overlaps(holes, it));
+    }
+}
+
+fn overlaps(ranges: &[Offsets], offsets: &Offsets) -> bool {
+    ranges.iter().any(|it| it.start < offsets.end && offsets.start < it.end)
+}
+
+fn contains(outer: &Offsets, inner: &Offsets) -> bool {
+    outer.start <= inner.start && inner.end <= outer.end
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::record::PartitionRecord;
+
+    use super::*;
+
+    const LOCAL: BrokerId = BrokerId(1);
+    const HOLES: [Offsets; 2] = [Offset(2)..Offset(4), Offset(6)..Offset(8)];
+
+    fn listed(damage: Vec<ReplicaDamage>, elr: &[BrokerId]) -> Partition {
+        Partition::from(&PartitionRecord { damage, elr: elr.to_vec(), ..Default::default() })
+    }
+
+    #[test]
+    fn lost_tail_is_reported_then_fetched_again() {
+        let mut damage = Damage::default();
+        damage.opened(Some(Offset(5)..Offset(9)), Offset(7));
+        let report = damage.report(LOCAL, &[]);
+        for image in [listed(Vec::new(), &[]), listed(report.clone(), &[LOCAL])] {
+            damage.apply_metadata(LOCAL, &image, true);
+            assert!(damage.is_unreported());
+        }
+        damage.apply_metadata(LOCAL, &listed(report, &[]), true);
+        assert_eq!(damage.committed_end(Offset(5)), Offset(7));
+        assert_eq!(damage.end_lost_tail(Offset(8), Offset(20)), None);
+        assert_eq!(damage.end_lost_tail(Offset(9), Offset(20)), Some(Offset(5)..Offset(9)));
+        assert_eq!(damage.report(LOCAL, &[]), []);
+    }
+
+    #[test]
+    fn holes_of_an_earlier_process_are_repeated_until_their_check() {
+        let mut damage = Damage::default();
+        let image = listed(damage.report(LOCAL, &HOLES), &[]);
+        assert_eq!(
+            [(); 2].map(|()| damage.apply_metadata(LOCAL, &image, true)),
+            [Some(HOLES.to_vec()), None]
+        );
+        assert_eq!(damage.report(LOCAL, &[]), image.damage);
+        assert!(damage.finish_checks() && damage.report(LOCAL, &[]).is_empty());
+    }
+
+    #[test]
+    fn decisions_cover_whole_holes_and_end_with_them() {
+        let mut damage = Damage::default();
+        assert_eq!([(); 2].map(|()| damage.set_no_copy(&HOLES[0])), [true, false]);
+        let kinds: Vec<_> = damage.report(LOCAL, &HOLES).iter().map(|it| it.kind).collect();
+        assert_eq!(kinds, [DamageKind::NoCopy, DamageKind::Hole]);
+        assert_eq!(
+            [3, 2].map(|it| damage.discard(&(Offset(it)..Offset(7)), HOLES.to_vec())),
+            [false, true]
+        );
+        assert_eq!(HOLES.map(|it| damage.is_discarded(&it)), [true, false]);
+        damage.holes_changed(&HOLES[1..]);
+        assert!(!damage.has_no_copy() && !damage.is_discarded(&HOLES[0]));
+    }
+}

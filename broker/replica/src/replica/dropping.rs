@@ -1,0 +1,220 @@
+//! Every reason to drop records from a replica, and the records that each one drops. Compaction and repair
+//! rewrite segments instead, and move neither end of the log.
+
+use protocol::{LeaderEpoch, Offset, bug};
+
+use super::{FetchPosition, Operation, Refusal, Replica, Truncation};
+use crate::{LogView, Term};
+
+/// The reason to drop records. A `fetch` is the one whose response gave it.
+#[derive(Clone, Debug)]
+pub enum DropReason {
+    /// The segments before this offset exceed the topic's retention.
+    Retention(Offset),
+    /// A user has deleted the records before this offset.
+    DeleteRecords(Offset),
+    /// The leader's log starts here.
+    LeaderStart(Offset),
+    /// A mirror's source has deleted them.
+    SourceStart,
+    /// A confirmed manifest has the records before this offset, or starts after them.
+    Uploaded(Term, Offset),
+    /// The first segments, up to this offset, are missing on all replicas and given up.
+    DiscardedDamage(Offset),
+
+    /// The leader has other records, or none, after this end of its last common epoch (KIP-595).
+    Diverged { fetch: FetchPosition, leader_end: (LeaderEpoch, Offset), leader_start: Offset },
+    /// The fetch offset is outside the leader's log.
+    OutOfRange { fetch: FetchPosition, leader_start: Offset },
+    /// The leader's batch at the fetch offset starts before it.
+    OverlappingBatch { fetch: FetchPosition, base_offset: Offset, leader_start: Offset },
+    /// The leader has removed a tombstone or a marker that this replica has not fetched. The records that it
+    /// deletes would stay forever, and spread if this replica led.
+    MissedTombstones { fetch: FetchPosition, leader_start: Offset },
+    /// A follower is new, or behind its leader's local log. It restarts at the end of the remote log.
+    MovedToTier { fetch: FetchPosition, tiered_end: (LeaderEpoch, Offset) },
+    /// An uncleanly elected replica lacks tiered records. It restarts there too.
+    ElectedBehindTier { term: Term, tiered_end: (LeaderEpoch, Offset) },
+
+    /// The topic is deleted, or a reassignment has moved the replica.
+    Unassigned,
+    /// A disaster recovery adopts a kept log in place of this one.
+    Replaced,
+}
+
+/// The records to drop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// The local log's, before this offset.
+    Before(Offset),
+    /// The remote log's, before this offset. The local log follows once the manifest is confirmed.
+    RemoteBefore(Offset),
+    Truncated(TruncationPlan),
+    /// The whole replica.
+    All,
+}
+
+/// A truncation, and its consequences.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TruncationPlan {
+    pub truncation: Truncation,
+    /// The leader epoch that an emptied log continues from.
+    pub last_epoch: LeaderEpoch,
+    /// The start of the records that a lossy election has left out. Their bytes are set aside.
+    pub set_aside_from: Option<Offset>,
+    /// See [`Truncation::first_lost_offset`].
+    pub first_lost: Option<Offset>,
+}
+
+impl Replica {
+    /// Decides which records a reason drops now.
+    pub fn decide_drop(&self, reason: &DropReason, log: &LogView<'_>) -> Result<Dropped, Refusal> {
+        use DropReason::*;
+        self.admit_drop(reason)?;
+        let committed = self.high_watermark;
+        let in_all_tiers =
+            if self.tier.is_some() { Dropped::RemoteBefore } else { Dropped::Before };
+        let truncate = |requested: Option<Truncation>| {
+            self.plan_truncation(reason, requested.ok_or(Refusal::UnknownDivergence)?, log)
+                .map(Dropped::Truncated)
+        };
+        match *reason {
+            DeleteRecords(offset) | DiscardedDamage(offset)
+                if !(Offset(0)..=committed).contains(&offset) =>
+            {
+                Err(Refusal::MustKeep)
+            }
+            // That would leave a gap after the remote records.
+            DiscardedDamage(_) if self.tier.is_some() => Err(Refusal::MustKeep),
+            Retention(offset) | DiscardedDamage(offset) => Ok(Dropped::Before(offset)),
+            DeleteRecords(offset) => Ok(in_all_tiers(offset)),
+            SourceStart => self.due_source_start().map(in_all_tiers).ok_or(Refusal::Obsolete),
+            // The high watermark of a follower or of a new leader may be behind.
+            LeaderStart(offset) | Uploaded(_, offset) => Ok(Dropped::Before(offset.min(committed))),
+
+            Diverged { leader_end, leader_start, .. } => {
+                let own_end = log.epochs.end_offset_for(leader_end.0, self.log.log_end_offset);
+                truncate(Truncation::for_diverging_epoch(
+                    self.log,
+                    leader_end,
+                    own_end,
+                    leader_start,
+                ))
+            }
+            OutOfRange { leader_start, .. } => {
+                truncate(Truncation::for_out_of_range(self.log, leader_start))
+            }
+            OverlappingBatch { base_offset, leader_start, .. } => {
+                // Two leaders of a mirror may have skipped different offsets, in the same source epoch.
+                let replaced = (self.mirror.is_some() && base_offset >= committed)
+                    .then_some(Truncation::To(base_offset));
+                truncate(
+                    Truncation::for_overlapping_batch(self.log, base_offset, leader_start)
+                        .or(replaced),
+                )
+            }
+            // A damaged leader may need this log for its repair.
+            MissedTombstones { fetch, .. }
+                if self.damage.damaged_replicas().contains(&fetch.leader)
+                    || self.electable.contains(&self.local) =>
+            {
+                Err(Refusal::MustKeep)
+            }
+            MissedTombstones { leader_start: offset, .. }
+            | MovedToTier { tiered_end: (_, offset), .. }
+            | ElectedBehindTier { tiered_end: (_, offset), .. } => {
+                truncate(Some(Truncation::FullyAndStartAt(offset)))
+            }
+
+            Unassigned | Replaced => Ok(Dropped::All),
+        }
+    }
+
+    /// Checks the phase and the role, and that the reason still holds.
+    fn admit_drop(&self, reason: &DropReason) -> Result<(), Refusal> {
+        use DropReason::*;
+        let (operation, is_current) = match reason {
+            Retention(_) => (Operation::Maintain, true),
+            DeleteRecords(_) => (Operation::DeleteRecords, true),
+            LeaderStart(_) => (Operation::Replicate, true),
+            SourceStart => (Operation::Maintain, self.leader().is_ok()),
+            Uploaded(term, _) => (Operation::Upload, self.tier_in(term).is_ok()),
+            DiscardedDamage(_) => (Operation::Inspect, true),
+            Diverged { fetch, .. }
+            | OutOfRange { fetch, .. }
+            | OverlappingBatch { fetch, .. }
+            | MissedTombstones { fetch, .. }
+            | MovedToTier { fetch, .. } => {
+                (Operation::Truncate, self.can_apply_fetch_response(fetch))
+            }
+            ElectedBehindTier { term, .. } => (Operation::Truncate, self.tier_in(term).is_ok()),
+            Unassigned | Replaced => (Operation::Delete, true),
+        };
+        if is_current { self.admit(operation) } else { Err(Refusal::Obsolete) }
+    }
+
+    fn plan_truncation(
+        &self,
+        reason: &DropReason,
+        requested: Truncation,
+        log: &LogView<'_>,
+    ) -> Result<TruncationPlan, Refusal> {
+        let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = requested;
+        // A truncation within a hole removes all of it, and so perhaps committed records.
+        if self.electable.contains(&self.local)
+            && log.holes.iter().any(|it| it.start < offset && offset <= it.end)
+        {
+            return Err(Refusal::MustKeep);
+        }
+        let is_set_aside = matches!(reason, DropReason::Diverged { .. })
+            && offset < self.log.log_end_offset
+            && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
+        let is_recovering = self.assignment().is_some_and(|it| it.is_recovering);
+        let first_lost = requested.first_lost_offset(self.log, self.high_watermark, is_recovering);
+        Ok(TruncationPlan {
+            truncation: match log.tombstone_retention_ms {
+                Some(_) => {
+                    requested.of_compacted_log(self.log.log_start_offset, self.high_watermark)
+                }
+                None => requested,
+            },
+            last_epoch: self.epoch_of_emptied_log(reason, requested),
+            set_aside_from: is_set_aside.then_some(offset),
+            // After missed tombstones, the leader has all records that still count.
+            first_lost: first_lost
+                .filter(|_| !matches!(reason, DropReason::MissedTombstones { .. })),
+        })
+    }
+
+    /// A read-only mirror must not continue from a local epoch. It takes the leader's epoch before the log's end:
+    /// with an earlier one the log would diverge again, and end below the high watermark.
+    fn epoch_of_emptied_log(&self, reason: &DropReason, requested: Truncation) -> LeaderEpoch {
+        let current = self.elected_in().unwrap_or(self.leader_epoch);
+        let epochs = match *reason {
+            DropReason::Diverged { leader_end: (common, end), .. }
+                if requested == Truncation::To(end) =>
+            {
+                [current, common]
+            }
+            DropReason::MovedToTier { tiered_end: (last, _), .. }
+            | DropReason::ElectedBehindTier { tiered_end: (last, _), .. } => [last, current],
+            _ => [current; 2],
+        };
+        let is_allowed = |it: &LeaderEpoch| {
+            it.0 >= 0 && (!self.is_read_only() || *it < self.config.first_local_epoch)
+        };
+        epochs.into_iter().find(is_allowed).unwrap_or(LeaderEpoch(0))
+    }
+
+    /// `None`: a new follower keeps the records above its high watermark, which may lag, and the leader's epochs
+    /// determine which of them diverge (KIP-101). The planted bug is the rule from before that.
+    pub fn truncation_for_new_leader(&self) -> Option<DropReason> {
+        let fetch = self.fetch_position().filter(|_| bug!(TruncateToHighWatermark))?;
+        let leader_end = (fetch.leader_epoch, fetch.high_watermark);
+        (fetch.high_watermark < fetch.offset).then_some(DropReason::Diverged {
+            fetch,
+            leader_end,
+            leader_start: Offset(0),
+        })
+    }
+}

@@ -1,0 +1,158 @@
+//! The checks of a fetch, in their order, and its effect on the leader's view of a follower.
+
+use std::time::Duration;
+
+use protocol::{BrokerEpoch, BrokerId, ErrorCode, LeaderEpoch, Offset, bug};
+use storage::LeaderEpochCache;
+use tiering::{FollowerLog, FollowerStart};
+
+use super::{Advance, Operation, Replica};
+use crate::{FetchIsolation, ReadBounds, ServedBy};
+
+/// A follower's broker id and broker epoch, from its Fetch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Follower {
+    pub broker: BrokerId,
+    pub epoch: BrokerEpoch,
+}
+
+/// One partition of a Fetch request.
+#[derive(Clone, Copy, Debug)]
+pub struct Fetch {
+    pub offset: Offset,
+    /// The follower's log start offset, or -1.
+    pub log_start_offset: Offset,
+    pub current_leader_epoch: LeaderEpoch,
+    pub last_fetched_epoch: LeaderEpoch,
+    pub isolation: FetchIsolation,
+    pub served_by: ServedBy,
+}
+
+/// The decision on a fetch.
+#[derive(Clone, Copy, Debug)]
+pub struct Served {
+    pub bounds: ReadBounds,
+    /// The epoch and its end offset at which the fetcher's log diverges (KIP-595). It then gets no records.
+    pub diverging: Option<(LeaderEpoch, Offset)>,
+    /// The offset that now counts as the follower's log end, and the result of that.
+    pub acknowledged: Option<(Offset, Option<Advance>)>,
+}
+
+impl Replica {
+    /// Checks a consumer's fetch. `leader_high_watermark` is the one in the leader's latest response to a follower.
+    pub fn serve_consumer(
+        &self,
+        fetch: &Fetch,
+        epochs: &LeaderEpochCache,
+        leader_high_watermark: Option<Offset>,
+    ) -> Result<Served, ErrorCode> {
+        self.check_leader_epoch(fetch.current_leader_epoch)?;
+        self.admit(Operation::Read(fetch.served_by))?;
+        if fetch.served_by != ServedBy::InSyncReplica || self.leader().is_ok() {
+            return self.serve(fetch, |epoch| self.epoch_end_offset_for_client(epoch, epochs));
+        }
+        // Only the leader can report a divergence: a follower does not know the epochs without records.
+        let mut bounds = self.read_bounds(fetch.isolation);
+        bounds.check_on_follower(fetch.offset, leader_high_watermark)?;
+        if bug!(FollowerServesBeyondHighWatermark) {
+            bounds.up_to = bounds.log_end_offset;
+        }
+        Ok(Served { bounds, diverging: None, acknowledged: None })
+    }
+
+    /// Checks a replica's fetch. With a `sender`, and a time after which it certainly sent the request, the fetch
+    /// offset acknowledges the records before it. `skips_tiered` is as for [`tiering::follower_start`].
+    pub fn serve_follower(
+        &mut self,
+        fetch: &Fetch,
+        sender: Option<(Follower, Option<Duration>)>,
+        skips_tiered: bool,
+        epochs: &LeaderEpochCache,
+        now: Duration,
+    ) -> Result<Served, ErrorCode> {
+        let checks_epochs = !bug!(FetchSkipsEpochCheck);
+        if checks_epochs {
+            self.check_leader_epoch(fetch.current_leader_epoch)?;
+        }
+        self.admit(Operation::Read(fetch.served_by))?;
+        let log = FollowerLog {
+            offsets: fetch.log_start_offset..fetch.offset,
+            last_epoch: fetch.last_fetched_epoch,
+        };
+        match self.follower_start(&log, skips_tiered) {
+            FollowerStart::Continue => {}
+            FollowerStart::Restart(_) => return Err(ErrorCode::OffsetMovedToTieredStorage),
+            FollowerStart::Wait => return Err(ErrorCode::ReplicaNotAvailable),
+        }
+        let end_of = |epoch| {
+            Ok(if checks_epochs {
+                self.epoch_end_offset(epoch, epochs)
+            } else {
+                (epoch, fetch.offset)
+            })
+        };
+        let served = self.serve(fetch, end_of)?;
+        let Some((Follower { broker, epoch }, sent_after)) = sender else { return Ok(served) };
+        if let Some((_, end)) = served.diverging {
+            self.mirror
+                .iter_mut()
+                .for_each(|it| it.follower_diverged(broker, end, fetch.offset, now));
+            return Ok(served);
+        }
+        if self
+            .mirror()
+            .is_some_and(|it| it.may_precede_truncation(broker, fetch.offset, sent_after, now))
+        {
+            return Ok(served);
+        }
+        // An empty log of a tiered partition may start at the tiered offset, above this one's start.
+        let is_tiered_start = self.tier.is_some() && log.offsets.is_empty();
+        if !self.electable.contains(&broker)
+            && !is_tiered_start
+            && let Some(end) = self.check_first_fetch(broker, log.offsets)?
+        {
+            return Ok(Served { diverging: Some((log.last_epoch, end)), ..served });
+        }
+        // Count the fetch offset only now that the follower's log is known not to diverge (KAFKA-8400).
+        let offset = self.producers.acknowledged_offset(fetch.offset, self.high_watermark);
+        let advance = self.follower_fetched(broker, epoch, offset, now)?;
+        sent_after.into_iter().for_each(|at| self.follower_confirmed(broker, at));
+        self.update_follower_log_start_offset(broker, fetch.log_start_offset);
+        Ok(Served { acknowledged: Some((offset, advance)), ..served })
+    }
+
+    /// Compares the fetcher's last epoch and its offset with this log.
+    fn serve(
+        &self,
+        fetch: &Fetch,
+        end_of: impl FnOnce(LeaderEpoch) -> Result<(LeaderEpoch, Offset), ErrorCode>,
+    ) -> Result<Served, ErrorCode> {
+        let served = Served {
+            bounds: self.read_bounds(fetch.isolation),
+            diverging: None,
+            acknowledged: None,
+        };
+        if fetch.last_fetched_epoch >= LeaderEpoch(0) {
+            let (epoch, end) = end_of(fetch.last_fetched_epoch)?;
+            if epoch < LeaderEpoch(0) {
+                return Err(ErrorCode::OffsetOutOfRange);
+            }
+            if epoch < fetch.last_fetched_epoch || end < fetch.offset {
+                return Ok(Served { diverging: Some((epoch, end)), ..served });
+            }
+        }
+        served.bounds.check(fetch.offset).map(|()| served)
+    }
+
+    /// As the leader: whether a follower with this log can fetch from the local log.
+    pub fn follower_start(&self, follower: &FollowerLog, skips_tiered: bool) -> FollowerStart {
+        self.tier().map_or(FollowerStart::Continue, |tier| {
+            tiering::follower_start(
+                follower,
+                self.log.log_start_offset,
+                tier.confirmed(),
+                skips_tiered,
+            )
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! The reasons to drop records.
+
+use super::{DropReason::*, *};
+use crate::LogView;
+
+/// The decision for a log with a hole at the offsets 5 to 7.
+fn decide(replica: &Replica, reason: DropReason) -> Result<Dropped, Refusal> {
+    let (epochs, holes) = (&Default::default(), Vec::from_iter(Some(Offset(5)..Offset(8))));
+    replica.decide_drop(
+        &reason,
+        &LogView { epochs, last_epoch: None, holes, tombstone_retention_ms: None },
+    )
+}
+
+#[test]
+fn log_start_never_passes_the_high_watermark() {
+    let mut replica = follower(&[1, 2]);
+    assert_eq!(decide(&replica, LeaderStart(Offset(9))), Ok(Dropped::Before(Offset(6))));
+    assert_eq!(decide(&replica, DeleteRecords(Offset(6))), Err(Refusal::NotLeader));
+    let _ = replica.assign(&assignment(2, LOCAL, &[1, 2]), NOW);
+    assert_eq!(decide(&replica, DeleteRecords(Offset(7))), Err(Refusal::MustKeep));
+    replica.set_features(&TopicConfig { remote_log: Some(Arc::default()), ..Default::default() });
+    assert_eq!(decide(&replica, DeleteRecords(Offset(6))), Ok(Dropped::RemoteBefore(Offset(6))));
+    assert_eq!(decide(&replica, DiscardedDamage(Offset(2))), Err(Refusal::MustKeep));
+}
+
+#[test]
+fn electable_replica_keeps_its_committed_records_and_a_stale_response_drops_none() {
+    let (fetch, leader_start) = (follower(&[2]).fetch_position().unwrap(), Offset(0));
+    let in_hole = Diverged { fetch, leader_end: (LeaderEpoch(0), Offset(7)), leader_start };
+    for reason in [in_hole, MissedTombstones { fetch, leader_start }] {
+        assert_eq!(decide(&follower(&[1, 2]), reason.clone()), Err(Refusal::MustKeep));
+        let mut replica = follower(&[2]);
+        assert!(
+            matches!(decide(&replica, reason.clone()), Ok(Dropped::Truncated(it)) if it.first_lost.is_none())
+        );
+        let _ = replica.assign(&assignment(2, FOLLOWERS[1], &[3]), NOW);
+        assert_eq!(decide(&replica, reason), Err(Refusal::Obsolete));
+    }
+}

@@ -1,0 +1,299 @@
+//! Dropping a partition's records: a new log start offset, a truncation, a restart of the log, and the removal of
+//! the replica. Each passes [`PartitionState::drop_records`] with its reason.
+
+use std::sync::Arc;
+
+use base::runtime::{
+    log::{error, info, warn},
+    observer::Event,
+};
+use protocol::{
+    ErrorCode, Offset, ProducerStateEntry, Timestamp, Uuid, api::delete_records::HIGH_WATERMARK,
+    bug, sometimes,
+};
+use replica::{
+    DropReason, Dropped, Operation, ProducerStates, Refusal, Truncation, TruncationPlan,
+};
+use storage::{Log, Removal};
+
+use crate::{
+    log_dirs::ProducerStateReplay,
+    partition::{Partition, PartitionState, StateGuard, jobs::drop_on_pool},
+};
+
+impl PartitionState {
+    /// Drops the records that the replica decides on. The caller's job removes their bytes, if it has one. For a
+    /// truncation, that job gets the plan and a working copy of the log.
+    pub(super) fn drop_records(
+        &mut self,
+        reason: &DropReason,
+    ) -> Result<Option<Box<(TruncationPlan, Log)>>, Refusal> {
+        match self.replica.decide_drop(reason, &(&self.log).into())? {
+            Dropped::Before(offset) => self.advance_log_start_offset(offset)?,
+            Dropped::RemoteBefore(offset) => {
+                if self.replica.tier_mut().is_some_and(|tier| tier.request_start(offset)) {
+                    self.wake_tier_task();
+                }
+                if bug!(DeleteRecordsSkipsManifest) {
+                    self.advance_log_start_offset(offset)?;
+                }
+            }
+            Dropped::Truncated(plan) => {
+                sometimes!("a follower starts to truncate");
+                let from = match plan.truncation {
+                    Truncation::To(offset) => offset,
+                    Truncation::FullyAndStartAt(_) => self.log.log_start_offset(),
+                };
+                self.observer.emit(&Event::Truncating { from });
+                self.staged_high_watermark = Offset(-1);
+                self.mark_changed();
+                return Ok(Some(Box::new((plan, self.log.begin_truncation()))));
+            }
+            Dropped::All => {
+                self.retire(ErrorCode::UnknownTopicOrPartition);
+                self.log.close_files();
+            }
+        }
+        Ok(None)
+    }
+
+    /// Followers learn the offset from their next fetch response.
+    fn advance_log_start_offset(&mut self, log_start_offset: Offset) -> Result<(), Refusal> {
+        if log_start_offset <= self.log.log_start_offset() {
+            return Ok(());
+        }
+        if let Err(error) = self.log.advance_log_start_offset(log_start_offset) {
+            error!(partition = %self.log.topic_partition(), error = %error, "storage failed");
+            if self.log.log_dir().failure().is_some() {
+                self.take_offline();
+            }
+            return Err(Refusal::Failed);
+        }
+        self.observer.emit(&Event::LogStartMoved { log_start_offset });
+        let advance = self.replica.log_start_moved(log_start_offset);
+        self.mark_changed();
+        self.complete_delayed_requests(advance);
+        Ok(())
+    }
+
+    /// Runs with each move of the high watermark, so that a mirror's consumer gets OFFSET_OUT_OF_RANGE instead of
+    /// passing a gap batch.
+    pub(super) fn follow_source_start(&mut self) {
+        if self.replica.mirror().is_some() {
+            let _nothing_due = self.drop_records(&DropReason::SourceStart);
+        }
+    }
+}
+
+impl Partition {
+    /// As the leader, moves the log start offset up to `before`; [`HIGH_WATERMARK`] stands for the high
+    /// watermark. Returns that offset. Retention deletes the files. A tiered partition writes the offset to
+    /// its bucket first.
+    ///
+    /// Errors: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR; OFFSET_OUT_OF_RANGE beyond the high watermark,
+    /// POLICY_VIOLATION if `cleanup.policy` is only `compact`, or the topic is a read-only mirror.
+    pub fn delete_records(&self, before: Offset) -> Result<Offset, ErrorCode> {
+        let mut state = self.state();
+        state.replica.admit(Operation::DeleteRecords)?;
+        let policy = state.config.cleanup_policy;
+        if policy.compact && !policy.delete {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let before = if before == HIGH_WATERMARK { state.replica.high_watermark() } else { before };
+        state.drop_records(&DropReason::DeleteRecords(before))?;
+        Ok(before)
+    }
+
+    /// Deletes the segments that retention or the log start offset has made obsolete. None above the
+    /// last stable offset goes: its transaction could still commit, without its first records.
+    pub async fn delete_old_segments(self: &Arc<Self>, now: Timestamp) {
+        let mut deleted = 0;
+        // Records appended meanwhile may be expired too. Leaving them for the next check bounds
+        // this one.
+        let end = self.state().replica.last_stable_offset();
+        // Delete a few segments at a time, so that syncs can run in between.
+        let step = async move |partition: Arc<Self>| partition.delete_segment_batch(now, end).await;
+        while let Ok(segments @ 1..) = self.locked(Operation::Maintain, step).await {
+            deleted += segments;
+        }
+        if deleted > 0 {
+            info!(partition = %self.name, segments = deleted, "deleted old segments");
+        }
+    }
+
+    /// Deletes a few of the old segments before `end`. Returns how many it deleted.
+    async fn delete_segment_batch(
+        self: &Arc<Self>,
+        now: Timestamp,
+        end: Offset,
+    ) -> Result<usize, Refusal> {
+        let lookup = Log::age_lookup_for_retention;
+        let limit = move |state: &PartitionState| state.replica.last_stable_offset().min(end);
+        if self.with_segment_ages(lookup, |it| it.log.is_all_deletable(now, limit(it))).await? {
+            // If the roll finds the disk full, deleting the other segments frees space for it.
+            let _logged = self.roll(move |state| state.begin_roll(now)).await;
+        }
+        self.with_segment_ages(lookup, |_| Ok(())).await?;
+        let deletion = self.run_job(
+            Operation::Maintain,
+            |state| {
+                if lookup(&state.log).is_some() {
+                    // Another thread has just changed the configuration.
+                    return Err(Refusal::Obsolete);
+                }
+                let expired = state.log.expired_segments(now, limit(state));
+                let (count, start) = state.check(expired)?;
+                state.drop_records(&DropReason::Retention(start))?;
+                state.log.begin_deletion_of(count).ok_or(Refusal::Obsolete)
+            },
+            |mut job| (job.run(), job),
+            |state, (result, job)| Ok((state.log.finish_deletion(&job), result, job)),
+        );
+        let (deleted, result, job) = deletion.await?;
+        self.delete_later(move || job.into_deleted_files()).await;
+        self.state().check(result).and(Ok(deleted))
+    }
+
+    /// Takes the log out of use and deletes it; its waiters fail. Returns the job that removes its files.
+    pub(crate) async fn delete(
+        self: &Arc<Self>,
+        reason: DropReason,
+        suffix: Uuid,
+    ) -> Option<Removal> {
+        let this = Arc::clone(self);
+        let deleted = self.job(
+            Operation::Delete,
+            move |state| state.drop_records(&reason),
+            move |_| this.log_dir.delete(&this.name, suffix),
+            |_, result| Ok(result),
+        );
+        let deleted = deleted.await.ok()?;
+        match &deleted {
+            Ok(_) => info!(partition = %self.name, "log deleted"),
+            Err(error) => {
+                error!(partition = %self.name, error = %error, "failed to delete the log")
+            }
+        }
+        deleted.ok()
+    }
+
+    /// Truncates or restarts the log. `producers` is the state of a log that restarts at the tiered offset.
+    pub(super) async fn truncate(
+        self: &Arc<Self>,
+        reason: DropReason,
+        producers: Option<Vec<ProducerStateEntry>>,
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        {
+            // The fetcher retries this refusal, and must not wait for the locks each time.
+            let state = self.state();
+            if state.replica.decide_drop(&reason, &(&state.log).into()) == Err(Refusal::MustKeep) {
+                return Err(Refusal::MustKeep);
+            }
+        }
+        let prepare = move |state: &mut StateGuard<'_>| {
+            let (begun, partition) = (state.drop_records(&reason), &state.partition.name);
+            if let Err(Refusal::UnknownDivergence) = begun {
+                warn!(%partition, ?reason, "log diverges from the leader at an unknown offset");
+            } else if let (Ok(_), DropReason::MissedTombstones { .. }) = (&begun, &reason) {
+                warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it anew");
+            }
+            Ok(begun?.expect("the reason is one for a truncation"))
+        };
+        let truncated = self.job(
+            Operation::Truncate,
+            prepare,
+            move |mut job| (truncate_log(&mut job.1, job.0, producers, now), job),
+            |state, (result, job)| state.finish_truncation(*job, result),
+        );
+        truncated.await
+    }
+}
+
+impl StateGuard<'_> {
+    fn finish_truncation(
+        &mut self,
+        (plan, log): (TruncationPlan, Log),
+        result: Result<ProducerStates, TruncationFailure>,
+    ) -> Result<(), Refusal> {
+        let (end, high_watermark) = (self.log.log_end_offset(), self.replica.high_watermark());
+        let had_holes = self.log.needs_repair();
+        drop_on_pool(self.log.finish_truncation(log));
+        if had_holes || self.log.needs_repair() {
+            self.holes_changed();
+            self.partition.request_work();
+        }
+        if result.as_ref().is_err_and(|failure| !failure.is_retriable) {
+            // Only recovery can determine how much of the log is left.
+            self.take_offline_until_recovery();
+        }
+        let producers = self.check(result.map_err(|failure| failure.error))?;
+        self.truncated(producers);
+        let (partition, leader_epoch) = (&self.partition.name, self.replica.leader_epoch());
+        let (log_start_offset, to) = (self.log.log_start_offset(), self.log.log_end_offset());
+        info!(%partition, %leader_epoch, from = %end, %to, %log_start_offset, "truncated");
+        if let Some(from) = plan.first_lost {
+            warn!(
+                name: base::runtime::log_levels::DATA_LOSS,
+                %partition, %leader_epoch, %from, to = %end, %high_watermark,
+                "records are lost: truncated possibly acknowledged records that the leader does not have"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// A truncation that failed.
+#[derive(Debug)]
+struct TruncationFailure {
+    error: storage::Error,
+    /// Whether the log is unchanged, so that it can be retried.
+    is_retriable: bool,
+}
+
+/// Truncates the log and rebuilds the producer state from the rest. Blocks.
+fn truncate_log(
+    log: &mut Log,
+    TruncationPlan { truncation, last_epoch, set_aside_from, .. }: TruncationPlan,
+    producers: Option<Vec<ProducerStateEntry>>,
+    now: Timestamp,
+) -> Result<ProducerStates, TruncationFailure> {
+    if let Some(offset) = set_aside_from {
+        let path = log
+            .set_aside(offset)
+            .map_err(|error| TruncationFailure { error, is_retriable: true })?;
+        warn!(
+            partition = %log.topic_partition(),
+            from = %offset,
+            to = %log.log_end_offset(),
+            path = %path.display(),
+            "set aside the records that the leader was elected without"
+        );
+    }
+    let truncated = match truncation {
+        Truncation::To(offset) => log.truncate_to(offset, now).map(drop),
+        Truncation::FullyAndStartAt(offset) => log.truncate_fully_and_start_at(offset, now),
+    };
+    truncated.map_err(|error| TruncationFailure {
+        is_retriable: log.can_retry_truncation(&error),
+        error,
+    })?;
+    let is_discarded = matches!(truncation, Truncation::FullyAndStartAt(_));
+    let started = match producers {
+        Some(producers) => log
+            .start_with_producers(&producers)
+            .and_then(|()| log.assign_epoch_if_emptied(last_epoch)),
+        // Without an epoch, the next fetch shows the leader that the log has no producer state.
+        None if is_discarded && log.config().is_tiered => Ok(()),
+        None => log.assign_epoch_if_emptied(last_epoch),
+    };
+    match started {
+        // The log is empty and has no epoch, so it is started again once the disk has space.
+        Err(error) if is_discarded && error.is_resource_exhausted() => {}
+        started => started.map_err(|error| TruncationFailure { error, is_retriable: false })?,
+    }
+    let mut producers = ProducerStateReplay::new(log.config());
+    log.replay_producers(&mut producers)
+        .map_err(|error| TruncationFailure { error, is_retriable: false })?;
+    Ok(if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers.states })
+}
