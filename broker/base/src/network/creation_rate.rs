@@ -19,8 +19,9 @@ impl CreationRate {
     /// How long the next connection must wait.
     pub(super) fn delay(&self, limit: Option<u32>, now: Instant) -> Duration {
         let Some(rate) = limit.map(|it| it.max(1)) else { return Duration::ZERO };
-        // The debt from a much higher limit must not stop all connections.
-        self.0.lock().refill(rate.into(), now).limit_debt(WINDOW).delay(WINDOW - WINDOW / rate)
+        // The debt from a much higher limit must not stop all connections. The second window keeps
+        // the debt of listeners that have accepted at the same time.
+        self.0.lock().refill(rate.into(), now).limit_debt(2 * WINDOW).delay(WINDOW - WINDOW / rate)
     }
 
     /// Counts an accepted connection.
