@@ -196,7 +196,7 @@ impl Partition {
             if let Err(Refusal::UnknownDivergence) = begun {
                 warn!(%partition, ?reason, "log diverges from the leader at an unknown offset");
             } else if let (Ok(_), DropReason::MissedTombstones { .. }) = (&begun, &reason) {
-                warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it anew");
+                warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it again");
             }
             Ok(begun?.expect("the reason is one for a truncation"))
         };
