@@ -194,6 +194,8 @@ fn check_no_stray_logs(world: &World) -> Result<(), Violation> {
             let name = log.file_name().unwrap_or_default().to_string_lossy();
             match name.rsplit_once('-').map_or("", |(_, suffix)| suffix) {
                 "delete" | "future" | "source" => true,
+                // So is the older copy on a disk that was left out.
+                "stray" if machine.has_left_out_a_log_dir() => false,
                 "stray" => topic_id(machine, log)
                     .is_some_and(|id| image.topics().iter().any(|topic| topic.id == id)),
                 index => index.parse::<u32>().is_ok() && !assigned.contains(&*name),

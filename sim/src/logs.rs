@@ -30,7 +30,8 @@ const TRUNCATION_TARGET: &str = "broker::replica_manager::partition::dropping";
 
 /// The module that logs damage, and the starts of those messages.
 const DAMAGE_TARGET: &str = "broker::replica_manager";
-const DAMAGE_MESSAGES: [&str; 6] = [
+const DAMAGE_MESSAGES: [&str; 7] = [
+    "no checkpoint confirms the log's end",
     "the log is damaged",
     "the log has lost synced records",
     "rebuilt a damaged file",
@@ -97,6 +98,13 @@ pub(crate) fn false_damage() -> Option<String> {
     FALSE_DAMAGE.with_borrow(Clone::clone)
 }
 
+fn is_false_alarm(message: &str, damaged: &BTreeSet<NodeId>) -> bool {
+    match DAMAGE_MESSAGES.iter().any(|start| message.starts_with(start)) {
+        true => !damaged.contains(&madsim::plugin::node()),
+        false => damaged.is_empty() && message.starts_with("the leader lacks committed records"),
+    }
+}
+
 /// The fields of a log line. A truncation goes from log end offset `from` to `to`.
 #[derive(Debug, Default)]
 struct Line {
@@ -129,8 +137,7 @@ impl<S: Subscriber> Layer<S> for CaptureLayer {
             TRUNCATIONS.with_borrow_mut(|all| all.push(line));
         } else if line.message.starts_with("records are lost") {
             WARNINGS.with_borrow_mut(|all| all.insert(line.partition));
-        } else if DAMAGE_MESSAGES.iter().any(|start| line.message.starts_with(start))
-            && !DAMAGED_NODES.with_borrow(|nodes| nodes.contains(&madsim::plugin::node()))
+        } else if DAMAGED_NODES.with_borrow(|nodes| is_false_alarm(&line.message, nodes))
             && false_damage().is_none()
         {
             let (at, Line { partition, message, .. }) = (now().as_secs_f64(), line);

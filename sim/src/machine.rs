@@ -120,6 +120,7 @@ struct MachineState {
     needs_new_disk: bool,
     is_paused: bool,
     store_was_damaged: bool,
+    has_left_out_a_log_dir: bool,
     stream: Stream,
 }
 
@@ -130,6 +131,7 @@ struct Process {
     /// A shutdown was requested.
     stop_requested: AtomicBool,
     stop: Notify,
+    lacks_log_dir: bool,
 }
 
 /// Loads a node's configuration from the settings of the spec.
@@ -196,8 +198,25 @@ impl Machine {
 
     /// Starts the node's process, and powers the machine on if needed.
     pub fn start(&self) {
+        self.start_with(self.shared.config.clone());
+    }
+
+    /// Like [`Machine::start`], with a slip in `log.dirs`.
+    pub(crate) fn start_without_last_log_dir(&self) {
+        let mut config = self.shared.config.clone();
+        config.log_dirs.pop();
+        self.state().has_left_out_a_log_dir = true;
+        self.start_with(config);
+    }
+
+    pub(crate) fn has_left_out_a_log_dir(&self) -> bool {
+        self.state().has_left_out_a_log_dir
+    }
+
+    fn start_with(&self, config: BrokerConfig) {
         let Shared { node, disk, network, address, .. } = &*self.shared;
-        let process = Arc::new(Process::default());
+        let lacks_log_dir = config.log_dirs != self.shared.config.log_dirs;
+        let process = Arc::new(Process { lacks_log_dir, ..Process::default() });
         let before = self.state().process.replace(Arc::clone(&process));
         assert!(before.is_none(), "the machine already runs a process");
         self.note("start");
@@ -209,7 +228,7 @@ impl Machine {
         network.power_on(*address);
         let env = self.env(disk.reopen());
         Handle::current().restart(*node);
-        let running = self.clone().run(Arc::clone(&process), env);
+        let running = self.clone().run(Arc::clone(&process), config, env);
         let running = self.madsim_node().spawn(running);
         let machine = self.clone();
         tokio::spawn(async move {
@@ -221,8 +240,12 @@ impl Machine {
     }
 
     /// The equivalent of `main`. Returns the error message with which the process exits.
-    async fn run(self, process: Arc<Process>, env: Env) -> Result<(), String> {
-        let config = self.shared.config.clone();
+    async fn run(
+        self,
+        process: Arc<Process>,
+        config: BrokerConfig,
+        env: Env,
+    ) -> Result<(), String> {
         // The observer finds a bucket's objects by the cluster id, which a single node would otherwise draw.
         if (self.shared.needs_format || self.shared.bucket.is_some()) && !self.state().is_formatted
         {
@@ -447,7 +470,8 @@ impl Machine {
         let has_failed = disk.has_failed() || self.stores().has_failed();
         disk.clear_faults();
         self.stores().cancel_failures();
-        if has_failed || disk.is_down() {
+        let lacks_log_dir = self.state().process.as_ref().is_some_and(|it| it.lacks_log_dir);
+        if has_failed || disk.is_down() || lacks_log_dir {
             self.kill();
         }
     }

@@ -14,6 +14,7 @@ pub mod kill;
 pub mod late_duplicate;
 pub(crate) mod mirror;
 pub(crate) mod object_store;
+pub(crate) mod offline_damage;
 pub(crate) mod operations;
 pub mod partition;
 pub mod pause;

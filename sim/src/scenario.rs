@@ -124,6 +124,7 @@ scenarios! {
         damage::most_complete_log_leads_after_power_loss,
         damage::late_replica_sets_its_extra_records_aside,
         damage::shortened_log_does_not_lead_after_a_clean_stop,
+        damage::slips_and_decay_on_stopped_brokers_lose_no_record,
         damage::damaged_records_are_served_and_repaired_from_other_replicas,
         damage::lagging_follower_copies_no_corrupt_batch,
         damage::log_that_was_never_created_is_no_damage,

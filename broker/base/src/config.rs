@@ -220,6 +220,12 @@ pub struct BrokerConfig {
     pub log_journal_bytes: usize,
     /// The background scrub; `None` if it is off.
     pub scrub: Option<ScrubConfig>,
+    /// `ottla.set.aside.retention.ms`; `None` for ever.
+    pub set_aside_retention: Option<Duration>,
+    /// `ottla.lost.log.dirs`.
+    pub lost_log_dirs: Vec<String>,
+    /// The replication factor of each internal topic once there are enough brokers.
+    pub internal_replication_factors: Vec<(&'static str, i16)>,
     /// The capacity of the incremental fetch session cache.
     pub fetch_sessions_max: usize,
     /// The windows of client quotas.
@@ -443,6 +449,17 @@ impl BrokerConfig {
             fetch_zero_copy_bytes_min: settings.count("ottla.fetch.zero.copy.min.bytes")?,
             log_journal_bytes: settings.count("ottla.log.journal.bytes")?,
             scrub: ScrubConfig::from_settings(settings)?,
+            set_aside_retention: settings
+                .number("ottla.set.aside.retention.ms")
+                .try_into()
+                .ok()
+                .map(Duration::from_millis),
+            lost_log_dirs: settings
+                .list("ottla.lost.log.dirs")
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            internal_replication_factors: defaults::internal_replication_factors(settings),
             fetch_sessions_max: settings.count("max.incremental.fetch.session.cache.slots")?,
             quotas: QuotaSettings::from_settings(settings),
             described_partitions_max: settings.count("max.request.partition.size.limit")?,

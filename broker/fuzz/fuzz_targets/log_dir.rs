@@ -131,7 +131,7 @@ fn write_log() -> Result<[Files; 2]> {
             last_stable_offset,
         });
     }
-    log.advance_log_start_offset(Offset(1))?;
+    log.advance_log_start_offset(Offset(1), storage::StartReason::DeleteRecords)?;
     let job = log.begin_sync().ok_or("nothing to sync")?;
     job.run()?;
     log.finish_sync(job);

@@ -11,6 +11,8 @@ use metadata::{
 };
 use protocol::{BrokerId, DirectoryId, LeaderEpoch, Offset, bug};
 
+use crate::WriteErrors;
+
 type Offsets = Range<Offset>;
 
 /// The records that the log has lost at its end, until it has them again or leads without them.
@@ -32,6 +34,18 @@ pub struct Damage {
     /// The holes that the metadata lists from before the log was opened, until they are checked again.
     unchecked: Option<Vec<ReplicaDamage>>,
     damaged_replicas: Vec<BrokerId>,
+    /// Those of them that may not join the ISR even while it is below its minimum.
+    barred_replicas: Vec<BrokerId>,
+    isr_size: usize,
+    /// The committed records that the leader lacks, until the next leader.
+    missing_on_leader: Option<Offsets>,
+    /// Whether the log has intact batches after a torn write, which the other replicas may be able to fill in.
+    is_undecided: bool,
+    /// The free space that the repair waits for, in bytes.
+    space_needed: Option<u64>,
+    write_errors: WriteErrors,
+    /// See [`Partition::protected_from`].
+    protected_from: LeaderEpoch,
     /// See [`Partition::lossy_epoch`].
     lossy_epoch: LeaderEpoch,
 }
@@ -54,18 +68,22 @@ impl Damage {
         let own = || listed.damage.iter().filter(move |it| it.broker == local);
         self.damaged_replicas =
             listed.replicas.iter().copied().filter(|id| listed.is_damaged(*id)).collect();
-        self.lossy_epoch = listed.lossy_epoch;
+        self.barred_replicas =
+            listed.replicas.iter().copied().filter(|id| listed.is_barred_from_isr(*id)).collect();
+        self.isr_size = if self.damaged_replicas.is_empty() { 0 } else { listed.isr.len() };
+        (self.lossy_epoch, self.protected_from) = (listed.lossy_epoch, listed.protected_from);
+        self.missing_on_leader.take_if(|_| !listed.is_protected());
         let is_listed = match compares_logs {
             true => own().any(|it| it.kind == DamageKind::LostTail),
             // A lower `metadata.version` has only the report of a lost directory.
             false => listed.directory(local) == Some(DirectoryId::LOST),
         };
-        let is_known = is_listed && !listed.isr.contains(&local) && !listed.elr.contains(&local);
+        let is_known = is_listed && !listed.is_electable(local);
         if is_known && let Some(LostTail::Unreported(offsets)) = &self.lost_tail {
             self.lost_tail = Some(LostTail::Reported(offsets.clone()));
         }
         self.unchecked.is_none().then(|| {
-            let holes = own().filter(|it| it.kind != DamageKind::LostTail).copied().collect();
+            let holes = own().filter(|it| it.kind.is_hole()).copied().collect();
             self.unchecked.insert(holes).iter().map(|it| it.start_offset..it.end_offset).collect()
         })
     }
@@ -80,6 +98,55 @@ impl Damage {
         &self.damaged_replicas
     }
 
+    /// The replicas that may not join the ISR. One with holes may, if writes need it.
+    pub(crate) fn kept_out_of_isr(&self, min_insync_replicas: usize) -> &[BrokerId] {
+        if self.isr_size < min_insync_replicas {
+            &self.barred_replicas
+        } else {
+            &self.damaged_replicas
+        }
+    }
+
+    /// See [`Partition::is_protected`].
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.protected_from >= LeaderEpoch(0)
+    }
+
+    /// Whether an election or a recovery may have left out committed records of this epoch.
+    pub(crate) fn may_be_overruled(&self, epoch: LeaderEpoch) -> bool {
+        epoch < self.protected_from
+    }
+
+    /// Stops following the leader, which lacks these committed records. The controller then compares the logs.
+    pub fn refuse_leader(&mut self, missing: Offsets) {
+        self.missing_on_leader = Some(missing);
+    }
+
+    #[must_use]
+    pub fn refuses_leader(&self) -> bool {
+        self.missing_on_leader.is_some()
+    }
+
+    /// Whether the log's end depends on the other replicas. The replica takes no role meanwhile.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        self.is_undecided
+    }
+
+    pub fn set_undecided(&mut self, is_undecided: bool) {
+        self.is_undecided = is_undecided;
+    }
+
+    /// The free space that the repair waits for, in bytes.
+    pub fn space_needed_mut(&mut self) -> &mut Option<u64> {
+        &mut self.space_needed
+    }
+
+    pub fn write_errors_mut(&mut self) -> &mut WriteErrors {
+        &mut self.write_errors
+    }
+
     pub(crate) fn precedes_lossy_election(&self, epoch: LeaderEpoch) -> bool {
         epoch < self.lossy_epoch
     }
@@ -90,7 +157,8 @@ impl Damage {
     }
 
     /// From here on, that leader's log defines the committed records.
-    pub(crate) fn leader_known(&mut self) {
+    pub(crate) fn leader_known(&mut self, is_new_epoch: bool) {
+        self.missing_on_leader.take_if(|_| is_new_epoch);
         self.committed_end = None;
     }
 
@@ -107,10 +175,24 @@ impl Damage {
             .iter()
             .map(|(LostTail::Unreported(it) | LostTail::Reported(it))| (it, DamageKind::LostTail));
         let kind = |hole| {
-            if overlaps(&self.no_copy, hole) { DamageKind::NoCopy } else { DamageKind::Hole }
+            if overlaps(&self.no_copy, hole) {
+                DamageKind::NoCopy
+            } else if self.space_needed.is_some() {
+                DamageKind::NoSpace
+            } else {
+                DamageKind::Hole
+            }
         };
-        let ranges =
-            tail.chain(holes.iter().map(|hole| (hole, kind(hole)))).take(DAMAGED_RANGES_MAX);
+        let refused = self.missing_on_leader.iter().map(|it| (it, DamageKind::MissingOnLeader));
+        let unwritable = self
+            .write_errors
+            .retry_after()
+            .map(|_| (&(Offset(0)..Offset(0)), DamageKind::Unwritable));
+        let ranges = tail
+            .chain(refused)
+            .chain(unwritable)
+            .chain(holes.iter().map(|hole| (hole, kind(hole))))
+            .take(DAMAGED_RANGES_MAX);
         let ranges: Vec<_> = ranges
             .map(|(it, kind)| ReplicaDamage {
                 broker,
@@ -118,6 +200,7 @@ impl Damage {
                 end_offset: it.end,
                 kind,
             })
+            .filter_map(|it| if self.is_protected() { Some(it) } else { it.unprotected() })
             .collect();
         if ranges.is_empty() { self.unchecked.clone().unwrap_or_default() } else { ranges }
     }
@@ -153,6 +236,7 @@ impl Damage {
 
     /// Forgets the decisions about the holes that are gone.
     pub fn holes_changed(&mut self, holes: &[Offsets]) {
+        self.space_needed = None;
         self.no_copy.retain(|it| overlaps(holes, it));
         self.discarded.retain(|it| overlaps(holes, it));
     }

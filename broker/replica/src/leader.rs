@@ -32,6 +32,8 @@ pub struct Leader {
     /// Boxed, because the map allocates room for eleven.
     followers: BTreeMap<BrokerId, Box<Follower>>,
     replication_factor: usize,
+    /// Whether neither the followers nor the quorum reach this leader.
+    pub(crate) is_cut_off: bool,
 }
 
 impl Leader {
@@ -55,6 +57,7 @@ impl Leader {
             pending_isr: None,
             followers,
             replication_factor: 0,
+            is_cut_off: false,
         };
         leader.update_assignment(assignment);
         leader
@@ -118,6 +121,10 @@ impl Leader {
         self.has_min_isr(min_insync_replicas) && self.maximal_isr().all(has_fetched)
     }
 
+    pub(crate) fn has_fetched_since(&self, broker: BrokerId, since: Duration) -> bool {
+        self.followers.get(&broker).and_then(|it| it.last_seen_at()) >= Some(since)
+    }
+
     pub(crate) fn confirm(&mut self, broker: BrokerId, sent_after: Duration) {
         if let Some(follower) = self.followers.get_mut(&broker) {
             follower.confirm(sent_after);
@@ -142,6 +149,7 @@ impl Leader {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         follower.update_fetch_state(broker_epoch, fetch_offset, leader_end_offset, now);
+        self.is_cut_off &= !self.isr.contains(&broker);
         Ok(())
     }
 
@@ -191,14 +199,15 @@ impl Leader {
         }
     }
 
-    /// The log start offsets of the followers on active brokers; -1 if not reported yet.
+    /// The log start offsets of the selected followers; -1 if not reported yet.
     pub(crate) fn follower_log_start_offsets(
         &self,
-        active: &ActiveBrokers,
+        is_selected: impl Fn(&BrokerId) -> bool,
     ) -> impl Iterator<Item = Offset> {
-        let active_followers =
-            self.followers.iter().filter(|(broker, _)| active.contains_key(*broker));
-        active_followers.map(|(_, follower)| follower.log_start_offset.unwrap_or(Offset(-1)))
+        self.followers
+            .iter()
+            .filter(move |(broker, _)| is_selected(broker))
+            .map(|(_, follower)| follower.log_start_offset.unwrap_or(Offset(-1)))
     }
 
     /// The start offset of this leader epoch.

@@ -13,6 +13,7 @@ mod read_bounds;
 mod replica;
 mod tier;
 mod verification;
+mod write_errors;
 
 pub use acks::Acks;
 pub use alter_partition::CommittedIsr;
@@ -35,3 +36,4 @@ pub use replica::{
 };
 pub use tier::{Term, Tier, TierStatus, TierUpdate};
 pub use verification::VerificationGuard;
+pub use write_errors::WriteErrors;

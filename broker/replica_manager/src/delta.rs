@@ -120,13 +120,18 @@ impl ReplicaManager {
                 let name = TopicPartition { topic: name.clone(), partition: *index };
                 let assigned_dir = partition.newer.directory(self.cluster.node_id);
                 let is_lost = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
-                let is_unavailable = is_lost && !self.log_dirs.has_log(&name);
+                let is_unavailable = (is_lost && !self.log_dirs.has_log(&name))
+                    || self.log_dirs.awaits_left_out_dir(&name, &partition.newer);
                 let request = OpenRequest {
                     name,
                     topic_id: *id,
                     config: Arc::clone(&config),
                     is_expected: is_first && partition.newer.elr.contains(&self.cluster.node_id),
                     has_peers: partition.newer.replicas.len() > 1,
+                    recovery: storage::RecoveryConfig {
+                        is_protected: partition.newer.is_protected(),
+                        leader_epoch: Some(partition.newer.leader_epoch),
+                    },
                 };
                 if is_unavailable {
                     // The log returns with its directory. In another directory it would restart
@@ -289,6 +294,7 @@ impl ReplicaManager {
         self.throttles.update(image, delta);
         let mut configs = ChangedConfigs::new(&self.config, image, delta);
         let active = Arc::new(active_brokers(image));
+
         if !delta.brokers.is_empty() {
             for partition in hosted.values().filter(|hosted| hosted.brokers_changed(&active)) {
                 self.alter_partition.schedule_isr_check(partition);
@@ -300,7 +306,9 @@ impl ReplicaManager {
                 let Some(partition) = hosted.get(&(*id, *index)) else {
                     let assigned_dir = change.newer.directory(node_id);
                     // A failed directory is reported in the broker heartbeat instead.
-                    let has_failed = assigned_dir.is_some_and(|id| self.log_dirs.is_failed(id));
+                    let has_failed = assigned_dir.is_some_and(|id| {
+                        self.log_dirs.is_failed(id) || self.log_dirs.is_left_out(id)
+                    });
                     if self.partitions.has_open_failed_permanently(&(*id, *index)) && !has_failed {
                         self.directory_assignments.report_lost((*id, *index), assigned_dir);
                     } else if let Some(dir) = self.partitions.pending_dir(&(*id, *index)) {
@@ -337,15 +345,21 @@ impl ReplicaManager {
 
     fn apply_configs(&self, image: &ClusterImage, delta: &Delta) {
         if delta.configs.is_empty()
+            && delta.features.is_none()
             && delta.remote_logs.is_empty()
             && delta.mirror_topics.is_empty()
         {
             return;
         }
         let mut configs = ChangedConfigs::new(&self.config, image, delta);
+        let active = Arc::new(active_brokers(image));
         for partition in self.partitions.hosted.load().values() {
             if let Some(config) = configs.get(partition) {
                 partition.configure(config);
+                // `min.insync.replicas` decides whether the ISR needs a damaged replica.
+                if partition.brokers_changed(&active) {
+                    self.alter_partition.schedule_isr_check(partition);
+                }
                 self.attach_remote_log(partition);
             }
         }
@@ -387,6 +401,8 @@ impl<'a> ChangedConfigs<'a> {
     fn resolve(&self, partition: &Partition) -> Option<TopicConfig> {
         let topic = partition.topic().as_str();
         let has_changed = self.all_topics
+            || (topic_config::depends_on_other_topics(topic)
+                && (!self.delta.configs.is_empty() || self.delta.features.is_some()))
             || self.delta.remote_logs.contains(&partition.key().0)
             || self.delta.mirror_topics.contains(&partition.key().0)
             || self.delta.configs.contains_key(&ConfigResource::topic(topic));

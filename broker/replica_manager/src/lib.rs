@@ -8,6 +8,7 @@
 
 mod alter_partition;
 mod assignment_log;
+mod cut_off;
 mod delta;
 mod directory_assignments;
 pub mod fetch_session;
@@ -44,6 +45,7 @@ use protocol::{PartitionIndex, TopicId, sync::Mutex};
 use tokio::task::JoinHandle;
 
 use alter_partition::AlterPartitionManager;
+pub use cut_off::CutOffWatch;
 use directory_assignments::DirectoryAssignments;
 use fetch_session::FetchSessionCache;
 pub use kept_logs::KeptLogs;
@@ -70,6 +72,7 @@ pub struct ReplicaManager {
     pub alter_partition: Arc<AlterPartitionManager>,
     pub batch_validator: BatchValidator,
     pub throttles: Arc<Throttles>,
+    pub cut_off: Arc<CutOffWatch>,
     /// Both are set if this broker has tiered storage.
     pub remote: Option<Arc<RemoteStorage>>,
     remote_logs: Option<Arc<RemoteLogManager>>,
@@ -125,6 +128,7 @@ impl ReplicaManager {
             repairer: Arc::new(repairer),
             log_dirs: Arc::new(log_dirs),
             alter_partition: Arc::default(),
+            cut_off: Arc::default(),
             batch_validator: BatchValidator::new(config.compressed_batch_validation_enable),
             throttles,
             fetchers: Arc::new(ReplicaFetcherManager::new(context, supervisor.clone())),
@@ -159,6 +163,16 @@ impl ReplicaManager {
                     .spawn("remote cache expiry", move || Arc::clone(&remote).expire_cached()),
             );
         }
+        let watched = (
+            Arc::clone(&self.cut_off),
+            Arc::clone(cluster),
+            Arc::clone(partitions),
+            config.broker_session_timeout,
+        );
+        tasks.push(supervisor.spawn("cut-off watch", move || {
+            let (watch, cluster, partitions, session_timeout) = watched.clone();
+            watch.run(cluster, partitions, session_timeout)
+        }));
         let repairer = Arc::clone(&self.repairer);
         tasks.push(supervisor.spawn("log repairer", move || Arc::clone(&repairer).run()));
         for (dir, config) in self.log_dirs.all().iter().filter_map(|dir| Some((dir, config.scrub?)))
@@ -169,6 +183,14 @@ impl ReplicaManager {
             tasks.push(supervisor.spawn("scrubber", move || scrubber.clone().run()));
         }
         tasks
+    }
+
+    /// How long records that were set aside are kept; `None` for ever.
+    pub fn set_aside_retention(&self) -> Option<std::time::Duration> {
+        let level = self.cluster.metadata.image().metadata_version();
+        self.config
+            .set_aside_retention
+            .filter(|_| level >= metadata::MetadataVersion::PROTECTED_RECORDS)
     }
 
     pub fn fetch_sessions(&self) -> MutexGuard<'_, FetchSessionCache> {

@@ -12,12 +12,14 @@ mod journal;
 mod keeping;
 mod latency;
 mod latency_probe;
+mod left_out;
 mod locations;
 mod move_requests;
 mod mover;
 mod moves;
 mod opening;
 mod removed_replicas;
+mod set_aside;
 
 use std::{
     collections::BTreeSet,
@@ -77,6 +79,7 @@ pub(crate) struct OpenRequest {
     pub(crate) is_expected: bool,
     /// Whether the partition has other replicas.
     pub(crate) has_peers: bool,
+    pub(crate) recovery: storage::RecoveryConfig,
 }
 
 /// Whether a failed open is retried.
@@ -100,6 +103,8 @@ pub struct LogManager {
     dirs: Vec<Arc<LogDirHandle>>,
     /// Whether any directory in `log.dirs` could not be opened at startup.
     has_unopened_dirs: bool,
+    /// The directories that this broker had, and that are neither open nor replaced.
+    left_out: std::collections::BTreeMap<DirectoryId, std::path::PathBuf>,
     /// The current `num.recovery.threads.per.data.dir`.
     recovery_threads: AtomicUsize,
     /// The index in `dirs` of each partition's log, whether found at startup or created since.
@@ -138,6 +143,7 @@ impl LogManager {
         metrics: Arc<Metrics>,
     ) -> Result<Self, storage::Error> {
         let (mut locations, mut duplicates) = (Locations::default(), Vec::new());
+        let left_out = left_out::find(&*env.disk, &dirs, &config);
         let opened: Vec<_> = dirs.iter().map(|(dir, _)| Arc::clone(dir)).collect();
         let found = FoundLogs::recover(&opened, !has_unopened_dirs, &|| env.entropy.uuid())?;
         for (dir_index, partition) in found.logs {
@@ -170,6 +176,7 @@ impl LogManager {
             busy: Mutex::default(),
             pending_opens: Mutex::default(),
             dirs: handles,
+            left_out,
             has_unopened_dirs,
             locations: Mutex::new(locations),
             duplicates: Mutex::new(duplicates),

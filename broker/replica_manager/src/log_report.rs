@@ -26,6 +26,12 @@ impl ReplicaManager {
                     position: end.as_ref().map(|end| position(end.extent)),
                     leader_epoch: state.leader_epoch,
                     committed_end: end.as_ref().map(|end| end.committed_end).unwrap_or_default(),
+                    is_undecided: end.as_ref().is_some_and(|end| end.is_undecided),
+                    is_synced: end.as_ref().is_some_and(|end| end.is_synced),
+                    log_start_offset: end
+                        .as_ref()
+                        .map(|end| end.extent.log_start_offset)
+                        .unwrap_or_default(),
                     epochs: end.map(|end| end.epochs).unwrap_or_default(),
                 });
             }
@@ -37,11 +43,12 @@ impl ReplicaManager {
     /// The replicas that know they lack records.
     pub fn damage_report(&self) -> Vec<DamagedLog> {
         let hosted = self.partitions.hosted.load();
-        let logs = self.log_dirs.signals.damaged().into_iter().filter_map(
-            |key @ (topic_id, partition)| {
-                Some(DamagedLog { topic_id, partition, ranges: hosted.get(&key)?.damage_report() })
-            },
-        );
+        let logs = self
+            .log_dirs
+            .signals
+            .damaged()
+            .into_iter()
+            .filter_map(|key| Some(hosted.get(&key)?.damage_report()));
         logs.filter(|log| !log.ranges.is_empty()).collect()
     }
 }

@@ -30,8 +30,19 @@ use std::{
 
 use base::{
     metrics::{Metrics, Traffic},
-    runtime::log::error,
+    runtime::log::{error, warn},
 };
+pub use committed::CommitState;
+pub use fetch::{
+    read::{FetchOrigin, LogReadInfo, ReadSpec},
+    records::{LocatedRecords, ReadShortcuts, Records},
+};
+pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};
+pub use follower::{FollowerFetch, stall::Stall};
+pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};
+pub use mirror::MirrorAppendError;
+pub(crate) use observer::ReplicaObserver;
+pub use produce::append::{AppendInfo, AppendResult, ProduceContext};
 use protocol::{
     ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName, TopicPartition,
 };
@@ -40,25 +51,15 @@ pub use replica::{
     TimestampAndOffset, TransactionMarker, VerificationGuard,
 };
 use replica::{Phase, Refusal};
-use storage::NoWaitScope;
-
-pub use committed::CommitState;
-pub use fetch::read::{FetchOrigin, LogReadInfo, ReadSpec};
-pub use fetch::records::{LocatedRecords, ReadShortcuts, Records};
-pub(crate) use follower::{FetchBlocked, FetchOutcome, changed_partitions::ChangedPartitions};
-pub use follower::{FollowerFetch, stall::Stall};
-pub(crate) use maintenance::{compaction::CleaningStep, log_dir_move::Switch, repair::Compaction};
-pub use mirror::MirrorAppendError;
-pub(crate) use observer::ReplicaObserver;
-pub use produce::append::{AppendInfo, AppendResult, ProduceContext};
 pub(crate) use state::{PartitionState, index_entry, log_config};
 pub(crate) use status::log_extent;
 pub use status::{ReplicaStatus, ReplicaUsage};
+use storage::NoWaitScope;
 pub use tier::PendingRead;
 pub(crate) use tier::{LocalState, RemoteRead, TierSignals, copy_lag};
 
 use crate::{
-    log_dirs::{CurrentLogDir, LogDirHandle},
+    log_dirs::{CurrentLogDir, DiskSpaceState, LogDirHandle},
     storage_error::error_code_for,
     sync::{AtomicBool, Mutex, MutexGuard},
 };
@@ -254,5 +255,23 @@ impl StateGuard<'_> {
     /// Handles the storage error of a job.
     fn check<T>(&mut self, result: Result<T, storage::Error>) -> Result<T, Refusal> {
         result.map_err(|error| self.handle_storage_error(&error)).or(Err(Refusal::Failed))
+    }
+
+    /// Like [`Self::handle_storage_error`], for an append, a roll or a sync. Heartbeats report a full disk.
+    fn handle_write_error(&mut self, error: &storage::Error) -> ErrorCode {
+        let (partition, now, code) = (self.partition, self.age(), self.handle_storage_error(error));
+        if self.replica.is_online()
+            && partition.log_dir.disk_space_state() == DiskSpaceState::Normal
+            && self.replica.damage_mut().write_errors_mut().failed(now)
+        {
+            warn!(partition = %partition.name, %error, "writes to the log keep failing; another in-sync replica leads if it can");
+            partition.report_damage();
+            partition.request_work();
+        }
+        code
+    }
+
+    fn check_write<T>(&mut self, result: Result<T, storage::Error>) -> Result<T, Refusal> {
+        result.map_err(|error| self.handle_write_error(&error)).or(Err(Refusal::Failed))
     }
 }

@@ -3,14 +3,14 @@
 //!
 //! Any replica can supply batches, also one outside the ISR or with holes elsewhere. Leader epochs show
 //! that it has the same history. A compacted range comes from one replica, and is spliced from several
-//! only if none has it whole, and no replica has removed a tombstone from there on.
+//! only if none has it whole, and that can revive no deleted key.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use base::{
     cluster::{BrokerChannel, BrokerChannelError, ClusterView},
     metrics::Metrics,
-    runtime::log::{debug, info, warn},
+    runtime::log::{debug, error, info, warn},
 };
 use client::{backoff::Backoff, env::Clock};
 use controller::join::join_all;
@@ -20,10 +20,10 @@ use protocol::{
     api::read_replica::{ReadReplicaRequest, ReadReplicaResponse},
     rarely, sometimes,
 };
-use storage::{Hole, Repair, RepairStep};
+use storage::{Hole, Repair, RepairStep, StartReason};
 use tokio::{
     sync::Notify,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -37,6 +37,12 @@ const BACKOFF: Backoff =
 
 /// The pause after a check that failed for an I/O error.
 const CHECK_BACKOFF: Duration = Duration::from_secs(5);
+
+/// How long the repair of a torn write may fail while all replicas respond, or the partition has a leader.
+const UNDECIDED_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// The longest pause between those attempts, which an election waits for.
+const UNDECIDED_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// How long another replica has for one read. The repair then tries the next.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,6 +62,7 @@ pub(crate) struct Repairer {
 enum Work {
     Check,
     Repair,
+    ProbeWrites,
 }
 
 /// The holder of another copy of the log.
@@ -70,6 +77,7 @@ enum Peer {
 struct Source {
     peer: Peer,
     compaction: Compaction,
+    is_leader: bool,
     /// Whether it can read the start of the hole.
     has_start: bool,
     /// Whether it can read any part of the hole.
@@ -109,7 +117,7 @@ impl Repairer {
                     was_woken.then_some(id).into_iter().collect()
                 }
                 keys = self.signals.next_work() => {
-                    keys.into_iter().flat_map(|key| [(key, Work::Check), (key, Work::Repair)]).collect()
+                    keys.into_iter().flat_map(|key| [Work::Check, Work::Repair, Work::ProbeWrites].map(|work| (key, work))).collect()
                 }
             };
             for id @ (key, work) in due {
@@ -124,27 +132,61 @@ impl Repairer {
     }
 
     async fn work(&self, partition: Arc<Partition>, work: Work, wake: Arc<Notify>) {
-        if work == Work::Check {
-            while !partition.run_due_checks(&*self.clock).await {
-                sleep(CHECK_BACKOFF).await;
+        match work {
+            Work::Check => {
+                while !partition.run_due_checks(&*self.clock).await {
+                    sleep(CHECK_BACKOFF).await;
+                }
             }
-            return;
+            Work::Repair => self.repair_until_whole(&partition, &wake).await,
+            Work::ProbeWrites => partition.wait_until_writable().await,
         }
-        let mut failures = 0;
-        while !self.repair_holes(&partition).await {
-            let _woken = timeout(BACKOFF.next(&mut failures), wake.notified()).await;
+    }
+
+    async fn repair_until_whole(&self, partition: &Arc<Partition>, wake: &Notify) {
+        let (mut failures, mut failing_since) = (0, None);
+        loop {
+            let is_whole = self.repair_holes(partition, &mut failing_since).await;
+            partition.reindex_around_holes().await;
+            let pause = match (is_whole, partition.finish_recovery(&*self.clock).await) {
+                (true, true) => return,
+                (false, true) => BACKOFF.next(&mut failures),
+                (_, false) => BACKOFF.next(&mut failures).min(UNDECIDED_BACKOFF_MAX),
+            };
+            let _woken = timeout(pause, wake.notified()).await;
         }
     }
 
     /// Tries to repair each hole once. Returns whether none is left.
-    async fn repair_holes(&self, partition: &Arc<Partition>) -> bool {
+    async fn repair_holes(
+        &self,
+        partition: &Arc<Partition>,
+        failing_since: &mut Option<Instant>,
+    ) -> bool {
         let mut after = Offset(-1);
         while let Some(hole) = partition.hole_after(after) {
             let log_dir = Arc::clone(partition.log_dir());
             let (_rewrite, _permit) =
                 (partition.lock_rewrite().await, log_dir.repair_permit().await);
-            match self.repair(partition, &hole).await {
-                Ok(()) => {}
+            let (sources, have_all_responded) = self.survey(partition, &hole).await;
+            match self.repair(partition, &hole, &sources, have_all_responded).await {
+                Ok(()) => *failing_since = None,
+                Err(failure) if partition.is_undecided(&hole) => {
+                    let is_final = have_all_responded || partition.has_pending_role();
+                    *failing_since = is_final.then(|| failing_since.unwrap_or_else(Instant::now));
+                    let from = match failure {
+                        Failure::NoCopy(offsets) => offsets.start,
+                        Failure::Transient
+                            if failing_since
+                                .is_some_and(|it| it.elapsed() >= UNDECIDED_TIME_MAX) =>
+                        {
+                            Offset(-1)
+                        }
+                        Failure::Transient => return false,
+                    };
+                    partition.give_up_tail(from, self.clock.now()).await;
+                    break;
+                }
                 Err(Failure::NoCopy(offsets)) => partition.set_no_copy(&offsets),
                 Err(Failure::Transient) => {
                     debug!(partition = %partition.name(), "repair failed; retrying")
@@ -159,22 +201,23 @@ impl Repairer {
         is_whole
     }
 
-    async fn repair(&self, partition: &Arc<Partition>, hole: &Hole) -> Result<(), Failure> {
-        let (sources, have_all_responded) = self.survey(partition, hole).await;
+    async fn repair(
+        &self,
+        partition: &Arc<Partition>,
+        hole: &Hole,
+        sources: &[Source],
+        have_all_responded: bool,
+    ) -> Result<(), Failure> {
         let (own, start) = (partition.compaction(), hole.segment_start());
         let cleaned_end = |source: &Source| own.cleaned_end.max(source.compaction.cleaned_end);
-        let select = |is_selected: &dyn Fn(&Source) -> bool| -> Vec<Source> {
-            sources.iter().copied().filter(|source| is_selected(source)).collect()
-        };
-        let uncleaned = select(&|source| start >= cleaned_end(source));
-        let with_tombstones = select(&|source| {
-            start >= own.tombstones_removed_before.max(source.compaction.tombstones_removed_before)
-        });
+        let uncleaned: Vec<_> =
+            sources.iter().copied().filter(|it| start >= cleaned_end(it)).collect();
+        let spliced = spliceable(hole, own, sources);
         let mut attempts = vec![(uncleaned.clone(), Offset(0))];
         let cleaned = sources.iter().filter(|source| start < cleaned_end(source));
         attempts.extend(cleaned.map(|source| (vec![*source], cleaned_end(source))));
-        if with_tombstones.len() > uncleaned.len() {
-            attempts.push((with_tombstones.clone(), Offset(0)));
+        if spliced.len() > uncleaned.len() {
+            attempts.push((spliced.clone(), Offset(0)));
         }
         let mut failure = if have_all_responded {
             Failure::NoCopy(hole.offsets.clone())
@@ -182,7 +225,10 @@ impl Repairer {
             Failure::Transient
         };
         for (sources, cleaned_end) in attempts {
-            if !hole.offsets.is_empty() && !sources.iter().any(|source| source.has_start) {
+            if !hole.offsets.is_empty()
+                && !hole.has_marker_size()
+                && !sources.iter().any(|source| source.has_start)
+            {
                 continue;
             }
             match self.attempt(partition, hole, &sources, cleaned_end, Discard::Nothing).await {
@@ -206,16 +252,18 @@ impl Repairer {
             }
         }
         let is_no_damage = !hole.is_certain
+            && !partition.is_undecided(hole)
             && failure != Failure::Transient
             && !sources.iter().any(|source| source.is_damaged);
         if !is_no_damage && !partition.is_discarded(&hole.offsets) {
             return Err(failure);
         }
         let is_start =
-            hole.is_before_first_segment() && with_tombstones.iter().all(|source| !source.has_part);
-        if !(is_start && partition.discard_start(hole.offsets.end)) {
+            hole.is_before_first_segment() && spliced.iter().all(|source| !source.has_part);
+        let reason = if is_no_damage { StartReason::Missing } else { StartReason::DeleteRecords };
+        if !(is_start && partition.discard_start(hole.offsets.end, reason)) {
             let discard = Discard::Allowed(is_no_damage.then_some(hole));
-            self.attempt(partition, hole, &with_tombstones, Offset(0), discard).await?;
+            self.attempt(partition, hole, &spliced, Offset(0), discard).await?;
         }
         warn!(
             partition = %partition.name(),
@@ -246,6 +294,7 @@ impl Repairer {
             Some(Source {
                 peer,
                 compaction: compaction_of(&response),
+                is_leader: state.leader.map(Peer::Replica) == Some(peer),
                 has_start: response.readable_from == start,
                 has_part: hole.offsets.contains(&response.readable_from),
                 is_damaged: is_damaged(&response),
@@ -263,14 +312,32 @@ impl Repairer {
         cleaned_end: Offset,
         discard: Discard<'_>,
     ) -> Result<(), Failure> {
+        if !partition.has_space_to_repair(0).await {
+            return Err(Failure::Transient);
+        }
         let begun = partition.begin_repair(hole, cleaned_end, self.clock.now()).await;
         sometimes!("a repair starts");
         sometimes!("a repair rewrites a compacted range", cleaned_end > Offset(0));
         let mut repair = begun.ok_or(Failure::Transient)?;
+        let compactions = sources.iter().map(|it| it.compaction).chain([partition.compaction()]);
+        let may_lack_markers = cleaned_end == Offset(0)
+            && compactions
+                .into_iter()
+                .any(|it| it.tombstones_removed_before > hole.segment_start());
         loop {
             let (stepped, step) =
                 partition.repair_step(repair, Repair::step).await.ok_or(Failure::Transient)?;
             repair = match step {
+                RepairStep::Copied | RepairStep::Needs(_)
+                    if !partition.has_space_to_repair(stepped.written_bytes()).await =>
+                {
+                    return abort(partition, stepped, Failure::Transient).await;
+                }
+                // One log may have removed a marker together with the records that the other still has.
+                RepairStep::Done if may_lack_markers && stepped.leaves_transaction_open() => {
+                    return abort(partition, stepped, Failure::NoCopy(hole.offsets.clone())).await;
+                }
+
                 RepairStep::Copied => stepped,
                 RepairStep::Needs(offsets) => {
                     self.fill(partition, stepped, offsets, sources, discard).await?
@@ -307,14 +374,15 @@ impl Repairer {
                 failure = Failure::Transient;
                 continue;
             };
-            had_records |= is_damaged(&response);
+            had_records |= is_damaged(&response) || !response.records.is_empty();
             if response.readable_from > offsets.start {
                 readable_from = readable_from.min(response.readable_from);
             }
             sometimes!("a repair fetches batches");
             sometimes!("a repair reads from the bucket", source.peer == Peer::Bucket);
+            let is_leader = source.is_leader;
             let supply = move |it: &mut Repair| {
-                it.supply(&response.records, response.next_offset, response.next_epoch)
+                it.supply(&response.records, response.next_offset, response.next_epoch, is_leader)
             };
             let (supplied, is_accepted) =
                 partition.repair_step(repair, supply).await.ok_or(Failure::Transient)?;
@@ -334,16 +402,22 @@ impl Repairer {
                     })
             }
         };
-        if is_allowed {
-            repair.skip_to(readable_from);
-            return Ok(repair);
+        if !is_allowed {
+            return abort(partition, repair, failure).await;
         }
-        let abort = |repair: &mut Repair| {
-            repair.abort();
-            Ok(())
+        let is_discarded = partition.is_discarded(&offsets);
+        let skip = move |it: &mut Repair| it.skip_to(readable_from, is_discarded);
+        let (repair, aborted) =
+            partition.repair_step(repair, skip).await.ok_or(Failure::Transient)?;
+        let (name, from, to) = (partition.name(), offsets.start, offsets.end);
+        let Some(producers) = aborted else {
+            error!(partition = %name, %from, %to, "cannot give up the offsets: they may hold the marker of any of several transactions; use `ottla topic delete-records`");
+            return abort(partition, repair, failure).await;
         };
-        partition.repair_step(repair, abort).await;
-        Err(failure)
+        if !producers.is_empty() {
+            warn!(partition = %name, %from, %to, ?producers, "giving up the transactions whose markers may be among the offsets");
+        }
+        Ok(repair)
     }
 
     /// `None` if the replica may respond later. One whose build lacks the API has nothing to supply.
@@ -377,6 +451,45 @@ impl Repairer {
             Err(_) => None,
         }
     }
+}
+
+/// Removes the files of a repair that has failed.
+async fn abort<T>(
+    partition: &Arc<Partition>,
+    repair: Box<Repair>,
+    failure: Failure,
+) -> Result<T, Failure> {
+    partition
+        .repair_step(repair, |repair| {
+            repair.abort();
+            Ok(())
+        })
+        .await;
+    Err(failure)
+}
+
+/// The sources whose batches fit this log's, and each other's.
+fn spliceable(hole: &Hole, own: Compaction, sources: &[Source]) -> Vec<Source> {
+    // A segment without certain damage may be an older version, which is less compacted than its log.
+    let own = if hole.is_certain || hole.is_before_first_segment() {
+        own
+    } else {
+        Compaction { cleaned_end: Offset(0), ..own }
+    };
+    let (mut chosen, start) = (Vec::<Source>::new(), hole.segment_start());
+    let (with_start, others): (Vec<_>, Vec<_>) = sources.iter().partition(|it| it.has_start);
+    for source in with_start.into_iter().chain(others).filter(|_| own.can_splice(own, start)) {
+        let Source { compaction, .. } = source;
+        if chosen
+            .iter()
+            .map(|it| it.compaction)
+            .chain([own])
+            .all(|it| it.can_splice(compaction, start))
+        {
+            chosen.push(source);
+        }
+    }
+    chosen
 }
 
 fn is_damaged(response: &ReadReplicaResponse) -> bool {

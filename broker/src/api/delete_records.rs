@@ -1,8 +1,7 @@
 //! DeleteRecords: advances the leader's log start offset, and responds once the followers have
 //! advanced theirs (KIP-107).
 //!
-//! The log start offset is checkpointed periodically. If all replicas crash before the next
-//! checkpoint, deleted records can reappear, as in Kafka.
+//! Each replica stores the offset before it acknowledges it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -105,14 +104,17 @@ fn delete_on_leader(
 /// Waits until the low watermark (the lowest log start offset of the live replicas) reaches
 /// `offset`, or the deadline passes.
 async fn wait_for_low_watermark(
-    partition: &Partition,
+    partition: &Arc<Partition>,
     offset: Offset,
     deadline: Instant,
 ) -> (Offset, ErrorCode) {
     loop {
         match partition.low_watermark() {
             Ok(low_watermark) if low_watermark >= offset => {
-                return (low_watermark, ErrorCode::None);
+                return match partition.store_log_start().await {
+                    Ok(()) => (low_watermark, ErrorCode::None),
+                    Err(refusal) => (UNKNOWN_OFFSET, refusal.into()),
+                };
             }
             Ok(low_watermark) if Instant::now() >= deadline => {
                 return (low_watermark, ErrorCode::RequestTimedOut);

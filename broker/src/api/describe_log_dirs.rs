@@ -12,7 +12,7 @@ use protocol::{
     ErrorCode, PartitionIndex, TopicName,
     api::describe_log_dirs::{
         DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
-        DescribeLogDirsResult, DescribeLogDirsTopic,
+        DescribeLogDirsResult, DescribeLogDirsTopic, SetAsideRecords,
     },
 };
 use replica_manager::log_dirs::{DiskSpaceState, LogDirHandle};
@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let mut results = Vec::new();
     for path in &broker.config.log_dirs {
         let dir = broker.replicas.log_dirs.all().iter().find(|dir| dir.path() == path);
-        results.push(describe(path, dir, logs.remove(path.as_path()).unwrap_or_default()));
+        results.push(describe(&broker, path, dir, logs.remove(path.as_path()).unwrap_or_default()));
     }
     DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }
 }
@@ -82,7 +82,12 @@ fn logs_by_dir(
 }
 
 /// Describes a configured log directory. `dir` is `None` if it failed to open at startup.
-fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> DescribeLogDirsResult {
+fn describe(
+    broker: &Broker,
+    path: &Path,
+    dir: Option<&Arc<LogDirHandle>>,
+    logs: Logs,
+) -> DescribeLogDirsResult {
     let log_dir = absolute(path).as_deref().unwrap_or(path).display().to_string();
     let Some(dir) = dir.filter(|dir| !dir.is_offline()) else {
         let error_code = ErrorCode::KafkaStorageError;
@@ -91,6 +96,15 @@ fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> Describ
     let bytes = |bytes: Option<u64>| bytes.map_or(-1, |it| i64::try_from(it).unwrap_or(i64::MAX));
     let topics =
         logs.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
+    let set_aside = dir.set_aside().into_iter().map(|it| SetAsideRecords {
+        path: it.path.display().to_string(),
+        bytes: bytes(Some(it.bytes)),
+        expires_at_ms: broker
+            .replicas
+            .set_aside_retention()
+            .and_then(|retention| it.expires_at(retention))
+            .map_or(-1, |at| at.0),
+    });
     DescribeLogDirsResult {
         error_code: ErrorCode::None,
         log_dir,
@@ -98,6 +112,7 @@ fn describe(path: &Path, dir: Option<&Arc<LogDirHandle>>, logs: Logs) -> Describ
         total_bytes: bytes(dir.space().map(|space| space.total)),
         usable_bytes: bytes(dir.space().map(|space| space.free)),
         is_cordoned: dir.is_cordoned(),
+        set_aside: set_aside.collect(),
         is_full: dir.disk_space_state() < DiskSpaceState::Normal,
     }
 }

@@ -50,7 +50,7 @@ pub(super) enum Reply<Response> {
     None,
     /// The connection must close, for this reason.
     Close(String),
-    /// A login has failed: the connection closes after the response, if there is one.
+    /// The connection closes after the response, if there is one, as after a failed login.
     Last(Option<Response>),
 }
 

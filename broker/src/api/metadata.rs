@@ -12,7 +12,7 @@ use protocol::{
     },
 };
 
-use super::shared::auto_creation;
+use super::{dispatch::Reply, shared::auto_creation};
 use crate::api::{Broker, RequestContext};
 
 /// The first version that can request a topic by id alone.
@@ -25,7 +25,7 @@ pub(super) async fn handle(
     broker: Arc<Broker>,
     context: RequestContext,
     request: MetadataRequest,
-) -> MetadataResponse {
+) -> Reply<MetadataResponse> {
     let requested = RequestedTopics::new(&request, context.api_version);
     if let RequestedTopics::ByName(names) = &requested
         && creates_topics(&broker, &request)
@@ -36,7 +36,7 @@ pub(super) async fn handle(
     let builder =
         ResponseBuilder { broker: &broker, context: &context, image: &image, request: &request };
     let brokers = builder.brokers();
-    MetadataResponse {
+    let mut response = MetadataResponse {
         cluster_id: Some(broker.cluster.cluster_id.clone()),
         controller_id: reported_controller_id(&broker, brokers.iter().map(|b| b.node_id)),
         brokers,
@@ -47,7 +47,41 @@ pub(super) async fn handle(
             true => context.authorized_operations(&broker, Resource::Cluster),
         },
         ..MetadataResponse::default()
+    };
+    // Clients ask a broker to which they are connected, so only a closed connection makes them ask another.
+    match broker.replicas.cut_off.count() > 0
+        && withdraw_cut_off_leaders(&broker, &image, &mut response)
+    {
+        true => Reply::Last(Some(response)),
+        false => Reply::Now(response),
     }
+}
+
+/// Names no leader for the partitions whose clients this broker refuses. Returns whether there are any.
+fn withdraw_cut_off_leaders(
+    broker: &Broker,
+    image: &ClusterImage,
+    response: &mut MetadataResponse,
+) -> bool {
+    let (mut has_withdrawn, mut leads) = (false, false);
+    for topic in &mut response.topics {
+        for partition in topic.partitions.iter_mut().filter(|it| it.leader_id == broker.id()) {
+            let hosted =
+                broker.replicas.partitions.by_id(image, topic.topic_id, partition.partition_index);
+            if hosted.is_ok_and(|it| it.is_cut_off()) {
+                (partition.error_code, partition.leader_id, has_withdrawn) =
+                    (ErrorCode::LeaderNotAvailable, BrokerId(-1), true);
+            } else {
+                leads = true;
+            }
+        }
+    }
+    if has_withdrawn && !leads && response.brokers.len() > 1 {
+        response.brokers.retain(|it| it.node_id != broker.id());
+        response.controller_id =
+            reported_controller_id(broker, response.brokers.iter().map(|it| it.node_id));
+    }
+    has_withdrawn
 }
 
 fn creates_topics(broker: &Broker, request: &MetadataRequest) -> bool {

@@ -9,7 +9,7 @@ use base::runtime::blocking;
 use metadata::MetadataVersion;
 use protocol::{
     TopicId,
-    api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage},
+    api::report_disk_usage::{PartitionUsage, ReportDiskUsageRequest, TopicUsage, WantedFactor},
     limit,
     variation::Limit,
 };
@@ -63,11 +63,18 @@ fn measure(broker: &Broker) -> Option<ReportDiskUsageRequest> {
     }
     let topics =
         topics.into_iter().map(|(topic_id, partitions)| TopicUsage { topic_id, partitions });
+    let factors = broker.config.internal_replication_factors.iter();
     Some(ReportDiskUsageRequest {
         broker_id,
         broker_epoch,
         free_bytes: i64::try_from(free_bytes(broker)?).unwrap_or(i64::MAX),
         topics: topics.collect(),
+        internal_topics: factors
+            .map(|&(topic, replication_factor)| WantedFactor {
+                topic: topic.into(),
+                replication_factor,
+            })
+            .collect(),
     })
 }
 

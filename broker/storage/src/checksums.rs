@@ -2,19 +2,15 @@
 //! no checksum for indexes and the leader epoch checkpoint, and no record of which segments exist.
 //!
 //! If the file is missing, damaged or stale, as after a rollback to a build that does not write it, the
-//! files that it does not confirm are checked against the log. A missing segment then goes unnoticed if it
-//! was the first, or if the log is compacted.
+//! files that it does not confirm are checked against the log. In a compacted log, a stale file
+//! can hide a missing segment.
 
 use std::path::Path;
 
 use bytes::Bytes;
 use protocol::{Offset, Stored as _, Timestamp, TopicId, records::crc32c};
 
-use crate::{
-    Error, LogDir,
-    disk::{read_file, write_temporary},
-    error::is_resource_exhausted,
-};
+use crate::{Error, LogDir, disk::write_temporary, error::is_resource_exhausted};
 
 pub(crate) const FILE_NAME: &str = "partition.checksums";
 
@@ -31,6 +27,8 @@ protocol::stored! {
         epochs_crc: i64 { 0.. },
         /// The segments that are known to be complete, in ascending order.
         segments: Vec<SegmentChecksums> { 0.. },
+        /// Whether the owner acknowledges only synced records, and has all that it has acknowledged.
+        is_synced_before_acks: bool { 0.., tag 0 },
     }
 }
 
@@ -65,7 +63,7 @@ impl Checksums {
     /// Reads the file in a partition directory. `None` if it is missing or damaged. Blocks.
     pub(crate) fn read(dir: &LogDir, path: &Path) -> Result<Option<Self>, Error> {
         let path = path.join(FILE_NAME);
-        let bytes = dir.check(&path, read_file(dir.disk(), &path))?.unwrap_or_default();
+        let bytes = dir.read_derived(&path)?;
         let valid = bytes
             .split_last_chunk()
             .filter(|(body, crc)| crc32c(body) == u32::from_be_bytes(**crc));
@@ -73,7 +71,7 @@ impl Checksums {
     }
 
     /// Replaces the file; the caller syncs the directory. Returns false if the disk is full. The old file
-    /// is then removed, so that the log can change without it. Blocks.
+    /// then stays: it still shows which segments exist. Blocks.
     pub(crate) fn write(&self, dir: &LogDir, path: &Path) -> Result<bool, Error> {
         let (path, body) = (path.join(FILE_NAME), self.to_bytes());
         let bytes = [&body[..], &crc32c(&body).to_be_bytes()].concat();
@@ -81,7 +79,9 @@ impl Checksums {
         // segments that are missing or being replaced have no entry, and only this file shows the former.
         let has_closed_segments = self.segments.len() > 1
             || self.segments.iter().any(|segment| segment.base_offset > self.log_start_offset);
-        let needs_sync = has_closed_segments || self.tombstones_removed_before > Offset(0);
+        let needs_sync = has_closed_segments
+            || self.is_synced_before_acks
+            || self.tombstones_removed_before > Offset(0);
         let replaced = write_temporary(dir.disk(), &path, &bytes).and_then(|(temporary, file)| {
             if needs_sync {
                 file.sync_data()?;
@@ -89,9 +89,7 @@ impl Checksums {
             dir.disk().rename(&temporary, &path)
         });
         match replaced {
-            Err(error) if is_resource_exhausted(&error) => {
-                dir.remove_if_exists(&path).map(|_| false)
-            }
+            Err(error) if is_resource_exhausted(&error) => Ok(false),
             replaced => dir.check(&path, replaced).map(|()| true),
         }
     }

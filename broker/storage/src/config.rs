@@ -42,6 +42,18 @@ pub struct LogConfig {
     /// Set if appends are copied to the journal. It must be a new random number each time the log is
     /// opened: the ids of the log's entries count up from it.
     pub journal_seed: Option<u64>,
+    /// Applies only while the log is opened.
+    pub recovery: RecoveryConfig,
+}
+
+/// The metadata that recovery takes into account.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RecoveryConfig {
+    /// Whether records are dropped only for a recorded reason. Intact batches after a bad one then stay, and a first
+    /// segment above the recorded log start offset is a hole.
+    pub is_protected: bool,
+    /// The partition's leader epoch, which no batch exceeds.
+    pub leader_epoch: Option<LeaderEpoch>,
 }
 
 impl LogConfig {
@@ -74,6 +86,7 @@ impl Default for LogConfig {
             max_compaction_lag_ms: i64::MAX,
             delete_retention_ms: 24 * 60 * 60 * 1000,
             journal_seed: None,
+            recovery: RecoveryConfig::default(),
         }
     }
 }

@@ -97,3 +97,8 @@ pub(crate) fn lacks_space(error: &io::Error) -> bool {
 pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
+
+/// Whether a read failed in the device (`EIO`), or in the file system's own checksums.
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
+}

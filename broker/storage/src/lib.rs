@@ -32,7 +32,7 @@ mod txn_index;
 mod walk;
 
 pub use cleaner::{CleanedSegment, Cleaner, CleanerStep, LogToClean};
-pub use config::LogConfig;
+pub use config::{LogConfig, RecoveryConfig};
 pub use deleted_files::DeletedFiles;
 pub use error::Error;
 pub use file_range::FileRange;
@@ -41,11 +41,12 @@ pub use leader_epoch_cache::{EpochEntry, LeaderEpochCache};
 pub use log::{
     AgeLookup, CheckOutcome, ChecksumJob, CleanerBacklog, CopyProgress, CopySource, DeletionJob,
     Fetched, FirstBatch, Log, LogCopy, Repair, RepairPlan, RepairStep, RollJob, SegmentCheck,
-    SegmentSummary, Slice, SnapshotRead, SwapJob, SwitchFailure, SyncJob, TimestampOffset,
-    TimestampSearch, ZeroCopy, decode_producer_snapshot,
+    SegmentSummary, Slice, SnapshotRead, StartJob, StartReason, SwapJob, SwitchFailure, SyncJob,
+    TimestampOffset, TimestampSearch, ZeroCopy, decode_producer_snapshot,
 };
 pub use log_dir::{
-    FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, StoppedLog, StoppedLogDir,
+    FoundLogs, KeptLog, LogDir, LogExtent, MoveDir, MoveRole, Removal, SetAside, StoppedLog,
+    StoppedLogDir,
 };
 pub use meta_properties::MetaProperties;
 pub use no_wait::NoWaitScope;

@@ -11,6 +11,7 @@ mod cleaning;
 mod copy;
 mod damage;
 mod epoch_check;
+mod given_up;
 mod invariants;
 mod journaling;
 mod offset_validator;
@@ -24,6 +25,7 @@ mod roll;
 mod salvage;
 mod segment_age;
 mod set_aside;
+mod start;
 mod swap;
 mod swap_job;
 mod sync;
@@ -59,6 +61,7 @@ pub use repair::{Repair, RepairPlan, RepairStep};
 pub use retention::DeletionJob;
 pub use roll::RollJob;
 pub use segment_age::AgeLookup;
+pub use start::{StartJob, StartReason};
 pub(crate) use swap::remove_cleaned;
 pub use swap_job::SwapJob;
 pub use sync::SyncJob;
@@ -79,6 +82,13 @@ pub struct Log {
     /// allocates room for eleven, and most logs have one.
     segments: BTreeMap<Offset, Box<Segment>>,
     log_start_offset: Offset,
+    start_reason: StartReason,
+    /// The log start offset that the partition's directory records.
+    stored_start: Offset,
+    /// Whether retention is left to another replica, whose log start offset this log follows.
+    follows_start: bool,
+    /// See [`Log::is_synced_before_acks`].
+    synced_before_acks: checksum_job::SyncPromise,
     log_end_offset: Offset,
     recovery_point: Offset,
     epochs: LeaderEpochCache,
@@ -142,6 +152,10 @@ impl Log {
             config,
             segments: BTreeMap::from([(start, Box::new(segment))]),
             log_start_offset: start,
+            start_reason: StartReason::Checkpoint,
+            stored_start: Offset(0),
+            follows_start: false,
+            synced_before_acks: checksum_job::SyncPromise::None,
             log_end_offset: start,
             recovery_point: start,
             epochs: LeaderEpochCache::default(),

@@ -1,17 +1,21 @@
 //! One of a broker's `log.dirs`: its lock, checkpoints, partition directories and offline state.
 //!
 //! A log directory fails as a whole. After a failed sync, or an I/O error other than a lack of
-//! space or file descriptors, it serves no more reads or writes ([`Error::LogDirOffline`]). After a
+//! space or file descriptors or an unreadable block,
+//! it serves no more reads or writes ([`Error::LogDirOffline`]). After a
 //! failed sync, the page cache may differ from what a restart finds on the device.
 
+mod bad_blocks;
 mod bulk_creation;
 pub(crate) mod checkpoint;
 mod kept;
 mod latency_probe;
 mod moves;
+mod set_aside;
 mod stopped;
 
 use std::{
+    collections::BTreeSet,
     fmt,
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -21,10 +25,17 @@ use std::{
     },
 };
 
+pub(crate) use bad_blocks::BLOCK_BYTES;
+use checkpoint::Checkpoint;
+pub use kept::{KeptLog, LogExtent};
+pub(crate) use moves::CheckpointedOffsets;
+pub use moves::{FoundLogs, MoveDir, MoveRole};
 use protocol::{
     BrokerEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName, TopicPartition, Uuid, bug,
     sync::Mutex,
 };
+pub use set_aside::SetAside;
+pub use stopped::{StoppedLog, StoppedLogDir};
 
 use crate::{
     Error, Journal, Log, LogConfig, MetaProperties, Replay, clean_shutdown,
@@ -38,11 +49,6 @@ use crate::{
     no_wait::assert_may_wait,
     partition_metadata,
 };
-use checkpoint::Checkpoint;
-pub use kept::{KeptLog, LogExtent};
-pub(crate) use moves::CheckpointedOffsets;
-pub use moves::{FoundLogs, MoveDir, MoveRole};
-pub use stopped::{StoppedLog, StoppedLogDir};
 
 pub(crate) const LOCK: &str = ".lock";
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -75,6 +81,8 @@ pub struct LogDir {
     cleaner_offsets: Checkpoint,
     checkpoint_errors: Vec<Error>,
     journal: Journal,
+    /// The files and block numbers at which reads have failed.
+    bad_blocks: Mutex<BTreeSet<(PathBuf, u64)>>,
     failure: OnceLock<String>,
 }
 
@@ -100,8 +108,9 @@ impl LogDir {
 
         let mut checkpoint_errors = Vec::new();
         let mut checkpoint = |name| -> Result<Checkpoint, Error> {
-            // After a clean shutdown, a log can confirm its start offset by its leader epochs.
-            let needs_copy = name == LOG_START_OFFSETS && marker.is_some();
+            // A log can confirm its start offset by its leader epochs, unless a build without copies has crashed.
+            let needs_copy = name == LOG_START_OFFSETS
+                && (marker.is_some() || Checkpoint::has_copy(&*disk, &path.join(HIGH_WATERMARKS)));
             let (checkpoint, damaged) = Checkpoint::open(&*disk, path.join(name), needs_copy)?;
             checkpoint_errors.extend(damaged);
             Ok(checkpoint)
@@ -123,6 +132,7 @@ impl LogDir {
             marked_clean: (AtomicBool::new(marker.is_some()), Mutex::new(())),
             checkpoint_errors,
             journal,
+            bad_blocks: Mutex::default(),
             failure: OnceLock::new(),
             disk: Arc::new(Observed { inner: disk, observer: sync_observer.clone() }),
             sync_observer,
@@ -331,8 +341,8 @@ impl LogDir {
     pub fn topic_id(&self, partition: &TopicPartition) -> Result<Option<TopicId>, Error> {
         self.ensure_online()?;
         let path = self.log_path(partition).join(partition_metadata::FILE_NAME);
-        let bytes = self.check(&path, read_file(self.disk(), &path))?;
-        bytes.map(|bytes| partition_metadata::parse(&path, &bytes)).transpose()
+        let exists = self.check(&path, self.disk().exists(&path))?;
+        exists.then(|| partition_metadata::parse(&path, &self.read_derived(&path)?)).transpose()
     }
 
     /// Rewrites a damaged `partition.metadata`, if the log's checksums show that it had `topic_id`.
@@ -528,6 +538,11 @@ impl LogDir {
 
     pub(crate) fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         self.recovery_points.get(partition)
+    }
+
+    /// Whether the checkpoint and its copy differed in the log's recovery point. Only the first call says so.
+    pub(crate) fn take_recovery_point_doubt(&self, partition: &TopicPartition) -> bool {
+        self.recovery_points.take_unconfirmed(partition).is_some()
     }
 
     pub(crate) fn set_recovery_point(&self, partition: &TopicPartition, offset: Offset) {

@@ -150,6 +150,14 @@ impl Scan {
         step
     }
 
+    /// The leader epoch of the next batch.
+    pub(crate) fn peek_epoch(&mut self) -> Result<Option<protocol::LeaderEpoch>, Error> {
+        Ok(match self.peek()? {
+            Step::Batch(_, header) => Some(header.partition_leader_epoch),
+            _ => None,
+        })
+    }
+
     /// Reads a batch and verifies its CRC. `None` if the read would block.
     pub(crate) fn read_validated(
         &mut self,

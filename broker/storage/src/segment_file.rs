@@ -14,7 +14,8 @@ use protocol::{limit, variation::Limit};
 use crate::{
     Error, LogDir,
     disk::{File, HeldFile, Mode, TEMPORARY_SUFFIX},
-    error::lacks_space,
+    error::{is_unreadable, lacks_space},
+    log_dir::BLOCK_BYTES,
     page_tracker::{PageTracker, Residency},
 };
 
@@ -157,7 +158,39 @@ impl SegmentFile {
     }
 
     /// Reads until the buffer is full or the file ends. `None` if a cache-only read would block.
+    ///
+    /// An unreadable block reads as zeros, so that the caller's checks treat it like any other damage.
     pub(crate) fn read(
+        &self,
+        read_mode: ReadMode,
+        buffer: &mut [u8],
+        position: u64,
+    ) -> Result<Option<usize>, Error> {
+        match self.read_exactly(read_mode, buffer, position) {
+            Err(Error::Corrupt { .. }) => self.read_by_block(buffer, position).map(Some),
+            read => read,
+        }
+    }
+
+    fn read_by_block(&self, buffer: &mut [u8], position: u64) -> Result<usize, Error> {
+        let end = self.len()?.min(position + buffer.len() as u64);
+        let mut done = 0;
+        while position + (done as u64) < end {
+            let at = position + done as u64;
+            let len = (BLOCK_BYTES - at % BLOCK_BYTES).min(end - at);
+            let block = &mut buffer[done..][..usize::try_from(len).expect("at most BLOCK_BYTES")];
+            match self.read_exactly(ReadMode::Blocking, block, at) {
+                Err(Error::Corrupt { .. }) => block.fill(0),
+                Ok(Some(read)) if read < block.len() => return Ok(done + read),
+                read => drop(read?),
+            }
+            done += block.len();
+        }
+        Ok(done)
+    }
+
+    /// Like [`SegmentFile::read`], for bytes that nothing checks. An unreadable block is an [`Error::Corrupt`].
+    pub(crate) fn read_exactly(
         &self,
         read_mode: ReadMode,
         buffer: &mut [u8],
@@ -166,7 +199,7 @@ impl SegmentFile {
         self.dir.ensure_online()?;
         if self.is_uncached {
             let read = self.dir.disk().read_uncached(&self.path, buffer, position);
-            return self.dir.check(&self.path, read).map(Some);
+            return self.dir.check_read(&self.path, position, read).map(Some);
         }
         let handle = match (read_mode, self.handle.get()) {
             (_, Some(handle)) => handle,
@@ -176,10 +209,9 @@ impl SegmentFile {
         self.read_through(&**handle, read_mode, buffer, position)
     }
 
-    /// The content of the file that has this name now; empty if there is none. Blocks.
+    /// The content of the file that has this name now; empty if it is missing or unreadable. Blocks.
     pub(crate) fn read_all(&self) -> Result<Vec<u8>, Error> {
-        let bytes = crate::disk::read_file(self.dir.disk(), &self.path);
-        Ok(self.dir.check(&self.path, bytes)?.unwrap_or_default())
+        self.dir.read_derived(&self.path)
     }
 
     /// Replaces the content atomically. The caller syncs the directory. Blocks.
@@ -223,7 +255,8 @@ impl SegmentFile {
         };
         match result {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-            result => self.dir.check(&self.path, result).map(Some),
+            Err(error) if read_mode == ReadMode::CacheOnly && is_unreadable(&error) => Ok(None),
+            result => self.dir.check_read(&self.path, position, result).map(Some),
         }
     }
 

@@ -21,6 +21,12 @@ use crate::{
 /// The size up to which a scan of headers reads whole batches anyway.
 const SMALL_BATCH_BYTES_MAX: Limit = limit!(16 << 10, 64..=1024);
 
+/// The size of a batch with a transaction marker.
+const MARKER_BYTES: u64 = 78;
+
+/// The unit in which a power loss tears writes.
+const SECTOR_BYTES: u64 = 512;
+
 /// A range of offsets whose records a log has lost, although it continues after them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hole {
@@ -36,9 +42,23 @@ pub struct Hole {
     pub(crate) position: u64,
     /// The next good batch of the segment.
     pub(crate) resume: Option<OffsetEntry>,
+    /// The size of the damaged bytes, if they are known to be one batch.
+    pub(crate) batch_bytes: Option<u64>,
+/// Whether the sequence numbers around the hole show that one producer's records fill it.
+pub(crate) has_only_records: bool,
 }
 
 impl Hole {
+    /// Whether the hole is one batch that has the size of a transaction marker.
+    #[must_use]
+    pub fn has_marker_size(&self) -> bool {
+        self.batch_bytes == Some(MARKER_BYTES)
+    }
+
+    pub(crate) fn may_hold_marker(&self) -> bool {
+        !self.offsets.is_empty() && !self.has_only_records && (self.batch_bytes.is_none() || self.has_marker_size())
+    }
+
     /// Whether the hole is at the start of the log, whose first segments are missing.
     #[must_use]
     pub fn is_before_first_segment(&self) -> bool {
@@ -82,7 +102,8 @@ pub(crate) struct Walk {
     end_gap: EndGap,
     /// The offset after the last good batch.
     next_offset: Offset,
-    index: IndexView<OffsetEntry>,
+    previous: Option<BatchHeader>,
+index: IndexView<OffsetEntry>,
     /// The index's entries, once damage has made them necessary.
     entries: Option<Vec<OffsetEntry>>,
     epochs: LeaderEpochCache,
@@ -103,7 +124,7 @@ impl Walk {
             end_offset,
             end_gap,
             next_offset: segment.base_offset,
-            index: segment.offset_index.view(),
+            previous: None, index: segment.offset_index.view(),
             entries: None,
             epochs: LeaderEpochCache::default(),
             verifies_large_batches: true,
@@ -136,8 +157,12 @@ impl Walk {
         (self.end_offset, self.epochs) = (end_offset, epochs.clone());
     }
 
-    /// Reads the index now, because the caller is about to rewrite it.
-    pub(crate) fn load_index(&mut self) -> Result<(), Error> {
+    /// Uses these entries, because the caller rewrites the index.
+    pub(crate) fn with_index(self, entries: Vec<OffsetEntry>) -> Self {
+        Self { entries: Some(entries), ..self }
+    }
+
+    fn load_index(&mut self) -> Result<(), Error> {
         if self.entries.is_none() {
             self.entries = Some(self.index.entries()?);
         }
@@ -158,7 +183,8 @@ impl Walk {
         let (reason, is_certain, resume) = match self.check() {
             Ok(Ok(Some(header))) => {
                 self.next_offset = header.next_offset();
-                return Ok(Found::Batch(position, header));
+                self.previous = Some(header);
+return Ok(Found::Batch(position, header));
             }
             Ok(Ok(None))
                 if self.next_offset >= self.end_offset || self.end_gap == EndGap::Accepted =>
@@ -172,14 +198,56 @@ impl Walk {
             }
             Err(error) => return Err(error),
         };
-        let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
+        let batch_bytes = self.size_of_single_batch(position, resume.map(|(at, _)| at))?;
+        let origin = |it: BatchHeader| (it.producer_id, it.producer_epoch, it.base_offset.0.wrapping_sub(it.base_sequence.0.into()));
+let has_only_records = self.previous.zip(resume).is_some_and(|(before, (_, after))| before.base_sequence.0.min(after.base_sequence.0) >= 0 && origin(before) == origin(after));
+let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
         let offsets = std::mem::replace(&mut self.next_offset, end)..end;
         self.scan.seek(resume.map_or(u64::MAX, |(position, _)| position));
         let resume = resume.and_then(|(position, header)| {
             Some(OffsetEntry { offset: header.last_offset(), position: position.try_into().ok()? })
         });
         let segment = Some(self.base_offset);
-        Ok(Found::Hole(Hole { offsets, is_certain, reason, segment, position, resume }))
+        Ok(Found::Hole(Hole {
+            offsets,
+            is_certain,
+            reason,
+            segment,
+            position,
+            resume,
+            batch_bytes, has_only_records,
+        }))
+    }
+
+    fn size_of_single_batch(
+        &mut self,
+        position: u64,
+        resume: Option<u64>,
+    ) -> Result<Option<u64>, Error> {
+        let Some(resume) = resume else { return Ok(None) };
+        self.scan.seek(position);
+        Ok((self.scan.skip_damaged()? && self.scan.position() == resume).then(|| resume - position))
+    }
+
+    /// The bytes of a hole that is one batch.
+    pub(crate) fn damaged_bytes(&mut self, hole: &Hole) -> Result<Option<bytes::Bytes>, Error> {
+        let len = hole.batch_bytes.and_then(|it| usize::try_from(it).ok());
+        len.map_or(Ok(None), |len| self.scan.take_bytes(hole.position, len))
+    }
+
+    /// Whether a crash may have caused a hole. A sector that a write did not reach reads as zeros, so a bad batch
+    /// without one was written whole, and damaged later.
+    pub(crate) fn may_be_torn(&mut self, hole: &Hole) -> Result<bool, Error> {
+        let Some(bytes) = self.damaged_bytes(hole)? else { return Ok(true) };
+        let [first, sector] = [SECTOR_BYTES - hole.position % SECTOR_BYTES, SECTOR_BYTES]
+            .map(|it| usize::try_from(it).expect("at most SECTOR_BYTES"));
+        let (first, rest) = bytes.split_at(first.min(bytes.len()));
+        Ok(rest.chunks(sector).chain([first]).any(|part| part.iter().all(|byte| *byte == 0)))
+    }
+
+    /// See [`Scan::peek_epoch`].
+    pub(crate) fn peek_epoch(&mut self) -> Result<Option<protocol::LeaderEpoch>, Error> {
+        self.scan.peek_epoch()
     }
 
     /// Verifies the batch at the scan's position, and moves past it. `None` at the end.

@@ -86,3 +86,19 @@ fn rollback_file_of_kafkas_tool_is_read_in_the_encodings_of_windows() {
     let transcript = reassign(plan(Path::new("/other")).into_bytes());
     assert!(transcript.contains("broker 1 has no log directory /other"), "{transcript}");
 }
+
+#[test]
+fn rebalance_adds_replicas_to_an_internal_topic_of_a_cluster_that_has_grown() {
+    let cluster = Cluster::start();
+    cluster.run("topic create __consumer_offsets chosen --replica-assignment 1", "");
+    cluster.wait("cluster status", |it| {
+        it["problems"].to_string().contains("__consumer_offsets has only one replica")
+    });
+    cluster.run("cluster rebalance --yes", "");
+    cluster.wait("cluster status", |it| it["problems"] == serde_json::json!([]));
+    for (topic, count) in [("__consumer_offsets", 3), ("chosen", 1)] {
+        let replicas =
+            cluster.json(&format!("cluster metadata /topics/{topic}/partitions/0/replicas"));
+        assert_eq!(replicas.as_array().unwrap().len(), count);
+    }
+}

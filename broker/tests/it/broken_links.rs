@@ -121,12 +121,15 @@ async fn broker_isolated_from_the_controllers_is_fenced_and_cannot_commit() {
         .await;
     zombie.log().wait_for_line(&["WARN", "heartbeat to the controller failed"]).await;
 
-    // The zombie's metadata is stale, and its followers have moved to the new leader.
-    assert_eq!(leader_and_isr(zombie, &topic, 1).await, Some((3, vec![1, 2, 3])));
-    for _ in 0..3 {
-        let response = produce(zombie, &topic, 1, "zombie", SHORT_TIMEOUT).await;
-        assert_eq!(response.error_code, ErrorCode::RequestTimedOut);
-    }
+    // The zombie's metadata is stale, and its followers have moved to the new leader. It soon lets its clients go.
+    wait_for("the zombie refuses its clients", async || {
+        let error = produce(zombie, &topic, 1, "zombie", SHORT_TIMEOUT).await.error_code;
+        assert!(matches!(error, ErrorCode::RequestTimedOut | ErrorCode::NotLeaderOrFollower));
+        (error == ErrorCode::NotLeaderOrFollower).then_some(())
+    })
+    .await;
+    zombie.log().wait_for_line(&["cut off from the quorum and the followers"]).await;
+    assert_eq!(leader_and_isr(zombie, &topic, 1).await, Some((-1, vec![1, 2, 3])));
     let leader = &nodes[usize::try_from(leader).unwrap() - 1];
     produce_until_acknowledged(leader, &topic, 1, "without 3").await;
     produce_until_acknowledged(&nodes[0], &topic, 0, "without 3").await;

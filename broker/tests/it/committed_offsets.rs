@@ -18,8 +18,10 @@ use protocol::{
 
 use crate::{
     client::{Client, Topic},
-    groups::{SINGLE_NODE, commit_as_non_member, wait_for_coordinator},
+    cluster::wait_for,
+    groups::{SINGLE_NODE, commit_as_non_member, list_groups, wait_for_coordinator},
     node::TestNode,
+    restored_disks::copy,
 };
 
 /// Commits the same offset for each partition, with a leader epoch and metadata.
@@ -141,4 +143,45 @@ async fn offset_delete_removes_only_the_requested_partitions() {
     let request = OffsetFetchRequest { groups: vec![all], ..Default::default() };
     let remaining = client.call(9, &request).await.groups.remove(0);
     assert_eq!(committed(&remaining), [(1, 5, 0, "said by g")]);
+}
+
+#[tokio::test]
+async fn restored_view_revives_no_group_whose_tombstones_are_removed() {
+    let cleaner = [
+        "offsets.topic.num.partitions=1",
+        "log.roll.ms=50",
+        "log.cleaner.backoff.ms=50",
+        "log.cleaner.delete.retention.ms=50",
+        "log.cleaner.min.cleanable.ratio=0",
+        "replica.high.watermark.checkpoint.interval.ms=50",
+    ];
+    let node = TestNode::start(&[SINGLE_NODE, &cleaner].concat()).await;
+    let mut client = node.connect().await;
+    let topic = client.create_topic("t", 1, &[]).await;
+    wait_for_coordinator(&mut client, "erased").await;
+    commit(&mut client, "erased", &topic, &[0], 7).await;
+    let node = node.restart().await;
+    wait_for_coordinator(&mut node.connect().await, "erased").await;
+    let host = node.stop().await;
+    let (view, backup) = (host.log_dir().join("groups"), host.log_dir().with_file_name("backup"));
+    copy(&view, &backup);
+
+    let node = host.start().await;
+    let mut client = node.connect().await;
+    wait_for_coordinator(&mut client, "erased").await;
+    client.call(2, &DeleteGroupsRequest { groups_names: vec!["erased".into()] }).await;
+    wait_for("compaction removes the tombstones", async || {
+        commit(&mut client, "other", &topic, &[0], 1).await;
+        let first = node.partition_dir("__consumer_offsets", 0).join(format!("{:020}.log", 0));
+        let text = String::from_utf8_lossy(&std::fs::read(first).ok()?).into_owned();
+        (text.contains("other") && !text.contains("erased")).then_some(())
+    })
+    .await;
+    let host = node.stop().await;
+    copy(&backup, &view);
+    let node = host.start().await;
+    let mut client = node.connect().await;
+    wait_for_coordinator(&mut client, "erased").await;
+    let groups = list_groups(&mut client).await;
+    assert_eq!(Vec::from_iter(groups.iter().map(|it| it.group_id.as_str())), ["other"]);
 }

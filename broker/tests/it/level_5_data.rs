@@ -14,25 +14,41 @@ use crate::{
 
 const ARCHIVE: &str = "tests/fixtures/cluster-level-5.tar.gz";
 
-/// The values up to the end of the log or to the first error, and that error.
-async fn read(nodes: &[TestNode], topic: &Topic) -> Option<(Vec<String>, ErrorCode)> {
-    let (leader, _) = leader_and_isr(&nodes[0], topic, 0).await?;
-    let mut client = nodes.get(usize::try_from(leader - 1).ok()?)?.connect().await;
-    let (mut read, mut offset) = (Vec::new(), 0);
+/// The values from `offset` up to the end of the log or to the first error, and that error.
+pub(crate) async fn read_from(
+    node: &TestNode,
+    topic: &Topic,
+    mut offset: i64,
+) -> (Vec<String>, ErrorCode) {
+    let (mut client, mut read) = (node.connect().await, Vec::new());
     loop {
         let data = client.fetch(topic, offset).await;
         let fetched = values(data.records.as_ref());
-        let Some((last, _)) = fetched.last() else { return Some((read, data.error_code)) };
+        let Some((last, _)) = fetched.last() else { return (read, data.error_code) };
         offset = last.0 + 1;
         read.extend(fetched.into_iter().map(|(_, value)| value));
     }
 }
 
-async fn wait_for_values(nodes: &[TestNode], topic: &Topic, expected: &[&str], error: ErrorCode) {
+pub(crate) async fn read(
+    nodes: &[TestNode],
+    topic: &Topic,
+    offset: i64,
+) -> Option<(Vec<String>, ErrorCode)> {
+    let (leader, _) = leader_and_isr(&nodes[0], topic, 0).await?;
+    Some(read_from(nodes.get(usize::try_from(leader - 1).ok()?)?, topic, offset).await)
+}
+
+pub(crate) async fn wait_for_values(
+    nodes: &[TestNode],
+    topic: &Topic,
+    expected: &[&str],
+    error: ErrorCode,
+) {
     let is_expected =
         |(values, code): &(Vec<String>, ErrorCode)| values == expected && *code == error;
     wait_for(&format!("{} has {expected:?}", topic.name), async || {
-        read(nodes, topic).await.filter(is_expected)
+        read(nodes, topic, 0).await.filter(is_expected)
     })
     .await;
 }

@@ -197,3 +197,45 @@ async fn unusable_directory_does_not_affect_the_other() {
         assert_eq!(append_when_served(&mut client, &topic, partition).await, Offset(1));
     }
 }
+
+#[tokio::test]
+async fn replicas_of_a_directory_that_is_left_out_wait_until_it_returns_or_is_given_up() {
+    for is_given_up in [false, true] {
+        let (node, topic) = with_two_directories().await;
+        let mut host = node.stop().await;
+        let [first, second] = log_dirs(&host);
+        let partition = (0..4).find(|index| second.join(format!("t-{index}")).exists()).unwrap();
+        host.set(&format!("log.dirs={}", first.display()));
+        let node = host.start().await;
+        let advice = node.log().wait_for_line(&["missing from log.dirs"]).await;
+        let request = produce_request(-1, &topic, &[(partition, batch(&["refused"]))]);
+        let response = node.connect().await.call(13, &request).await;
+        assert_ne!(response.responses[0].partition_responses[0].error_code, ErrorCode::None);
+
+        let mut host = node.stop().await;
+        match is_given_up {
+            true => host.set(advice.split(' ').find(|it| it.starts_with("ottla.lost")).unwrap()),
+            false => host.set(&format!("log.dirs={},{}", first.display(), second.display())),
+        }
+        let node = host.start().await;
+        let offset = append_when_served(&mut node.connect().await, &topic, partition).await;
+        assert_eq!(offset, Offset(i64::from(!is_given_up)));
+    }
+}
+
+#[tokio::test]
+async fn deleted_records_stay_deleted_after_a_crash_and_a_move_by_hand() {
+    let (node, topic) = with_two_directories().await;
+    assert_eq!(
+        crate::deleted_records::delete(&mut node.connect().await, 2, "t", 1).await.0,
+        ErrorCode::None
+    );
+    let host = node.kill().await;
+    let mut logs = log_dirs(&host).map(|it| it.join("t-0"));
+    logs.sort_by_key(|it| it.exists());
+    std::fs::rename(&logs[1], &logs[0]).unwrap();
+    let node = host.start().await;
+    let mut client = node.connect().await;
+    assert_eq!(append_when_served(&mut client, &topic, 0).await, Offset(1));
+    assert_eq!(client.fetch(&topic, 0).await.error_code, ErrorCode::OffsetOutOfRange);
+}

@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Replaces `to` with a copy of `from`.
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     let _missing = fs::remove_dir_all(to);
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
 /// A dedicated controller, which is the only voter, and brokers with ids from 11.
-fn hosts(brokers: i32, settings: &[&str]) -> Vec<Host> {
+pub(crate) fn hosts(brokers: i32, settings: &[&str]) -> Vec<Host> {
     let mut controller = Host::new(&["process.roles=controller", "node.id=1"]);
     controller.set(&format!("listeners=CONTROLLER://127.0.0.1:{}", controller.controller_port()));
     let voters = format!("controller.quorum.voters={}", voter(1, &controller));
@@ -76,7 +76,7 @@ async fn broker_keeps_its_logs_when_the_controller_is_restored() {
     assert_eq!(read(&broker, &topic, 0).await, ["kept", "new"]);
 }
 
-fn keyed(key: &str, value: Option<&str>) -> Bytes {
+pub(crate) fn keyed(key: &str, value: Option<&str>) -> Bytes {
     let mut builder = BatchBuilder::new();
     builder.append(now(), Some(key.as_bytes()), value.map(str::as_bytes), &[]);
     builder.finish(&BatchOptions::default())

@@ -2,6 +2,7 @@
 //! correct client never does.
 
 mod bad_input;
+mod damage;
 mod failover;
 mod hanging;
 mod lifecycle;

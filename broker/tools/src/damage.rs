@@ -29,6 +29,9 @@ pub(crate) enum State {
     /// The broker fetches the end of its log again.
     Refetching,
     NoCopy,
+    NoSpace,
+    MissingOnLeader,
+    Unwritable,
 }
 
 /// The damage in these topics, or in all for `None`.
@@ -50,6 +53,9 @@ pub(crate) async fn list(
                     DamageKind::Hole => State::Repairing,
                     DamageKind::LostTail => State::Refetching,
                     DamageKind::NoCopy => State::NoCopy,
+                    DamageKind::NoSpace => State::NoSpace,
+                    DamageKind::MissingOnLeader => State::MissingOnLeader,
+                    DamageKind::Unwritable => State::Unwritable,
                 },
             },
         )
@@ -72,11 +78,18 @@ pub(crate) fn table(damage: &[Damage]) -> Table {
             State::Repairing => "looking for a copy",
             State::Refetching => "fetching again",
             State::NoCopy => "no replica has a copy",
+            State::NoSpace => "the repair lacks free space",
+            State::MissingOnLeader => "kept; the leader lacks them",
+            State::Unwritable => "writes fail",
         };
         table.row([
             format!("{}-{}", printable(&it.topic), it.partition),
             it.broker.to_string(),
-            offsets_cell(it.start_offset, it.end_offset),
+            if it.state == State::Unwritable {
+                "-".to_owned()
+            } else {
+                offsets_cell(it.start_offset, it.end_offset)
+            },
             state.to_owned(),
         ]);
     }

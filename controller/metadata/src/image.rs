@@ -138,7 +138,10 @@ impl ClusterImage {
             MetadataRecord::BrokerRegistrationChange(record) => self.brokers_mut().change(record),
             MetadataRecord::LastBrokerEpoch(record) => self.brokers_mut().restore_epoch(record),
             MetadataRecord::Topic(record) => self.topics_mut().add(record),
-            MetadataRecord::Partition(record) => self.topics_mut().add_partition(record),
+            MetadataRecord::Partition(record) => {
+                let level = self.metadata_version();
+                self.topics_mut().add_partition(record, level);
+            }
             MetadataRecord::PartitionChange(record) => self.topics_mut().change_partition(record),
             MetadataRecord::RemoveTopic(record) => self.remove_topic(record),
             MetadataRecord::RemoteLog(record) => {
@@ -222,8 +225,8 @@ impl ClusterImage {
         if level < MetadataVersion::LATEST {
             self.brokers_mut().downgrade(level);
             Arc::make_mut(&mut self.configs).downgrade(level);
-            self.topics_mut().downgrade(level);
         }
+        self.topics_mut().set_level(level);
         if level < MetadataVersion::HISTORY {
             self.history = History::default();
         }

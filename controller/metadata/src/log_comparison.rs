@@ -9,8 +9,14 @@
 //! | empty | disabled | all replicas | the best report wins, once the last known leader is back |
 //! | any | enabled | the available replicas | the best report wins |
 //! | not empty | disabled | a member | nothing |
+//!
+//! With `flush.messages=1`, a crash loses no acknowledged record. A replica that left the ELR only for its crash then
+//! shows that the best reported log is complete, and no other replica is awaited.
 
-use std::collections::BTreeSet;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use protocol::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, bug};
 
@@ -24,7 +30,7 @@ use crate::{
         log_choice::best_rank,
         reports::{ELECTIONS_PER_DECISION_MAX, Survey},
     },
-    record::{LogComparison, PartitionChangeRecord},
+    record::{DamageKind, LogComparison, PartitionChangeRecord},
 };
 
 /// An election that could go on without the missing reports.
@@ -52,6 +58,16 @@ pub struct ReplicaLog<'a> {
 }
 
 impl ReplicaLog<'_> {
+    /// Whether this log has all records that are committed in `other`, as far as their epochs show.
+    fn has_committed_of(&self, other: &Self) -> bool {
+        let end = other.position.high_watermark;
+        let epoch =
+            |log: &Self| log.epochs.iter().rfind(|it| it.start_offset < end).map(|it| it.epoch);
+        self.position.rank() == other.position.rank()
+            || (self.position.log_end_offset >= end
+                && epoch(self).is_some_and(|it| Some(it) == epoch(other)))
+    }
+
     /// Whether this log continues with uncommitted records of a later epoch where `complete` has other
     /// records. A stale high watermark cannot reveal those, and they may rank highest.
     fn conflicts_with(&self, complete: &Self) -> bool {
@@ -90,6 +106,7 @@ impl Partition {
 /// The current reports of one partition's replicas.
 pub(crate) struct Reports<'a> {
     logs: Vec<ReplicaLog<'a>>,
+    reported: BTreeMap<BrokerId, &'a ReportedLog>,
     committed_end: Offset,
 }
 
@@ -108,7 +125,7 @@ impl<'a> Reports<'a> {
             Some(ReplicaLog { broker: *broker, position: log.position?, epochs: &log.epochs })
         });
         let committed_end = current().map(|(_, log)| log.committed_end).max().unwrap_or_default();
-        Self { logs: logs.collect(), committed_end }
+        Self { logs: logs.collect(), reported: current().copied().collect(), committed_end }
     }
 
     fn of_replica(&self, id: BrokerId) -> Option<&ReplicaLog<'a>> {
@@ -125,6 +142,48 @@ impl<'a> Reports<'a> {
         partition.most_complete(&available.copied().collect::<Vec<_>>())
     }
 
+    /// An available replica with the most complete log. One that has missed a DeleteRecords comes last.
+    fn best(&self, image: &ClusterImage, partition: &Partition) -> Option<BrokerId> {
+        let best =
+            partition.best_logs(&self.logs).into_iter().filter(|id| image.may_lead(partition, *id));
+        best.min_by_key(|id| {
+            (partition.is_damaged(*id), Reverse(self.reported[id].log_start_offset))
+        })
+    }
+
+    /// If not, the election is recorded as lossy, which also ends the refusal of a follower.
+    fn has_all_committed(&self, partition: &Partition, leader: BrokerId) -> bool {
+        let mut refusing = self
+            .logs
+            .iter()
+            .filter(|it| partition.has_damage(it.broker, DamageKind::MissingOnLeader));
+        self.of_replica(leader).is_some_and(|log| {
+            log.position.log_end_offset >= self.committed_end
+                && refusing.all(|it| log.has_committed_of(it))
+        })
+    }
+
+    /// A replica that must have all committed records, although another has not reported.
+    fn best_of_synced(
+        &self,
+        image: &ClusterImage,
+        partition: &Partition,
+        config: &TopicConfig,
+    ) -> Option<BrokerId> {
+        let is_complete = |id: &BrokerId| {
+            self.reported.get(id).is_some_and(|it| it.is_synced && !it.is_undecided)
+                && !partition.is_damaged(*id)
+        };
+        let missing = partition.replicas.len() - self.logs.len();
+        let is_certain = partition.is_protected()
+            && (1..partition.effective_min_insync_replicas(config)).contains(&missing)
+            && self.covers_available(image, partition)
+            && partition.former_elr.iter().any(is_complete);
+        self.best(image, partition).filter(|id| {
+            is_certain && !partition.is_electable(*id) && self.has_all_committed(partition, *id)
+        })
+    }
+
     /// Whether all available replicas have reported.
     fn covers_available(&self, image: &ClusterImage, partition: &Partition) -> bool {
         let mut available = partition.replicas.iter().filter(|id| image.may_lead(partition, **id));
@@ -139,13 +198,13 @@ impl<'a> Reports<'a> {
         partition: &Partition,
     ) -> Option<(BrokerId, LogComparison)> {
         let mut missing = partition.replicas.iter().filter(|id| self.of_replica(**id).is_none());
-        if missing.clone().any(|id| image.brokers().get(*id).is_some()) {
+        if missing.clone().any(|id| image.brokers().get(*id).is_some())
+            || self.reported.values().any(|it| it.is_undecided)
+        {
             return None;
         }
-        let best = partition.best_logs(&self.logs);
-        let leader = best.into_iter().find(|id| image.may_lead(partition, *id))?;
-        let is_complete = missing.next().is_none()
-            && self.of_replica(leader)?.position.log_end_offset >= self.committed_end;
+        let leader = self.best(image, partition)?;
+        let is_complete = missing.next().is_none() && self.has_all_committed(partition, leader);
         Some((
             leader,
             if is_complete { LogComparison::Complete } else { LogComparison::Incomplete },
@@ -192,6 +251,13 @@ impl ClusterImage {
             let Some(topic) = self.topics().by_id(topic_id) else { continue };
             let (config, reports) =
                 (self.topic_config(topic, settings), Reports::of(&survey, key, partition));
+            if let Some(complete) = reports.best_of_synced(self, partition, &config) {
+                if decision.records.len() < ELECTIONS_PER_DECISION_MAX {
+                    let changes = self.elect_as_eligible(key, partition, &config, complete);
+                    decision.records.extend(changes.into_iter().map(MetadataRecord::from));
+                }
+                continue;
+            }
             let (is_unclean, is_open) =
                 (config.unclean_leader_election_enable, partition.has_no_complete_replica());
             let last_known = partition.last_known_elr.first().copied();
@@ -233,6 +299,30 @@ impl ClusterImage {
             }
         }
         decision
+    }
+
+    /// Returns a complete replica to the ELR, and holds an ordinary election.
+    fn elect_as_eligible(
+        &self,
+        (topic_id, index): (TopicId, PartitionIndex),
+        partition: &Partition,
+        config: &TopicConfig,
+        complete: BrokerId,
+    ) -> Vec<PartitionChangeRecord> {
+        let elr = BTreeSet::from_iter(partition.elr.iter().copied().chain([complete]));
+        let record = PartitionChangeRecord {
+            topic_id,
+            partition: index,
+            elr: Some(Vec::from_iter(elr)),
+            ..Default::default()
+        };
+        let mut after = partition.clone();
+        after.change(&record);
+        [
+            vec![record],
+            self.changes_of(topic_id, index, &after, config, &ElectionTrigger::Reevaluate),
+        ]
+        .concat()
     }
 
     /// Whether an available replica of a partition without a leader has not reported its log yet.

@@ -447,7 +447,7 @@ fn check_epochs(older: &ClusterImage, newer: &ClusterImage, event: &Event) {
             }
             // A downgrade clears some fields without a change record.
             let before = &match event {
-                Event::Level(_) => before.downgraded(newer.metadata_version()),
+                Event::Level(_) => before.at_level(newer.metadata_version()),
                 _ => before.clone(),
             };
             let changes = after.partition_epoch.0 - before.partition_epoch.0;

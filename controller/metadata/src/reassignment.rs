@@ -55,7 +55,8 @@ impl Reassignment<'_> {
     ///   and ELR together, unless all of its replicas are;
     /// - a partition that meets the minimum ISR still meets it afterwards;
     /// - a target that adds no replica keeps as many copies as a cancellation would have to;
-    /// - as in Kafka, a smaller target is entirely in the ISR.
+    /// - as in Kafka, a smaller target is entirely in the ISR;
+    /// - an ISR member of the target has no hole that a removed replica might fill.
     pub(crate) fn complete(&self) -> Option<PartitionChangeRecord> {
         let before = self.partition;
         if !before.is_reassigning() {
@@ -64,7 +65,7 @@ impl Reassignment<'_> {
         let target: Vec<_> = before.target_replicas().collect();
         let original: Vec<_> = before.original_replicas().collect();
         let in_sync = |ids: &[BrokerId]| count(ids, |id| before.isr.contains(id));
-        let complete = |ids: &[BrokerId]| count(ids, |id| self.has_committed_records(*id));
+        let complete = |ids: &[BrokerId]| count(ids, |id| self.partition.is_electable(*id));
         let min_isr = effective_min_insync_replicas(self.config.min_insync_replicas, target.len());
         let has_min_isr = before.isr.len() >= before.effective_min_insync_replicas(self.config);
         let adds_replica = target.iter().any(|id| !original.contains(id));
@@ -73,7 +74,10 @@ impl Reassignment<'_> {
             && complete(&target) >= complete(&original).min(target.len())
             && (in_sync(&target) >= min_isr || !has_min_isr)
             && (adds_replica || complete(&target) >= complete(&before.replicas).min(min_isr))
-            && (target.len() >= original.len() || in_sync(&target) == target.len());
+            && (target.len() >= original.len() || in_sync(&target) == target.len())
+            && (before.removing_replicas.is_empty()
+                || !before.is_protected()
+                || !target.iter().all(|id| before.is_damaged(*id) || !before.isr.contains(id)));
         if !is_safe && !bug!(ReassignmentCompletesEarly) {
             return None;
         }
@@ -91,7 +95,7 @@ impl Reassignment<'_> {
         let before = self.partition;
         let after = self.end_with(self.original_order());
         let needed = filter(&before.adding_replicas, |id| self.relies_on(*id));
-        let copies = count(&after.replicas, |id| self.has_committed_records(*id));
+        let copies = count(&after.replicas, |id| self.partition.is_electable(*id));
         let min_isr = before.effective_min_insync_replicas(self.config);
         let loses_leader = before.leader.is_some() && after.leader.is_none();
         let is_safe = needed.is_empty() || (copies >= min_isr && !loses_leader);
@@ -101,14 +105,10 @@ impl Reassignment<'_> {
         Ok(self.record(&after).expect("a reassignment is in progress"))
     }
 
-    fn has_committed_records(&self, id: BrokerId) -> bool {
-        self.partition.isr.contains(&id) || self.partition.elr.contains(&id)
-    }
-
     /// Whether a replica has all committed records or, if none has, is the last known leader.
     fn relies_on(&self, id: BrokerId) -> bool {
         let Partition { isr, elr, last_known_elr, .. } = self.partition;
-        self.has_committed_records(id)
+        self.partition.is_electable(id)
             || (isr.is_empty() && elr.is_empty() && last_known_elr.first() == Some(&id))
     }
 

@@ -14,7 +14,7 @@ impl MetadataVersion {
     /// The lowest level, which also applies before any level is finalised.
     pub const MIN: Self = Self(1);
     /// The highest level that this build can write. A new cluster starts with it.
-    pub const LATEST: Self = Self(5);
+    pub const LATEST: Self = Self(6);
     /// The first level at which records carry a fence reason.
     pub const FENCE_REASONS: Self = Self(2);
     /// The first level at which partitions can be reassigned.
@@ -44,6 +44,8 @@ impl MetadataVersion {
     pub const MIRRORING: Self = Self(5);
     /// The first level at which log directories have a journal.
     pub const JOURNAL: Self = Self(5);
+    /// The first level at which a replica drops committed records only for a recorded reason.
+    pub const PROTECTED_RECORDS: Self = Self(6);
 
     /// Converts a level number. Returns `None` if this build does not support it.
     #[must_use]

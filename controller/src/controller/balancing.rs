@@ -7,7 +7,7 @@ use protocol::{
     ErrorCode,
     api::{
         describe_balancer::{BalancerBroker, DescribeBalancerRequest, DescribeBalancerResponse},
-        report_disk_usage::ReportDiskUsageRequest,
+        report_disk_usage::{ReportDiskUsageRequest, WantedFactor},
     },
 };
 
@@ -61,6 +61,10 @@ impl Controller {
                 free_bytes: free_bytes.map_or(-1, |it| i64::try_from(*it).unwrap_or(i64::MAX)),
             }
         });
+        let wanted = |(topic, factor): (_, usize)| WantedFactor {
+            topic,
+            replication_factor: factor.try_into().unwrap_or(i16::MAX),
+        };
         let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
         Ok(DescribeBalancerResponse {
             error_code: ErrorCode::None,
@@ -69,6 +73,7 @@ impl Controller {
             moves_in_progress: count(status.moves_in_progress),
             moves_queued: count(status.moves_queued),
             brokers: brokers.collect(),
+            topics_to_grow: usage.topics_to_grow(&image).into_iter().map(wanted).collect(),
         })
     }
 }

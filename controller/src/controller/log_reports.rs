@@ -63,10 +63,12 @@ impl Controller {
         if image.brokers().get(id).is_none_or(|broker| broker.epoch != epoch) {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
+        let full = self.sessions.lock().full_log_dirs().clone();
         // The damage comes first, because elections take it into account.
-        if !image.record_damage(id, epoch, &damaged_logs, &self.settings).records.is_empty() {
+        if !image.record_damage(id, epoch, &damaged_logs, &full, &self.settings).records.is_empty()
+        {
             self.decide(move |image, context| {
-                image.record_damage(id, epoch, &damaged_logs, context.settings)
+                image.record_damage(id, epoch, &damaged_logs, &full, context.settings)
             })
             .await?;
         }

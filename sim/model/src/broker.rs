@@ -50,6 +50,8 @@ pub(crate) enum Stop {
     },
     /// A clean stop, after which the log lacks its last record, and its opening shows that.
     LostTail,
+    /// The same, but nothing shows it.
+    UnnoticedLoss,
 }
 
 #[derive(Clone, Debug)]
@@ -95,7 +97,10 @@ impl Process for Broker {
             Event::Sync => _ = self.replica.synced(self.log_end()),
             Event::FinishTruncation => self.finish_truncation()?,
             Event::SendDamageReport => {
-                sent = self.request(Body::DamageReport(self.replica.damage().report(self.id, &[])))
+                sent = self.request(Body::DamageReport(
+                    self.replica.leader_epoch(),
+                    self.replica.damage().report(self.id, &[]),
+                ))
             }
             Event::Stop(stop) => self.stop(*stop),
         }
@@ -201,6 +206,10 @@ impl Broker {
                 self.truncating_to = Some(end);
             }
             Err(Refusal::Obsolete) => {}
+            Err(Refusal::Committed(from)) => {
+                let missing = from..self.replica.high_watermark();
+                self.replica.damage_mut().refuse_leader(missing);
+            }
             other => panic!("a diverging epoch must shorten the log: {other:?}"),
         }
     }
@@ -272,7 +281,7 @@ impl Broker {
                 self.begin_truncation(&DropReason::Diverged { fetch, leader_end, leader_start });
             }
             Body::PartitionAltered(proposal, result) => self.on_altered(proposal, result),
-            Body::AlterPartition(_) | Body::LogReport(_) | Body::DamageReport(_) => {
+            Body::AlterPartition(_) | Body::LogReport(_) | Body::DamageReport(..) => {
                 unreachable!("it is for the controller")
             }
         }
@@ -339,6 +348,7 @@ impl Broker {
             position: self.replica.admit(Operation::Inspect).is_ok().then_some(position),
             leader_epoch: self.replica.leader_epoch(),
             epochs,
+            is_synced: self.config.acknowledge_synced,
             committed_end: self.replica.damage().committed_end(position.high_watermark),
             ..ReportedLog::default()
         }
@@ -352,7 +362,7 @@ impl Broker {
         match stop {
             Stop::Clean if before.replica.damage().is_unreported() => {}
             Stop::Clean => self.epoch = before.epoch,
-            Stop::LostTail => {
+            Stop::LostTail | Stop::UnnoticedLoss => {
                 self.epoch = before.epoch;
                 self.log.pop();
                 self.epochs.truncate_from_end(self.log_end());

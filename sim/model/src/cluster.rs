@@ -27,6 +27,8 @@ pub struct Bounds {
     pub stops: u8,
     /// Those of the stops after which a log is found to lack its last record.
     pub lost_tails: u8,
+    /// Whether such a log passes as complete. A lagging follower may then copy its loss, so the invariants are weaker.
+    pub hides_losses: bool,
     /// Whether a truncation ends at any later time instead of at once.
     pub slow_truncations: bool,
     /// Messages that arrive at any later time instead of at once.
@@ -104,6 +106,8 @@ pub(crate) struct Cluster {
     pub(crate) remaining: Bounds,
     delayed: Vec<Shared<Message>>,
     is_stale: [bool; 3],
+    /// Whether a running replica has truncated below its high watermark, without a lossy election.
+    pub(crate) has_dropped_committed: bool,
     /// Whether any broker has stopped.
     has_stopped: bool,
 }
@@ -119,6 +123,7 @@ impl Cluster {
             delayed: Vec::new(),
             is_stale: [false; 3],
             has_stopped: false,
+            has_dropped_committed: false,
         };
         for id in BROKERS {
             cluster.register(id, steps).expect("the registration is valid");
@@ -176,7 +181,8 @@ impl Cluster {
             add(BrokerAction::FinishTruncation);
         }
         if broker.replica.damage().is_unreported()
-            || self.controller.partition().is_damaged(broker.id)
+            || broker.replica.damage().refuses_leader()
+            || self.controller.partition().damage.iter().any(|it| it.broker == broker.id)
         {
             add(BrokerAction::ReportDamage);
         }
@@ -196,7 +202,11 @@ impl Cluster {
         if self.remaining.stops > 0 {
             add(BrokerAction::Stop(Stop::Clean));
             if self.remaining.lost_tails > 0 && self.records_to_lose(broker) > 0 {
-                add(BrokerAction::Stop(Stop::LostTail));
+                add(BrokerAction::Stop(if self.remaining.hides_losses {
+                    Stop::UnnoticedLoss
+                } else {
+                    Stop::LostTail
+                }));
             }
             for lost_records in (0..).take(1 + self.records_to_lose(broker)) {
                 for keeps_high_watermark in [true, false] {
@@ -250,6 +260,11 @@ impl Cluster {
                 next.act(broker.id, BrokerAction::ApplyMetadata, steps)?;
             }
         }
+        let is_lossless = next.controller.partition().protected_from == protocol::LeaderEpoch(0);
+        next.has_dropped_committed = is_lossless
+            && self.brokers.iter().zip(&next.brokers).any(|(before, after)| {
+                after.is_running && !after.log.starts_with(before.committed())
+            });
         for committed in next.brokers.iter().map(|broker| broker.committed()) {
             if committed.len() > next.committed.len() && committed.starts_with(&next.committed) {
                 next.committed = Shared::new(committed.to_vec());
@@ -295,7 +310,8 @@ impl Cluster {
                 self.on_controller(controller::Event::Receive(report), steps);
             }
             BrokerAction::Stop(stop) => {
-                self.remaining.lost_tails -= u8::from(stop == Stop::LostTail);
+                self.remaining.lost_tails -=
+                    u8::from(matches!(stop, Stop::LostTail | Stop::UnnoticedLoss));
                 spend(&mut self.remaining.stops)?;
                 self.has_stopped = true;
                 self.on_broker(id, broker::Event::Stop(stop), steps);

@@ -98,11 +98,21 @@ impl Process for Controller {
                 self.commit(self.image.elect_from_reports(&reports, &BTreeSet::new(), settings));
             }
             Event::Receive(ref message) => {
-                if let Body::DamageReport(ranges) = message.body.clone() {
-                    let logs =
-                        [DamagedLog { topic_id: TOPIC_ID, partition: PartitionIndex(0), ranges }];
+                if let Body::DamageReport(leader_epoch, ranges) = message.body.clone() {
+                    let logs = [DamagedLog {
+                        topic_id: TOPIC_ID,
+                        partition: PartitionIndex(0),
+                        ranges,
+                        leader_epoch,
+                    }];
                     let (id, epoch) = (message.requester, message.broker_epoch);
-                    self.commit(self.image.record_damage(id, epoch, &logs, settings));
+                    self.commit(self.image.record_damage(
+                        id,
+                        epoch,
+                        &logs,
+                        &Default::default(),
+                        settings,
+                    ));
                     return None;
                 }
                 let Body::AlterPartition(proposal) = &message.body else {

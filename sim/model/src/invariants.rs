@@ -4,7 +4,13 @@ use crate::{broker::Broker, cluster::Cluster, message::MIN_INSYNC_REPLICAS};
 
 type Invariant = fn(&Cluster, &Broker) -> bool;
 
-const INVARIANTS: [(&str, Invariant); 6] = [
+/// These hold even if a replica has lost records unknowingly.
+const ALWAYS: [(&str, Invariant); 2] = [
+    ("committed-kept", |cluster, _| !cluster.has_dropped_committed),
+    ("log-matching", matches_other_logs),
+];
+
+const INVARIANTS: [(&str, Invariant); 5] = [
     ("committed-prefix", |cluster, broker| cluster.committed.starts_with(broker.committed())),
     ("acknowledged-committed", |cluster, broker| {
         broker
@@ -17,7 +23,6 @@ const INVARIANTS: [(&str, Invariant); 6] = [
             cluster.brokers.iter().filter(|it| it.synced().starts_with(&cluster.committed));
         !cluster.remaining.syncs || copies.count() >= MIN_INSYNC_REPLICAS
     }),
-    ("log-matching", matches_other_logs),
     ("election-safety", |cluster, broker| {
         let led_epoch = |it: &Broker| it.replica.leader().ok().map(|_| it.replica.leader_epoch());
         let mut others = cluster.brokers.iter().filter(|other| other.id != broker.id);
@@ -29,7 +34,12 @@ const INVARIANTS: [(&str, Invariant); 6] = [
 pub(crate) fn violated(cluster: &Cluster) -> Option<&'static str> {
     let holds =
         |invariant: Invariant| cluster.brokers.iter().all(|broker| invariant(cluster, broker));
-    INVARIANTS.into_iter().find(|(_, invariant)| !holds(*invariant)).map(|(name, _)| name)
+    INVARIANTS
+        .into_iter()
+        .filter(|_| !cluster.remaining.hides_losses)
+        .chain(ALWAYS)
+        .find(|(_, invariant)| !holds(*invariant))
+        .map(|(name, _)| name)
 }
 
 /// A member of the ISR or the ELR has every committed record. A crashed broker is exempt until it

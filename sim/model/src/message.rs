@@ -57,7 +57,7 @@ pub(crate) enum Body {
     AlterPartition(IsrProposal),
     PartitionAltered(IsrProposal, Result<CommittedIsr, ErrorCode>),
     LogReport(ReportedLog),
-    DamageReport(Vec<ReplicaDamage>),
+    DamageReport(LeaderEpoch, Vec<ReplicaDamage>),
     /// A registration's response, with the new broker epoch.
     Registered,
 }

@@ -14,6 +14,7 @@ const ONE_RECORD: Bounds = Bounds {
     fencings: 0,
     stops: 0,
     lost_tails: 0,
+    hides_losses: false,
     slow_truncations: false,
     delays: 0,
     stale_brokers: 0,
@@ -35,6 +36,8 @@ const THREE_ELECTIONS: Bounds = Bounds { elections: 3, isr_changes: 0, fencings:
 const SLOW_TRUNCATION: Bounds =
     Bounds { slow_truncations: true, elections: 2, fencings: 2, ..THREE_ELECTIONS };
 const LOST_TAIL: Bounds = Bounds { stops: 1, lost_tails: 1, ..ONE_RECORD };
+const UNNOTICED_LOSS: Bounds =
+    Bounds { hides_losses: true, elections: 2, isr_changes: 0, fencings: 2, ..LOST_TAIL };
 const THREE_RECORDS: Bounds = Bounds { records: 3, ..THREE_ELECTIONS };
 const THREE_CRASHES: Bounds = Bounds { elections: 3, isr_changes: 0, stops: 3, ..ONE_RECORD };
 
@@ -67,6 +70,7 @@ fn small_bounds() {
     assert_finds_only(&[AppendStaleFetchResponse, FetchSkipsEpochCheck], LATE_FETCH);
     assert_finds_only(&[UncleanElectionWhileDisabled], THREE_ELECTIONS);
     assert_finds_only(&[], SLOW_TRUNCATION);
+    assert_finds_only(&[], UNNOTICED_LOSS);
     assert_finds_only(&[ShortLogStaysEligible], LOST_TAIL);
 }
 

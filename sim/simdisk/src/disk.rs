@@ -184,6 +184,17 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Makes reads of the sector at this position of a file fail with `EIO`, until it is written again.
+    ///
+    /// # Errors
+    /// `NotFound`.
+    pub fn make_unreadable(&self, path: &Path, position: usize) -> io::Result<()> {
+        let mut state = self.state.lock();
+        let id = state.tree.find(path)?;
+        state.tree.file_mut(id)?.make_unreadable(position);
+        Ok(())
+    }
+
     /// Corrupts the last byte of the next write to a file on the device, and evicts its page.
     ///
     /// # Errors
@@ -445,7 +456,11 @@ impl File for SimFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut state = self.disk.begin(Call::Read)?;
         let image = state.tree.file_mut(self.inode)?;
-        image.cache.load_with_read_ahead(&indexes(position, buffer.len()));
+        let bytes = indexes(position, buffer.len());
+        if !image.is_readable(&bytes) {
+            return Err(device_error());
+        }
+        image.load(&bytes);
         Ok(read(image.bytes(), buffer, position))
     }
 

@@ -16,6 +16,8 @@ pub(crate) struct Image {
     pub(crate) cache: PageCache,
     /// Whether to corrupt the next write.
     damages_next_write: bool,
+    /// A sector that fails every read until it is written again.
+    bad_sector: Option<Range<usize>>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,6 +53,7 @@ impl Image {
         let mut bytes = bytes.to_vec();
         let end = position + bytes.len();
         self.cache.load(&(position..end));
+        self.bad_sector.take_if(|it| it.start < end && position < it.end);
         if let Some(last) = bytes.last_mut()
             && std::mem::take(&mut self.damages_next_write)
         {
@@ -62,6 +65,7 @@ impl Image {
     }
 
     pub(crate) fn truncate(&mut self, len: usize) {
+        self.bad_sector.take_if(|it| len <= it.start);
         self.current.resize(len, 0);
         self.pending.push(Change::Truncate(len));
     }
@@ -109,6 +113,21 @@ impl Image {
             }
         }
         self.cache.evict(&(bit / 8..bit / 8 + 1));
+    }
+
+    pub(crate) fn make_unreadable(&mut self, position: usize) {
+        let start = position - position % SECTOR;
+        self.cache.evict(self.bad_sector.insert(start..start + SECTOR));
+    }
+
+    pub(crate) fn is_readable(&self, bytes: &Range<usize>) -> bool {
+        self.bad_sector.as_ref().is_none_or(|it| bytes.end <= it.start || it.end <= bytes.start)
+    }
+
+    /// Loads pages for a read. A bad sector never enters the page cache.
+    pub(crate) fn load(&mut self, bytes: &Range<usize>) {
+        self.cache.load_with_read_ahead(bytes);
+        self.bad_sector.iter().for_each(|it| self.cache.evict(it));
     }
 
     pub(crate) fn unsynced_changes(&self) -> usize {

@@ -5,8 +5,8 @@ use protocol::BrokerId;
 
 use super::{
     bit_rot, clock, double_failover, election, file_damage, full_disk, io_error, kill,
-    late_duplicate, partition, pause, power_loss, reset, restart, silence, slips, slow_disk,
-    slow_link, store_error, wipe,
+    late_duplicate, offline_damage, partition, pause, power_loss, reset, restart, silence, slips,
+    slow_disk, slow_link, store_error, wipe,
 };
 use crate::{
     entity::{Rng, task_rng},
@@ -111,6 +111,12 @@ faults! { |world, target|
     UnregisterLiveBroker: SyncedLoss => slips::unregister(world, target).await,
     /// An operator sends an invalid setting or reassignment, which must be refused.
     MistypedRequest: Outside => slips::mistype(world).await?,
+    /// An operator deletes, restores or moves a partition's files on one or two stopped brokers.
+    FileSlip: SyncedLoss => offline_damage::slip(world, target).await?,
+    /// All replicas of a partition are killed, each with a flipped bit in another batch.
+    DecayEverywhere: SyncedLoss => offline_damage::decay_everywhere(world, target).await?,
+    /// An operator leaves a disk out of `log.dirs` for one start.
+    ForgottenDisk: SyncedLoss => offline_damage::forget_disk(world, target).await,
 }
 
 impl Fault {

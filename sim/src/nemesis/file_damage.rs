@@ -1,4 +1,4 @@
-//! A file of a replica is deleted, emptied, cut, flipped or rolled back, and the broker must repair it.
+//! A file of a replica is deleted, emptied, cut, flipped, unreadable or rolled back, and the broker must repair it.
 
 use std::{
     path::{Path, PathBuf},
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The time limit for a repair once all faults are healed.
-const REPAIR_TIME_MAX: Duration = Duration::from_secs(90);
+pub(crate) const REPAIR_TIME_MAX: Duration = Duration::from_secs(90);
 
 const SCRUB_PAUSE: Duration = Duration::from_millis(500);
 
@@ -37,6 +37,10 @@ pub(crate) enum Damage {
     Emptied,
     Cut,
     Flipped,
+    /// This bit is flipped.
+    FlippedAt(usize),
+    /// Reads of one sector fail.
+    Unreadable,
     /// The file has this earlier content again.
     RolledBack(Vec<u8>),
 }
@@ -45,11 +49,12 @@ pub(crate) enum Damage {
 /// until a scrub finds no damage.
 pub(super) async fn inject(world: &World, target: &Machine) -> Result<()> {
     let Some(path) = pick_file(target) else { return Ok(()) };
-    let damage = match task_rng().gen_range(0..5) {
+    let damage = match task_rng().gen_range(0..6) {
         0 => Damage::Deleted,
         1 => Damage::Emptied,
         2 => Damage::Cut,
         3 => Damage::Flipped,
+        4 if path.extension().is_some_and(|it| it != "v1") => Damage::Unreadable,
         _ => {
             let earlier = target.disk().look_at(&path).unwrap_or_default();
             sleep(log_uniform(Duration::from_millis(10), Duration::from_secs(10))).await;
@@ -141,7 +146,13 @@ pub(crate) fn apply(world: &World, target: &Machine, path: &Path, damage: &Damag
         }
         Damage::Emptied => rewrite(0, &[]).map(|()| "emptied".to_owned())?,
         Damage::Cut => rewrite(at, &[]).map(|()| format!("cut to {at} of {length} bytes"))?,
-        Damage::Flipped if length == 0 => return Ok(()),
+        Damage::Flipped | Damage::Unreadable if length == 0 => return Ok(()),
+        Damage::Unreadable => files
+            .make_unreadable(path, at)
+            .map(|()| format!("unreadable at byte {at} of {length}"))?,
+        Damage::FlippedAt(bit) => files
+            .flip_bit(path, *bit)
+            .map(|()| format!("flipped in bit {} of byte {}", bit % 8, bit / 8))?,
         Damage::Flipped => {
             let bit = task_rng().gen_range(0..8);
             files.flip_bit(path, 8 * at + bit)?;
@@ -173,7 +184,7 @@ pub(crate) async fn expect_repaired(world: &World) -> Result<()> {
 
 /// Scrubs a broker until it has no damage. Restarts it if it exits: a missing file may fail its log
 /// directory.
-async fn wait_for_repair(world: &World, target: &Machine) {
+pub(super) async fn wait_for_repair(world: &World, target: &Machine) {
     while world.observer.is_under_repair(target.id()) {
         if !target.is_running() {
             sleep(TEARDOWN_DELAY).await;

@@ -152,6 +152,16 @@ impl Log {
         self.before(batch.end) == Some(batch)
     }
 
+    /// Whether a batch of `other` differs from this log's only in its leader epoch, which no CRC covers.
+    pub(crate) fn has_other_epochs_than(&self, other: &Self) -> bool {
+        other.batches().any(|batch| {
+            self.beyond(batch.base).next().is_some_and(|own| {
+                own.epoch != batch.epoch
+                    && BatchInfo { epoch: own.epoch, ..*batch }.compacted() == own.compacted()
+            })
+        })
+    }
+
     /// Truncates the log to `end`. If `end` is beyond the log, the log restarts there, empty.
     pub(crate) fn truncate(&mut self, end: Offset) {
         if end > self.end {

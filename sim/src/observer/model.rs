@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use broker::observer::{Event, ReplicaId};
 use controller::{HardState, Milestone};
 use metadata::{
-    ClusterImage, ConfigResource, MetadataRecord, MetadataVersion, Partition as Decided,
+    ClusterImage, ConfigResource, MetadataRecord, Partition as Decided,
     config::{Overrides, TopicConfig},
     record::{LeaderRecoveryState, LogComparison, MirrorTopicRecord, QuorumGeneration},
 };
@@ -291,8 +291,13 @@ impl Model {
             && self.is_under_repair(id.broker)
         {
             // The model keeps the records in a hole, because their repair is no event.
-            let is_whole =
-                |log: &Log| log.start() <= log_start_offset && log.end() == log_end_offset;
+            let known =
+                self.partitions.get(&partition_id).and_then(|it| it.replicas.get(&id.broker));
+            let is_whole = |log: &Log| {
+                log.start() <= log_start_offset
+                    && log.end() == log_end_offset
+                    && known.is_none_or(|it| !it.log.has_other_epochs_than(log))
+            };
             found = found.filter(|found| found.log.as_ref().is_ok_and(is_whole));
         }
         if self.is_compacted(partition_id) {
@@ -575,7 +580,9 @@ impl Model {
                 MetadataRecord::Partition(record) => {
                     let partition_id =
                         PartitionId { topic: record.topic_id, partition: record.partition };
-                    step(at, partition_id, &|_| Some(record.into()));
+                    step(at, partition_id, &|_| {
+                        Some(Decided::from(record).at_level(image.metadata_version()))
+                    });
                 }
                 MetadataRecord::PartitionChange(record) => {
                     let partition_id =
@@ -584,13 +591,10 @@ impl Model {
                         before.map(|before| apply_change(before, record))
                     });
                 }
-                // A downgrade drops the lists that the lower level cannot encode.
-                MetadataRecord::FeatureLevel(_)
-                    if image.metadata_version() < MetadataVersion::LATEST =>
-                {
+                MetadataRecord::FeatureLevel(_) => {
                     for partition_id in self.partitions.keys() {
                         step(at, *partition_id, &|before| {
-                            before.map(|it| it.downgraded(image.metadata_version()))
+                            before.map(|it| it.at_level(image.metadata_version()))
                         });
                     }
                 }

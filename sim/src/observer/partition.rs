@@ -188,6 +188,11 @@ pub(crate) fn apply_change(before: &Decided, record: &PartitionChangeRecord) -> 
         after.leader_epoch = LeaderEpoch(after.leader_epoch.0 + 1);
     }
     after.leader_epoch = after.leader_epoch.max(record.leader_epoch_min.unwrap_or_default());
+    let may_lack_records = after.leader.is_some_and(|it| !before.is_electable(it))
+        && record.comparison != metadata::record::LogComparison::Complete;
+    if may_lack_records && before.is_protected() {
+        after.protected_from = after.leader_epoch;
+    }
     after.partition_epoch = PartitionEpoch(after.partition_epoch.0 + 1);
     after
 }

@@ -21,7 +21,11 @@ use crate::{
     entity::{Rng, seq::SliceRandom, task_rng},
     history::DurabilityGuarantee,
     machine::Machine,
-    nemesis::file_damage::{self, Damage},
+    nemesis::{
+        Fault,
+        file_damage::{self, Damage},
+        offline_damage,
+    },
     property::{DAMAGE_REPAIRED, TIMELY_FAILOVER, TRANSACTION_ATOMICITY},
     workload::{Flush, consume::read_log, create, small_topic},
     world::World,
@@ -134,6 +138,27 @@ pub(super) async fn shortened_log_does_not_lead_after_a_clean_stop(world: World)
     leader.start();
     start_in_any_order(&world).await?;
     fixture.write(20).await?;
+    fixture.expect_acked_records().await
+}
+
+/// The preferred leader is hit, and then leads again.
+pub(super) async fn slips_and_decay_on_stopped_brokers_lose_no_record(world: World) -> Result<()> {
+    let mut fixture = PartitionFixture::start(world.clone(), Flush::Sometime).await?;
+    let leader = world.leader(&fixture.partition).await?;
+    for _ in 0..3 {
+        fixture.write(30).await?;
+        let hit = async {
+            match task_rng().gen_bool(0.7) {
+                true => offline_damage::slip(&world, &leader).await,
+                false => offline_damage::decay_everywhere(&world, &leader).await,
+            }
+        };
+        timeout(file_damage::REPAIR_TIME_MAX, hit)
+            .await
+            .context("the damage is not repaired")??;
+        world.wait_for_isr_size(&fixture.partition, 3).await?;
+        Fault::Election.inject(&world, &leader).await?;
+    }
     fixture.expect_acked_records().await
 }
 

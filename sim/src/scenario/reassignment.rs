@@ -277,7 +277,11 @@ fn crash(machine: &Machine) {
 /// Checks that no other broker has a directory of the partition, not even one renamed as stray.
 fn expect_no_other_copies(world: &World, at: &TopicPartition) -> Result<()> {
     let (_, others) = replicas_and_others(world, at)?;
-    let mut logs = others.iter().flat_map(|id| world.machine(*id).logs());
+    // The tail that a power loss has torn stays set aside until it expires.
+    let mut logs = others
+        .iter()
+        .flat_map(|id| world.machine(*id).logs())
+        .filter(|it| !it.to_string_lossy().ends_with("-truncated"));
     match logs.find(|log| log.to_string_lossy().contains(&at.to_string())) {
         Some(log) if !world.is_blind => {
             let details = format!("a removed replica left {}", log.display());

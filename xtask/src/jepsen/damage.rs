@@ -22,8 +22,7 @@ enum Class {
 #[derive(Debug)]
 pub(super) struct Damage {
     pub(super) description: String,
-    /// The directory of the damaged replica, which an operator has to remove. A node repairs its
-    /// other files by itself.
+    /// The directory of the damaged replica.
     pub(super) replica: Option<PathBuf>,
 }
 

@@ -8,6 +8,8 @@ use metadata::{
 
 use crate::config::BrokerConfig;
 
+const FLUSH_MESSAGES: &str = "flush.messages";
+
 /// A warning if this node's static `min.insync.replicas` differs from the cluster's, which applies
 /// on every broker.
 pub fn min_isr_mismatch_warning(config: &BrokerConfig, image: &ClusterImage) -> Option<String> {
@@ -31,6 +33,14 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
     // The controller refuses the combination, but cannot see this broker's static default.
     resolved.cleanup_policy.compact &= resolved.remote_log.is_none();
     resolved.mirror = topic_id.and_then(|id| image.mirrors().topic(id)).cloned();
+    // A power loss must not leave a transaction's records or markers without the state that ends it.
+    if depends_on_other_topics(topic)
+        && image.metadata_version() >= metadata::MetadataVersion::PROTECTED_RECORDS
+        && has_synced_topic(image)
+        && image.configs().of(&ConfigResource::topic(topic)).get(FLUSH_MESSAGES).is_none()
+    {
+        resolved.flush_messages = Some(1);
+    }
     // A mirror deletes records when its source does.
     if image.recovery().is_open || resolved.mirror.as_ref().is_some_and(|it| !it.is_stopped) {
         (resolved.retention_ms, resolved.retention_bytes) = (None, None);
@@ -40,6 +50,17 @@ pub fn resolve(config: &BrokerConfig, image: &ClusterImage, topic: &str) -> Topi
         (resolved.min_compaction_lag_ms, resolved.max_compaction_lag_ms) = (i64::MAX, i64::MAX);
     }
     resolved
+}
+
+/// Whether the configuration of any other topic can change this one's.
+pub fn depends_on_other_topics(topic: &str) -> bool {
+    topic == "__transaction_state"
+}
+
+fn has_synced_topic(image: &ClusterImage) -> bool {
+    let mut values =
+        image.configs().resources().filter_map(|it| image.configs().of(it).get(FLUSH_MESSAGES));
+    values.any(|value| value.trim().parse() == Ok(1))
 }
 
 /// Calls `call` with the topic's configuration layers on this broker.

@@ -101,6 +101,11 @@ impl Follower {
         (self.stalled_at, self.is_isr_candidate) = (Some(offset), false);
     }
 
+    /// The time of the last fetch, or of the election for an ISR member without one.
+    pub(super) fn last_seen_at(&self) -> Option<Duration> {
+        self.last_fetch.map(|it| it.at).or(self.caught_up_at)
+    }
+
     pub(super) fn is_stalled(&self) -> bool {
         self.stalled_at.is_some()
     }

@@ -106,6 +106,27 @@ impl Replica {
         self.assignment().is_some_and(|it| it.isr.contains(&self.local))
     }
 
+    /// As the leader: whether another replica could have been elected, and none of them has fetched since `since`.
+    #[must_use]
+    pub fn is_unfollowed_since(&self, since: Duration) -> bool {
+        let mut others = self.electable.iter().filter(|id| **id != self.local).peekable();
+        self.damage.is_protected()
+            && others.peek().is_some()
+            && self.leader().is_ok_and(|it| others.all(|id| !it.has_fetched_since(*id, since)))
+    }
+
+    /// Makes a leader refuse its clients, so that they look for its successor. A follower's fetch ends that.
+    pub fn set_cut_off(&mut self, is_cut_off: bool) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.is_cut_off = is_cut_off;
+        }
+    }
+
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_cut_off)
+    }
+
     /// Whether this replica is the leader in that epoch.
     pub fn leads_in(&self, epoch: LeaderEpoch) -> bool {
         self.leader().is_ok() && self.leader_epoch == epoch
@@ -134,7 +155,7 @@ impl Replica {
         assert!(leader_epoch >= self.leader_epoch, "the leader epoch must not decrease");
         self.assignment = Some(assignment.clone());
         if assignment.leader >= BrokerId(0) {
-            self.damage.leader_known();
+            self.damage.leader_known(is_new_leader_epoch);
         }
         self.leader_epoch = leader_epoch;
         let is_copying = assignment.adding_replicas.contains(&self.local)

@@ -2,6 +2,7 @@
 //! rewrite segments instead, and move neither end of the log.
 
 use protocol::{LeaderEpoch, Offset, bug};
+use storage::StartReason;
 
 use super::{FetchPosition, Operation, Refusal, Replica, Truncation};
 use crate::{LogView, Term};
@@ -13,14 +14,16 @@ pub enum DropReason {
     Retention(Offset),
     /// A user has deleted the records before this offset.
     DeleteRecords(Offset),
-    /// The leader's log starts here.
-    LeaderStart(Offset),
+    /// The leader's log starts here, for the reason that it has recorded.
+    LeaderStart(Offset, StartReason),
     /// A mirror's source has deleted them.
     SourceStart,
     /// A confirmed manifest has the records before this offset, or starts after them.
     Uploaded(Term, Offset),
-    /// The first segments, up to this offset, are missing on all replicas and given up.
-    DiscardedDamage(Offset),
+    /// The first segments, up to this offset, are missing on all replicas, or the operator has given them up.
+    DiscardedDamage(Offset, StartReason),
+    /// No other replica can fill in the unsynced write that is torn at this offset.
+    TornWrite(Offset),
 
     /// The leader has other records, or none, after this end of its last common epoch (KIP-595).
     Diverged { fetch: FetchPosition, leader_end: (LeaderEpoch, Offset), leader_start: Offset },
@@ -46,7 +49,7 @@ pub enum DropReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dropped {
     /// The local log's, before this offset.
-    Before(Offset),
+    Before(Offset, StartReason),
     /// The remote log's, before this offset. The local log follows once the manifest is confirmed.
     RemoteBefore(Offset),
     Truncated(TruncationPlan),
@@ -60,8 +63,10 @@ pub struct TruncationPlan {
     pub truncation: Truncation,
     /// The leader epoch that an emptied log continues from.
     pub last_epoch: LeaderEpoch,
-    /// The start of the records that a lossy election has left out. Their bytes are set aside.
+    /// The start of the records that may have been acknowledged. Their bytes are set aside.
     pub set_aside_from: Option<Offset>,
+    /// Whether the truncation waits for the space to set them aside. A topic with unclean elections prefers availability.
+    pub must_set_aside: bool,
     /// See [`Truncation::first_lost_offset`].
     pub first_lost: Option<Offset>,
 }
@@ -72,25 +77,51 @@ impl Replica {
         use DropReason::*;
         self.admit_drop(reason)?;
         let committed = self.high_watermark;
-        let in_all_tiers =
-            if self.tier.is_some() { Dropped::RemoteBefore } else { Dropped::Before };
+        let in_all_tiers = |offset, reason| {
+            if self.tier.is_some() {
+                Dropped::RemoteBefore(offset)
+            } else {
+                Dropped::Before(offset, reason)
+            }
+        };
         let truncate = |requested: Option<Truncation>| {
             self.plan_truncation(reason, requested.ok_or(Refusal::UnknownDivergence)?, log)
                 .map(Dropped::Truncated)
         };
         match *reason {
-            DeleteRecords(offset) | DiscardedDamage(offset)
+            DeleteRecords(offset) | DiscardedDamage(offset, _)
                 if !(Offset(0)..=committed).contains(&offset) =>
             {
                 Err(Refusal::MustKeep)
             }
             // That would leave a gap after the remote records.
-            DiscardedDamage(_) if self.tier.is_some() => Err(Refusal::MustKeep),
-            Retention(offset) | DiscardedDamage(offset) => Ok(Dropped::Before(offset)),
-            DeleteRecords(offset) => Ok(in_all_tiers(offset)),
-            SourceStart => self.due_source_start().map(in_all_tiers).ok_or(Refusal::Obsolete),
+            DiscardedDamage(..) if self.tier.is_some() => Err(Refusal::MustKeep),
+            DiscardedDamage(offset, reason) => Ok(Dropped::Before(offset, reason)),
+            Retention(offset) => Ok(Dropped::Before(offset, StartReason::Retention)),
+            DeleteRecords(offset) => Ok(in_all_tiers(offset, StartReason::DeleteRecords)),
+            SourceStart => self
+                .due_source_start()
+                .map(|it| in_all_tiers(it, StartReason::MirrorSource))
+                .ok_or(Refusal::Obsolete),
+            // This replica may be the only one that has records there.
+            LeaderStart(offset, StartReason::Missing)
+                if self.damage.is_protected() && offset > self.log.log_start_offset =>
+            {
+                Err(Refusal::MustKeep)
+            }
+            LeaderStart(offset, StartReason::Missing) => {
+                Ok(Dropped::Before(offset.min(committed), StartReason::Checkpoint))
+            }
             // The high watermark of a follower or of a new leader may be behind.
-            LeaderStart(offset) | Uploaded(_, offset) => Ok(Dropped::Before(offset.min(committed))),
+            LeaderStart(offset, reason) => Ok(Dropped::Before(offset.min(committed), reason)),
+            Uploaded(_, offset) => Ok(Dropped::Before(offset.min(committed), StartReason::Upload)),
+            TornWrite(offset) => Ok(Dropped::Truncated(TruncationPlan {
+                truncation: Truncation::To(offset),
+                last_epoch: log.epochs.epoch_for_offset(offset).unwrap_or_default(),
+                set_aside_from: Some(offset),
+                must_set_aside: true,
+                first_lost: None,
+            })),
 
             Diverged { leader_end, leader_start, .. } => {
                 let own_end = log.epochs.end_offset_for(leader_end.0, self.log.log_end_offset);
@@ -136,10 +167,11 @@ impl Replica {
         let (operation, is_current) = match reason {
             Retention(_) => (Operation::Maintain, true),
             DeleteRecords(_) => (Operation::DeleteRecords, true),
-            LeaderStart(_) => (Operation::Replicate, true),
+            LeaderStart(..) => (Operation::Replicate, true),
             SourceStart => (Operation::Maintain, self.leader().is_ok()),
             Uploaded(term, _) => (Operation::Upload, self.tier_in(term).is_ok()),
-            DiscardedDamage(_) => (Operation::Inspect, true),
+            DiscardedDamage(..) => (Operation::Inspect, true),
+            TornWrite(_) => (Operation::Truncate, self.damage.is_undecided()),
             Diverged { fetch, .. }
             | OutOfRange { fetch, .. }
             | OverlappingBatch { fetch, .. }
@@ -160,13 +192,26 @@ impl Replica {
         log: &LogView<'_>,
     ) -> Result<TruncationPlan, Refusal> {
         let (Truncation::To(offset) | Truncation::FullyAndStartAt(offset)) = requested;
+        let is_divergence = matches!(reason, DropReason::Diverged { .. });
+        let drops_committed = is_divergence
+            && self.damage.is_protected()
+            && offset.max(self.log.log_start_offset) < self.high_watermark;
+        // A lossy election empties the ISR and the ELR, so their members have matched its leader since.
+        let last_committed =
+            log.epochs.epoch_for_offset(self.high_watermark.plus(-1)).unwrap_or_default();
+        if drops_committed
+            && (self.electable.contains(&self.local)
+                || !self.damage.may_be_overruled(last_committed))
+        {
+            return Err(Refusal::Committed(offset));
+        }
         // A truncation within a hole removes all of it, and so perhaps committed records.
         if self.electable.contains(&self.local)
             && log.holes.iter().any(|it| it.start < offset && offset <= it.end)
         {
             return Err(Refusal::MustKeep);
         }
-        let is_set_aside = matches!(reason, DropReason::Diverged { .. })
+        let must_set_aside = is_divergence
             && offset < self.log.log_end_offset
             && log.last_epoch.is_some_and(|epoch| self.damage.precedes_lossy_election(epoch));
         let is_recovering = self.assignment().is_some_and(|it| it.is_recovering);
@@ -179,7 +224,8 @@ impl Replica {
                 None => requested,
             },
             last_epoch: self.epoch_of_emptied_log(reason, requested),
-            set_aside_from: is_set_aside.then_some(offset),
+            set_aside_from: (must_set_aside || drops_committed).then_some(offset),
+            must_set_aside,
             // After missed tombstones, the leader has all records that still count.
             first_lost: first_lost
                 .filter(|_| !matches!(reason, DropReason::MissedTombstones { .. })),

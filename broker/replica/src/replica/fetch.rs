@@ -48,6 +48,9 @@ impl Replica {
     ) -> Result<Served, ErrorCode> {
         self.check_leader_epoch(fetch.current_leader_epoch)?;
         self.admit(Operation::Read(fetch.served_by))?;
+        if self.is_cut_off() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         if fetch.served_by != ServedBy::InSyncReplica || self.leader().is_ok() {
             return self.serve(fetch, |epoch| self.epoch_end_offset_for_client(epoch, epochs));
         }

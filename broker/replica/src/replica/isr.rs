@@ -94,8 +94,13 @@ impl Replica {
     /// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
     pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         let leader = self.leader()?;
+        // A replica that can be elected without the new start would serve the deleted records again.
+        let counts = |id: &BrokerId| {
+            self.active.contains_key(id)
+                || (self.damage.is_protected() && self.electable.contains(id))
+        };
         Ok(leader
-            .follower_log_start_offsets(&self.active)
+            .follower_log_start_offsets(counts)
             .chain(self.tier().and_then(Tier::low_watermark))
             .fold(self.log.log_start_offset, Offset::min))
     }
@@ -117,9 +122,9 @@ impl Replica {
         })
     }
 
-    /// Updates the set of active brokers. Those with a damaged replica may not join the ISR.
+    /// Updates the set of active brokers. Those with a damaged replica join the ISR only if writes need them.
     pub fn update_active_brokers(&mut self, mut active: Arc<ActiveBrokers>) -> Option<Advance> {
-        for broker in self.damage.damaged_replicas() {
+        for broker in self.damage.kept_out_of_isr(self.config.min_insync_replicas) {
             Arc::make_mut(&mut active).remove(broker);
         }
         let before = self.visible_offsets();

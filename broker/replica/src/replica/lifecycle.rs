@@ -79,6 +79,8 @@ pub enum Refusal {
     Obsolete,
     /// Records would be dropped that are uncommitted, or that this replica must keep.
     MustKeep,
+    /// The leader lacks the committed records from this offset on, and no election or recovery explains that.
+    Committed(protocol::Offset),
     /// The leader's response does not show where the logs diverge.
     UnknownDivergence,
 }
@@ -91,7 +93,7 @@ impl From<Refusal> for ErrorCode {
             Closed | NotLeader | MissingMarkers | Obsolete => Self::NotLeaderOrFollower,
             Busy => Self::ReplicaNotAvailable,
             ReadOnly => Self::PolicyViolation,
-            MustKeep | UnknownDivergence => Self::OffsetOutOfRange,
+            MustKeep | Committed(_) | UnknownDivergence => Self::OffsetOutOfRange,
         }
     }
 }
@@ -102,6 +104,8 @@ pub enum Hold {
     /// The log has lost its end, and the metadata does not show that yet. As a leader that counts as complete,
     /// the replica would make the others truncate their copies.
     UnreportedLoss,
+    /// The log has intact batches after a torn write. Its repair or its truncation decides where it ends.
+    UndecidedTail,
     /// A working copy will replace the log. A leader's epoch must start at the end of that one.
     WorkingCopy,
     /// After an unclean election, the log is not yet known to continue the remote log.
@@ -173,6 +177,9 @@ impl Replica {
                 Refusal::NotLeader
             }
             Replicate | Truncate if leads => Refusal::Obsolete,
+            Replicate | Switch if self.damage.is_undecided() => Refusal::Busy,
+            Replicate if self.damage.refuses_leader() => Refusal::Busy,
+            Produce if self.is_cut_off() => Refusal::NotLeader,
             AppendLocal | DeleteRecords if self.is_read_only() => Refusal::ReadOnly,
             AppendMirrored if !self.is_read_only() => Refusal::Obsolete,
             AppendLocal if self.transaction_to_abort().is_some() => Refusal::MissingMarkers,
@@ -281,6 +288,7 @@ impl Replica {
         let lacks_manifest = self.elected_in().is_some_and(|epoch| Some(epoch) != confirmed);
         let holds = [
             self.damage.is_unreported().then_some(Hold::UnreportedLoss),
+            self.damage.is_undecided().then_some(Hold::UndecidedTail),
             self.has_working_copy().then_some(Hold::WorkingCopy),
             (lacks_manifest && !bug!(UncleanLeaderIgnoresManifest)).then_some(Hold::Manifest),
         ];
@@ -290,7 +298,8 @@ impl Replica {
     /// The leader epoch of the pending assignment, if it is this tiered replica's unclean election.
     pub fn elected_in(&self) -> Option<LeaderEpoch> {
         let pending = self.pending().filter(|it| it.leader == self.local && it.is_recovering)?;
-        let may_load = self.tier.is_some() && !self.damage.is_unreported();
+        let may_load =
+            self.tier.is_some() && !self.damage.is_unreported() && !self.damage.is_undecided();
         Some(pending.leader_epoch).filter(|epoch| may_load && !self.leads_in(*epoch))
     }
 

@@ -94,6 +94,8 @@ pub struct LogDirHandle {
     deletes: DelayedDeletes,
     sync_times: Arc<Histogram>,
     pub(super) latency: Mutex<DeviceLatency>,
+    /// As of the last check.
+    pub(super) set_aside: Mutex<Vec<storage::SetAside>>,
 }
 
 /// Records the duration of each sync.
@@ -122,6 +124,7 @@ impl LogDirHandle {
             dir,
             sync_times,
             latency: Mutex::default(),
+            set_aside: Mutex::default(),
             id,
             is_cordoned: AtomicBool::new(false),
             disk_space: DiskSpace::new(reserve),
@@ -268,6 +271,12 @@ impl LogDirHandle {
         self.dir
             .space()
             .is_ok_and(|space| self.disk_space.state_for(space.usable()) >= DiskSpaceState::Low)
+    }
+
+    /// Like [`Self::has_space_for`], by a new measurement. Blocks.
+    pub(crate) fn has_space_to_repair(&self, bytes: u64) -> bool {
+        let free = self.dir.space().ok().and_then(|space| space.usable().checked_sub(bytes));
+        free.is_some_and(|free| self.disk_space.state_for(free) == DiskSpaceState::Normal)
     }
 
     /// Measures the free space, and logs a change of its state. Blocks.

@@ -249,7 +249,10 @@ impl LogManager {
             committed_end = Offset(0);
         }
         let seed = self.env.entropy.number();
-        let config = partition::log_config(&request.config, seed);
+        let config = storage::LogConfig {
+            recovery: request.recovery,
+            ..partition::log_config(&request.config, seed)
+        };
         let mut producers = ProducerStateReplay::new(&config);
         let log = if exists {
             let (name, replay) = (&request.name, &mut producers);
@@ -292,7 +295,11 @@ impl LogManager {
         self.moves.forget_preferred(key);
         let partition =
             Partition::new(name, CurrentLogDir::new(&self.dirs, dir_index), state, metrics, is_new);
-        partition.report_opened(lost_end.map(|end| Offset(0)..end), committed_end);
+        partition.report_opened(
+            lost_end.map(|end| Offset(0)..end),
+            committed_end,
+            request.is_expected && request.has_peers,
+        );
         Ok(partition)
     }
 
@@ -330,7 +337,8 @@ impl LogManager {
         let offsets = replica::LogOffsets::from(log);
         let producers =
             if bug!(ProducerStateNotRebuilt) { ProducerStates::new() } else { producers };
-        let high_watermark = handle.dir.high_watermark(&request.name).unwrap_or(Offset(0));
+        let high_watermark =
+            handle.dir.high_watermark(&request.name).unwrap_or(Offset(0)).min(log.confirmed_end());
         let config = replica::ReplicaConfig::from(&*request.config);
         Replica::open(self.config.node_id, config, offsets, high_watermark, producers)
     }

@@ -24,6 +24,7 @@ impl LogManager {
                 topic_id: topic.id,
                 is_expected: false,
                 has_peers: true,
+                recovery: Default::default(),
                 config: Arc::new(topic_config::resolve(&self.config, image, name.topic.as_str())),
             })
         };

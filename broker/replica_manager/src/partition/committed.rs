@@ -20,6 +20,8 @@ pub struct CommitState {
     /// If this broker is the leader: its leader epoch, and the log end offset including queued
     /// appends.
     pub leadership: Option<(LeaderEpoch, Offset)>,
+    /// A reader below this offset may have missed a tombstone or a marker.
+    pub tombstones_removed_before: Offset,
     /// Whether the log still contains the records that the caller has read.
     pub is_same_log: bool,
 }
@@ -44,6 +46,7 @@ impl Partition {
             high_watermark: state.replica.high_watermark(),
             leadership: is_leader
                 .then(|| (state.replica.leader_epoch(), state.queued.end_offset(log_end))),
+            tombstones_removed_before: state.log.tombstones_removed_before(),
             is_same_log: end == Offset(0) || (found == epoch && found_end >= end),
         }
     }
@@ -85,6 +88,11 @@ impl Partition {
             drop(self.roll_lock.lock().await);
             self.state().replica.admit(Operation::Read(ServedBy::AnyReplica))?;
         }
+    }
+
+    /// See [`CommitState::tombstones_removed_before`].
+    pub fn tombstones_removed_before(&self) -> Offset {
+        self.state().log.tombstones_removed_before()
     }
 
     /// The topic's `max.message.bytes`.

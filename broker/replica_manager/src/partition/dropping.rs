@@ -14,10 +14,10 @@ use protocol::{
 use replica::{
     DropReason, Dropped, Operation, ProducerStates, Refusal, Truncation, TruncationPlan,
 };
-use storage::{Log, Removal};
+use storage::{Log, Removal, StartReason};
 
 use crate::{
-    log_dirs::ProducerStateReplay,
+    log_dirs::{DiskSpaceState, ProducerStateReplay},
     partition::{Partition, PartitionState, StateGuard, jobs::drop_on_pool},
 };
 
@@ -29,13 +29,13 @@ impl PartitionState {
         reason: &DropReason,
     ) -> Result<Option<Box<(TruncationPlan, Log)>>, Refusal> {
         match self.replica.decide_drop(reason, &(&self.log).into())? {
-            Dropped::Before(offset) => self.advance_log_start_offset(offset)?,
+            Dropped::Before(offset, reason) => self.advance_log_start_offset(offset, reason)?,
             Dropped::RemoteBefore(offset) => {
                 if self.replica.tier_mut().is_some_and(|tier| tier.request_start(offset)) {
                     self.wake_tier_task();
                 }
                 if bug!(DeleteRecordsSkipsManifest) {
-                    self.advance_log_start_offset(offset)?;
+                    self.advance_log_start_offset(offset, StartReason::DeleteRecords)?;
                 }
             }
             Dropped::Truncated(plan) => {
@@ -58,11 +58,15 @@ impl PartitionState {
     }
 
     /// Followers learn the offset from their next fetch response.
-    fn advance_log_start_offset(&mut self, log_start_offset: Offset) -> Result<(), Refusal> {
+    fn advance_log_start_offset(
+        &mut self,
+        log_start_offset: Offset,
+        reason: StartReason,
+    ) -> Result<(), Refusal> {
         if log_start_offset <= self.log.log_start_offset() {
             return Ok(());
         }
-        if let Err(error) = self.log.advance_log_start_offset(log_start_offset) {
+        if let Err(error) = self.log.advance_log_start_offset(log_start_offset, reason) {
             error!(partition = %self.log.topic_partition(), error = %error, "storage failed");
             if self.log.log_dir().failure().is_some() {
                 self.take_offline();
@@ -104,18 +108,44 @@ impl Partition {
         Ok(before)
     }
 
+    /// Makes the log start offset durable.
+    pub async fn store_log_start(self: &Arc<Self>) -> Result<(), Refusal> {
+        if self.state().log.begin_storing_start().is_none() {
+            return Ok(());
+        }
+        let stored = self.job(
+            Operation::Maintain,
+            |state| Ok(state.log.begin_storing_start()),
+            |job| job.map(|job| job.run().map(|()| job)).transpose(),
+            |state, result| {
+                state.check(result)?.iter().for_each(|job| state.log.finish_storing_start(job));
+                Ok(())
+            },
+        );
+        stored.await
+    }
+
     /// Deletes the segments that retention or the log start offset has made obsolete. None above the
     /// last stable offset goes: its transaction could still commit, without its first records.
     pub async fn delete_old_segments(self: &Arc<Self>, now: Timestamp) {
         let mut deleted = 0;
         // Records appended meanwhile may be expired too. Leaving them for the next check bounds
         // this one.
-        let end = self.state().replica.last_stable_offset();
+        let end = {
+            let mut state = self.state();
+            // One broker's wrong clock or default must not cost a copy. A disk that fills up cannot wait for a leader.
+            let follows = state.replica.damage().is_protected()
+                && state.replica.leader().is_err()
+                && self.log_dir.disk_space_state() == DiskSpaceState::Normal;
+            state.log.set_follows_start(follows);
+            state.replica.last_stable_offset()
+        };
         // Delete a few segments at a time, so that syncs can run in between.
         let step = async move |partition: Arc<Self>| partition.delete_segment_batch(now, end).await;
         while let Ok(segments @ 1..) = self.locked(Operation::Maintain, step).await {
             deleted += segments;
         }
+        let _logged = self.store_log_start().await;
         if deleted > 0 {
             info!(partition = %self.name, segments = deleted, "deleted old segments");
         }
@@ -195,15 +225,18 @@ impl Partition {
             let (begun, partition) = (state.drop_records(&reason), &state.partition.name);
             if let Err(Refusal::UnknownDivergence) = begun {
                 warn!(%partition, ?reason, "log diverges from the leader at an unknown offset");
+            } else if let Err(Refusal::Committed(from)) = begun {
+                state.refuse_leader(from);
             } else if let (Ok(_), DropReason::MissedTombstones { .. }) = (&begun, &reason) {
                 warn!(%partition, "the log has missed tombstones that the leader has removed; fetching it again");
             }
             Ok(begun?.expect("the reason is one for a truncation"))
         };
+        let space = self.log_dir.bytes_until_low().unwrap_or(u64::MAX);
         let truncated = self.job(
             Operation::Truncate,
             prepare,
-            move |mut job| (truncate_log(&mut job.1, job.0, producers, now), job),
+            move |mut job| (truncate_log(&mut job.1, job.0, producers, space, now), job),
             |state, (result, job)| state.finish_truncation(*job, result),
         );
         truncated.await
@@ -211,6 +244,15 @@ impl Partition {
 }
 
 impl StateGuard<'_> {
+    fn refuse_leader(&mut self, from: Offset) {
+        sometimes!("a follower refuses to truncate committed records");
+        let (partition, to, leader_epoch) =
+            (&self.partition.name, self.replica.high_watermark(), self.replica.leader_epoch());
+        error!(%partition, %leader_epoch, %from, %to, "the leader lacks committed records; keeping them until the controller has compared the logs");
+        self.replica.damage_mut().refuse_leader(from..to);
+        self.partition.report_damage();
+    }
+
     fn finish_truncation(
         &mut self,
         (plan, log): (TruncationPlan, Log),
@@ -254,21 +296,22 @@ struct TruncationFailure {
 /// Truncates the log and rebuilds the producer state from the rest. Blocks.
 fn truncate_log(
     log: &mut Log,
-    TruncationPlan { truncation, last_epoch, set_aside_from, .. }: TruncationPlan,
+    TruncationPlan { truncation, last_epoch, set_aside_from, must_set_aside, .. }: TruncationPlan,
     producers: Option<Vec<ProducerStateEntry>>,
+    space: u64,
     now: Timestamp,
 ) -> Result<ProducerStates, TruncationFailure> {
     if let Some(offset) = set_aside_from {
-        let path = log
-            .set_aside(offset)
-            .map_err(|error| TruncationFailure { error, is_retriable: true })?;
-        warn!(
-            partition = %log.topic_partition(),
-            from = %offset,
-            to = %log.log_end_offset(),
-            path = %path.display(),
-            "set aside the records that the leader was elected without"
-        );
+        let (partition, to) = (log.topic_partition(), log.log_end_offset());
+        match log.set_aside(offset, space, now) {
+            Ok(path) => {
+                warn!(%partition, from = %offset, %to, path = %path.display(), "set records aside before their truncation")
+            }
+            Err(error) if error.is_resource_exhausted() && !must_set_aside => {
+                warn!(%partition, from = %offset, %to, %error, "truncating records without setting them aside")
+            }
+            Err(error) => return Err(TruncationFailure { error, is_retriable: true }),
+        }
     }
     let truncated = match truncation {
         Truncation::To(offset) => log.truncate_to(offset, now).map(drop),

@@ -13,6 +13,7 @@ use protocol::{
     sometimes,
 };
 use replica::{DropReason, FetchPosition, Operation, Refusal, Replica};
+use storage::StartReason;
 
 use super::{ChangedPartitions, Partition, StateGuard};
 use crate::{
@@ -53,7 +54,9 @@ pub(crate) enum FetchOutcome {
 impl From<Result<(), Refusal>> for FetchOutcome {
     fn from(result: Result<(), Refusal>) -> Self {
         match result {
-            Ok(()) | Err(Refusal::Obsolete | Refusal::Closed) => Self::Processed,
+            Ok(()) | Err(Refusal::Obsolete | Refusal::Closed | Refusal::Committed(_)) => {
+                Self::Processed
+            }
             Err(_) => Self::Failed,
         }
     }
@@ -168,19 +171,14 @@ impl Partition {
             it.can_apply_fetch_response(&FetchPosition { offset, ..fetch })
         };
         let end = self.append_fetched(&fetched, base_offset, is_current, now).await?;
-        let mut state = self.state();
-        if !is_current(&state.replica, end) {
-            return Err(Refusal::Obsolete);
+        let has_deleted = match self.state() {
+            state if !is_current(&state.replica, end) => return Err(Refusal::Obsolete),
+            mut state => state.follow_offsets(&data)?,
+        };
+        if has_deleted {
+            // The next fetch acknowledges the deletion.
+            Box::pin(self.store_log_start()).await?;
         }
-        state.leader_high_watermark = Some(data.high_watermark);
-        state.last_leader_high_watermark =
-            Some((state.replica.leader_epoch(), data.high_watermark));
-        let advance = state.replica.update_high_watermark_from_leader(data.high_watermark);
-        state.complete_delayed_requests(advance);
-        if leader_start > state.log.log_start_offset() {
-            state.drop_records(&DropReason::LeaderStart(leader_start))?;
-        }
-        state.check_lost_tail();
         if has_space { Ok(()) } else { Err(Refusal::Failed) }
     }
 
@@ -250,6 +248,26 @@ impl Partition {
 }
 
 impl StateGuard<'_> {
+    /// Takes over the leader's high watermark and log start offset. Returns whether a DeleteRecords has to be stored.
+    fn follow_offsets(&mut self, data: &PartitionData) -> Result<bool, Refusal> {
+        self.leader_high_watermark = Some(data.high_watermark);
+        self.last_leader_high_watermark = Some((self.replica.leader_epoch(), data.high_watermark));
+        let advance = self.replica.update_high_watermark_from_leader(data.high_watermark);
+        self.complete_delayed_requests(advance);
+        if data.log_start_offset > self.log.log_start_offset() {
+            match self.drop_records(&DropReason::LeaderStart(
+                data.log_start_offset,
+                data.log_start_reason.into(),
+            )) {
+                Ok(_) | Err(Refusal::MustKeep) => {}
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        self.check_lost_tail();
+        Ok(self.log.start_reason() == StartReason::DeleteRecords
+            && self.log.begin_storing_start().is_some())
+    }
+
     /// Appends batches to one segment, and returns the log end offset.
     fn write_fetched(
         &mut self,
@@ -261,7 +279,7 @@ impl StateGuard<'_> {
         let _watched = partition.log_dir.begin_append(bytes.len());
         self.record_idle_fetches();
         let result = self.append_fetched(bytes, headers, now);
-        self.check(result)?;
+        self.check_write(result)?;
         if self.replica.leader().is_ok() {
             self.followers.progress_in_turn(bytes.len());
             headers

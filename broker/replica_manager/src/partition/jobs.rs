@@ -51,9 +51,10 @@ impl Partition {
         }
         let result = finish(&mut state, done);
         if matches!(operation, Operation::Truncate | Operation::Replay) {
-            // The working copy has held both back.
+            // The working copy has held these back.
             state.update_role();
             state.update_durability();
+            state.update_sync_promise();
         }
         result
     }
@@ -131,7 +132,7 @@ impl Partition {
                 if state.log.has_unsynced_closed_segment() {
                     state.request_sync();
                 }
-                state.check(result)
+                state.check_write(result)
             },
         );
         rolled
@@ -155,7 +156,9 @@ impl Partition {
             error!(partition = %self.name, error = %error, "failed to close the log");
         }
         // Otherwise only an unclean shutdown tells the controller that records are missing.
-        matches!(closed, Ok(Ok(()))) && !self.has_unreported_loss()
+        matches!(closed, Ok(Ok(())))
+            && !self.has_unreported_loss()
+            && self.state().log.undecided_from().is_none()
     }
 
     /// Calls `decide` under the state lock, once the segment ages that `lookup` selects are in memory.

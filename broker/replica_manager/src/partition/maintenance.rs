@@ -5,3 +5,4 @@ pub(super) mod damage;
 pub(super) mod log_dir_move;
 pub(super) mod repair;
 pub(super) mod scrub;
+mod undecided_tail;

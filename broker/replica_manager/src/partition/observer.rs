@@ -5,25 +5,42 @@ use std::sync::Arc;
 
 use base::runtime::observer::{Event, Observer, ReplicaId};
 use protocol::Offset;
-use replica::{ProduceWait, Replica};
+use replica::{LogOffsets, ProduceWait, Replica};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaObserver {
     observer: Arc<dyn Observer>,
     pub(super) replica_id: ReplicaId,
+    /// Whether recovery has ended. The repair or truncation of an undecided tail is still part of it.
+    is_open: bool,
 }
 
 impl ReplicaObserver {
     pub(crate) fn new(observer: Arc<dyn Observer>, replica_id: ReplicaId) -> Self {
-        Self { observer, replica_id }
+        Self { observer, replica_id, is_open: false }
+    }
+
+    pub(super) fn emit_opened(&mut self, replica: &Replica) {
+        self.is_open = !replica.damage().is_undecided();
+        let LogOffsets { log_start_offset, log_end_offset, synced_end } = replica.log();
+        self.emit(&Event::Opened {
+            log_start_offset,
+            log_end_offset,
+            high_watermark: replica.high_watermark(),
+        });
+        self.emit(&Event::Synced { synced_end });
     }
 
     pub(super) fn emit(&self, event: &Event<'_>) {
-        self.observer.saw(self.replica_id, event);
+        if self.is_open {
+            self.observer.saw(self.replica_id, event);
+        }
     }
 
     pub(super) fn emit_journaled(&self, synced_end: Offset) {
-        self.observer.journaled(self.replica_id, synced_end);
+        if self.is_open {
+            self.observer.journaled(self.replica_id, synced_end);
+        }
     }
 
     /// Reports that a produce request is about to be acknowledged.

@@ -44,6 +44,7 @@ impl Partition {
             state.set_features(config);
         }
         state.update_role();
+        state.update_sync_promise();
         if state.replica.leader_epoch() != leader_epoch
             && let Some(reason) = state.replica.truncation_for_new_leader()
         {
@@ -53,12 +54,34 @@ impl Partition {
         state.replica.any_follower_needs_expand_isr()
     }
 
+    /// With `silence`, a leader that no follower has reached for that long refuses its clients. Returns whether it does.
+    pub(crate) fn update_cut_off(&self, silence: Option<Duration>) -> bool {
+        let mut state = self.state();
+        state.record_idle_fetches();
+        let since = silence.and_then(|it| state.age().checked_sub(it));
+        let is_cut_off = since.is_some_and(|it| state.replica.is_unfollowed_since(it));
+        if is_cut_off && !state.replica.is_cut_off() {
+            sometimes!("a leader that is cut off refuses its clients");
+            state.acks.fail(ErrorCode::NotLeaderOrFollower);
+            state.mark_changed();
+            state.wake_all_fetches();
+        }
+        state.replica.set_cut_off(is_cut_off);
+        is_cut_off
+    }
+
+    /// Whether this leader refuses its clients, because it has probably been replaced.
+    pub fn is_cut_off(&self) -> bool {
+        self.state().replica.is_cut_off()
+    }
+
     /// Applies a changed topic configuration.
     pub(crate) fn configure(&self, config: Arc<TopicConfig>) {
         let mut state = self.state();
         state.set_features(&config);
         state.update_role();
         state.configure(config);
+        state.update_sync_promise();
         if state.config.flush_messages.is_some()
             && state.log.durable_end() < state.log.log_end_offset()
         {

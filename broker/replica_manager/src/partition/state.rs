@@ -10,9 +10,7 @@ use protocol::{
     LeaderEpoch, Offset, Timestamp, bug,
     records::{BatchHeader, EndTransactionMarker},
 };
-use replica::{
-    Advance, CompletedTransaction, LogOffsets, Operation, ProducerStates, Replica, ReplicaConfig,
-};
+use replica::{Advance, CompletedTransaction, Operation, ProducerStates, Replica, ReplicaConfig};
 use storage::{AbortedTxn, Log, LogConfig, RollJob, read_marker};
 use tokio::time::Instant;
 
@@ -75,15 +73,13 @@ impl PartitionState {
         log: Log,
         config: Arc<TopicConfig>,
         seed: u64,
-        observer: ReplicaObserver,
+        mut observer: ReplicaObserver,
     ) -> Self {
         replica.set_features(&config);
-        let LogOffsets { log_start_offset, log_end_offset, synced_end } = replica.log();
-        let high_watermark = replica.high_watermark();
-        observer.emit(&Event::Opened { log_start_offset, log_end_offset, high_watermark });
-        observer.emit(&Event::Synced { synced_end });
+        replica.damage_mut().set_undecided(log.undecided_from().is_some());
+        observer.emit_opened(&replica);
         Self {
-            observed_high_watermark: high_watermark,
+            observed_high_watermark: replica.high_watermark(),
             observed_last_stable_offset: replica.last_stable_offset(),
             staged_high_watermark: Offset(-1),
             has_requested_checks: false,
@@ -330,5 +326,6 @@ pub(crate) fn log_config(config: &TopicConfig, seed: u64) -> LogConfig {
         max_compaction_lag_ms: config.max_compaction_lag_ms,
         delete_retention_ms: config.delete_retention_ms,
         journal_seed: (config.flush_messages == Some(1)).then_some(seed),
+        recovery: storage::RecoveryConfig::default(),
     }
 }

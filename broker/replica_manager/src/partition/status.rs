@@ -63,6 +63,10 @@ pub(crate) struct LogEnd {
     pub(crate) epochs: Vec<EpochStart>,
     /// The highest offset that is known to be committed.
     pub(crate) committed_end: Offset,
+    /// If set, the other fields describe the log before its undecided holes.
+    pub(crate) is_undecided: bool,
+    /// See [`Log::is_synced_before_acks`].
+    pub(crate) is_synced: bool,
 }
 
 impl Partition {
@@ -160,6 +164,8 @@ impl Partition {
         let state = self.state();
         state.replica.admit(Operation::Inspect).ok()?;
         Some(LogEnd {
+            is_undecided: state.replica.damage().is_undecided(),
+            is_synced: state.log.is_synced_before_acks() && state.config.flush_messages == Some(1),
             extent: log_extent(&state.log, state.replica.high_watermark()),
             epochs: latest_epochs(&state.log, REPORTED_EPOCHS_MAX),
             committed_end: state.replica.damage().committed_end(state.replica.high_watermark()),
@@ -196,10 +202,14 @@ impl Partition {
     }
 }
 
+fn decided_end(log: &Log) -> Offset {
+    log.undecided_holes().next().map_or_else(|| log.log_end_offset(), |hole| hole.start)
+}
+
 pub(crate) fn log_extent(log: &Log, high_watermark: Offset) -> LogExtent {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let (start, end) = (log.log_start_offset(), decided_end(log));
     // The epoch of an emptied log may be that of a leader whose records it never had.
-    let last_epoch = log.last_epoch().filter(|_| start < end);
+    let last_epoch = log.epoch_for_offset(end.plus(-1)).filter(|_| start < end);
     // An epoch starts where the previous one ends.
     let previous = last_epoch.and_then(|epoch| log.epoch_end_offset(LeaderEpoch(epoch.0 - 1)));
     LogExtent {
@@ -213,7 +223,7 @@ pub(crate) fn log_extent(log: &Log, high_watermark: Offset) -> LogExtent {
 
 /// The latest epochs that have records, oldest first.
 fn latest_epochs(log: &Log, count_max: usize) -> Vec<EpochStart> {
-    let (mut epochs, mut end) = (Vec::new(), log.log_end_offset());
+    let (mut epochs, mut end) = (Vec::new(), decided_end(log));
     while epochs.len() < count_max
         && let Some(epoch) = log.epoch_for_offset(end.plus(-1))
     {

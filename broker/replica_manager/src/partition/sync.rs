@@ -47,7 +47,7 @@ impl PartitionSync {
         let mut state = self.partition.state();
         // Also after a failure, because the retry may be far off.
         state.syncs.ended.notify_waiters();
-        if state.check(result).is_err() {
+        if state.check_write(result).is_err() {
             state.syncs.has_failed = true;
             return state.syncs.appended();
         }
@@ -130,6 +130,18 @@ impl StateGuard<'_> {
             .upgrade()
             .into_iter()
             .for_each(|it| self.partition.log_dir.request_sync(it));
+    }
+
+    /// Stores whether a crash leaves this replica with all that it has acknowledged. That starts once it is in the ISR.
+    pub(super) fn update_sync_promise(&mut self) {
+        let syncs = self.config.flush_messages == Some(1) && self.replica.damage().is_protected();
+        let has_peers = || self.replica.assignment().is_some_and(|it| it.replicas.len() > 1);
+        if (!syncs || (self.replica.is_in_isr() && has_peers()))
+            && self.replica.admit(Operation::Inspect).is_ok()
+            && self.log.set_synced_before_acks(syncs)
+        {
+            self.request_sync();
+        }
     }
 
     /// Requests the syncs that an append has made due: of the journal, or of this log.

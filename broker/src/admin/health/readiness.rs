@@ -2,7 +2,8 @@
 //!
 //! A node catches up once after its start: its voter with the metadata log, and its replicas with
 //! their leaders. From then on it is unready only while it is fenced, its metadata or a coordinator's
-//! view lags, or it refuses the controller's metadata. So the failure of another node or of the quorum
+//! view lags, it refuses the controller's metadata, or it is cut off from the quorum and its followers.
+//! So the failure of another node or of the quorum
 //! takes no further node out of service. A probe reads the result, at a cost
 //! that does not depend on the number of partitions.
 
@@ -67,7 +68,9 @@ impl Readiness {
                 "the views of {count} of its coordinator partitions are being rebuilt"
             )),
         };
-        [fenced, is_stale, is_lagging, views, self.voter.get(), self.replicas.get()]
+        let is_cut_off = (broker.replicas.cut_off.count() > 0)
+            .then(|| "the broker is cut off from the quorum and from its followers".to_owned());
+        [fenced, is_cut_off, is_stale, is_lagging, views, self.voter.get(), self.replicas.get()]
             .into_iter()
             .flatten()
             .collect()

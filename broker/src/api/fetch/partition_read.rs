@@ -154,6 +154,7 @@ impl<'a> Fetch<'a> {
             diverging,
             may_join_isr,
             tombstones_removed_before,
+            start_reason,
             records,
         } = read;
         if may_join_isr {
@@ -197,6 +198,7 @@ impl<'a> Fetch<'a> {
                 .then_some(records.aborted),
             preferred_read_replica: BrokerId(-1),
             tombstones_removed_before: tombstones_removed_before.unwrap_or_default(),
+            log_start_reason: start_reason.map_or(0, |it| it as i8),
             ..PartitionData::default()
         };
         let partition = Some(Arc::clone(partition));

@@ -331,6 +331,7 @@ impl<M: StateMachine> Shard<M> {
         log_dir: &std::path::Path,
     ) -> Result<(), ShardError> {
         let mut applied = view.on_pool(View::stamp).await?;
+        let mut known_removed = Offset(0);
         let (mut schedule, mut wake_bytes) = (ApplySchedule::default(), 1);
         while !self.stop.is_requested() && !view.failure().is_requested() {
             let waiter = FetchWaiter::new(wake_bytes);
@@ -341,8 +342,15 @@ impl<M: StateMachine> Shard<M> {
                 view.on_pool(|view| view.reset(Offset(0))).await?;
                 break;
             }
-            // Records that retention deleted before they were applied also invalidate the view.
-            if !log.is_same_log || applied.offset < log.log_start_offset {
+            // Records and tombstones that were removed before they were applied also invalidate the view.
+            let removed = log.tombstones_removed_before;
+            let may_miss_tombstones = std::mem::replace(&mut known_removed, removed) != removed
+                && (log.log_start_offset.plus(1)..removed).contains(&applied.offset);
+            if may_miss_tombstones {
+                sometimes!("a view is older than its log's removed tombstones");
+                self.transition(CoordinatorState::Inactive);
+            }
+            if !log.is_same_log || applied.offset < log.log_start_offset || may_miss_tombstones {
                 if applied.offset > Offset(0) {
                     warn!(
                         partition = %self.partition.name(),
@@ -356,7 +364,7 @@ impl<M: StateMachine> Shard<M> {
             let mut wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
             if schedule.is_due() {
                 self.set_view_loading(true);
-                applied = self.apply_next(view, applied, log.high_watermark).await?;
+                applied = self.apply_next(view, applied, &log).await?;
                 self.load_or_resign(view, &log, applied.offset).await?;
                 wake_at = self.advance(log.high_watermark, applied.offset, &mut schedule)?;
                 self.set_view_loading(schedule.is_due());
@@ -390,12 +398,16 @@ impl<M: StateMachine> Shard<M> {
         &self,
         view: &Arc<View>,
         from: Stamp,
-        high_watermark: Offset,
+        &CommitState { high_watermark, tombstones_removed_before, .. }: &CommitState,
     ) -> Result<Stamp, ShardError> {
         let first = FirstBatch::Whole;
         let reading =
             self.partition.read_committed(from.offset, high_watermark, READ_BYTES_MAX.get(), first);
         let bytes = match reading.await {
+            // The next round decides whether the view has missed one of them.
+            Ok(_) if self.partition.tombstones_removed_before() != tombstones_removed_before => {
+                return Ok(from);
+            }
             Ok(bytes) => bytes,
             // The records were deleted meanwhile. The next round sees the new log start offset.
             Err(ErrorCode::OffsetOutOfRange) => return Ok(from),

@@ -437,7 +437,7 @@ fn swap_is_rejected_if_the_log_changed() {
         },
         |log| log.set_config(LogConfig { compact: false, ..compacted() }),
         |log| {
-            log.advance_log_start_offset(Offset(1)).unwrap();
+            log.advance_log_start_offset(Offset(1), crate::StartReason::DeleteRecords).unwrap();
             log.delete_old_segments(Timestamp(0), Offset(3), Vec::new).unwrap();
         },
     ];

@@ -17,6 +17,15 @@ use crate::{
     walk::EndGap,
 };
 
+/// The owner's promise to acknowledge only synced records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SyncPromise {
+    None,
+    /// It holds once the earlier records are synced.
+    AfterSync,
+    Kept,
+}
+
 /// One write of the file. No sync, deletion, swap or truncation of the log may overlap with it.
 #[derive(Debug)]
 #[must_use = "nothing is written before this is run and passed to `Log::finish_checksums`"]
@@ -62,6 +71,23 @@ impl ChecksumJob {
 }
 
 impl Log {
+    /// Whether the owner has synced each record before acknowledging it, and no synced record is known to be lost.
+    #[must_use]
+    pub fn is_synced_before_acks(&self) -> bool {
+        self.synced_before_acks == SyncPromise::Kept
+    }
+
+    /// Makes or withdraws that promise. Returns whether a sync has to store the change.
+    pub fn set_synced_before_acks(&mut self, is_promised: bool) -> bool {
+        let changes = is_promised == (self.synced_before_acks == SyncPromise::None);
+        if changes {
+            self.synced_before_acks =
+                if is_promised { SyncPromise::AfterSync } else { SyncPromise::None };
+            self.checksum_changes.changed += 1;
+        }
+        changes
+    }
+
     /// Prepares the write of the checksums; `None` if the file is up to date.
     pub fn begin_checksums(&self) -> Option<ChecksumJob> {
         self.has_unwritten_checksums().then(|| self.checksum_job(None))
@@ -105,6 +131,8 @@ impl Log {
             tombstones_removed_before: self.tombstones_removed_before,
             epochs_crc: checksums::encode(epochs.map(|epochs| crc32c(epochs.format().as_bytes()))),
             segments,
+            is_synced_before_acks: self.is_synced_before_acks()
+                || (self.synced_before_acks == SyncPromise::AfterSync && synced_epochs.is_some()),
         };
         ChecksumJob {
             dir: Arc::clone(&self.dir),
@@ -143,6 +171,11 @@ impl Log {
     pub fn finish_checksums(&mut self, job: &ChecksumJob) {
         let Some(crcs) = job.written.get() else { return };
         self.checksum_changes.synced = self.checksum_changes.synced.max(job.changes);
+        match (self.synced_before_acks, job.checksums.is_synced_before_acks) {
+            (SyncPromise::AfterSync, true) => self.synced_before_acks = SyncPromise::Kept,
+            (SyncPromise::AfterSync, false) => self.checksum_changes.changed += 1,
+            _ => {}
+        }
         for (read, crc) in job.unread.iter().zip(crcs) {
             let segment = self.segments.get_mut(&read.base_offset);
             if let Some(segment) = segment.filter(|segment| segment.content == read.content) {

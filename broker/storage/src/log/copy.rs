@@ -228,6 +228,16 @@ impl LogCopy {
         }
         self.copy_file(&source, leader_epoch_cache::FILE_NAME)?;
         self.copy_file(&source, crate::checksums::FILE_NAME)?;
+        if frozen.log_start_offset > Offset(0) {
+            let (dir, path) = (Arc::clone(self.future.log_dir()), self.future.path());
+            super::StartJob {
+                dir,
+                path,
+                offset: frozen.log_start_offset,
+                reason: frozen.start_reason,
+            }
+            .run()?;
+        }
         self.future.log_dir().sync_dir(&self.future.path())
     }
 
@@ -327,7 +337,7 @@ pub(super) fn copy_range(
     while position < end {
         let len = (end - position).min(BUFFER_BYTES.get());
         buffer.resize(usize::try_from(len).expect("at most BUFFER_BYTES"), 0);
-        if from.read(ReadMode::Blocking, &mut buffer, position)? != Some(buffer.len()) {
+        if from.read_exactly(ReadMode::Blocking, &mut buffer, position)? != Some(buffer.len()) {
             return Err(corrupt(from, position, &"the file is shorter than its segment"));
         }
         to.append(&buffer, to_len + position - start)?;

@@ -1,7 +1,11 @@
 //! The damage that a log knows of: its holes, a lost end, and the segments that a check has yet to
 //! look at because a read has failed.
 
-use std::{collections::BTreeMap, ops::Range, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    path::PathBuf,
+};
 
 use protocol::{Offset, limit, variation::Limit};
 
@@ -14,7 +18,7 @@ use crate::{
 };
 
 /// The most holes that a log remembers. Reads and checks find further ones again after a repair.
-const HOLES_MAX: Limit = limit!(64, 1..=2);
+pub(super) const HOLES_MAX: Limit = limit!(64, 1..=2);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Damage {
@@ -27,6 +31,24 @@ pub(super) struct Damage {
     pub(super) lost_tail: Option<Range<Offset>>,
     /// Whether the replay of the producer state has crossed a hole.
     pub(super) has_incomplete_producer_state: bool,
+    pub(super) is_end_unconfirmed: bool,
+/// Whether a protected log was opened without the checksums, which list the gaps that compaction has left.
+pub(super) lacks_checksums: bool,
+    pub(super) undecided_from: Option<Offset>,
+    /// The base offset of a last batch whose leader epoch may be damaged.
+    pub(super) unconfirmed_from: Option<Offset>,
+    pub(super) transactions: AroundHoles,
+}
+
+/// The transactions of a log whose indexes cannot be verified, because of its holes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct AroundHoles {
+    /// The segments whose transaction index is right for all offsets outside `in_doubt`.
+    pub(super) indexed: BTreeSet<Offset>,
+    /// From the first open transaction to a hole that may have held its marker.
+    pub(super) in_doubt: Vec<Range<Offset>>,
+    /// Whether a read waits for such an index.
+    pub(super) is_due: bool,
 }
 
 impl Log {
@@ -50,6 +72,39 @@ impl Log {
         self.damage.lost_tail.clone()
     }
 
+    /// Whether the checkpoints of a clean shutdown did not confirm the log's end when it was opened.
+    #[must_use]
+    pub fn is_end_unconfirmed(&self) -> bool {
+        self.damage.is_end_unconfirmed
+    }
+
+    /// The start of the first hole that may be a torn write. The owner repairs or truncates each hole from there
+    /// on, and then calls [`Log::tail_decided`].
+    #[must_use]
+    pub fn undecided_from(&self) -> Option<Offset> {
+        self.damage.undecided_from
+    }
+
+    /// The offsets of those holes.
+    pub fn undecided_holes(&self) -> impl Iterator<Item = Range<Offset>> {
+        let holes = self.damage.holes.iter().map(|it| it.offsets.clone());
+        holes.filter(|it| {
+            self.damage.undecided_from.is_some_and(|from| it.start >= from || it.end > from)
+        })
+    }
+
+    /// Lets the checkpointed recovery point pass the former holes.
+    pub fn tail_decided(&mut self) {
+        self.damage.undecided_from = None;
+        self.checkpoint_recovery_point();
+    }
+
+    /// The offset up to which a log that was just opened certainly has the records that it had.
+    #[must_use]
+    pub fn confirmed_end(&self) -> Offset {
+        self.damage.undecided_from.or(self.damage.unconfirmed_from).unwrap_or(self.log_end_offset)
+    }
+
     /// Whether the producer state lacks the batches of a hole. It has to be replayed after the repair.
     #[must_use]
     pub fn has_incomplete_producer_state(&self) -> bool {
@@ -71,6 +126,13 @@ impl Log {
             _ => return false,
         };
         let name = path.strip_prefix(&self.path).ok().and_then(|name| name.to_str());
+        let is_new_file =
+            |name| parse_file_name(name).is_none_or(|(base, _)| base > self.active().base_offset);
+        if error.is_not_found() && name.is_some_and(is_new_file) {
+            // The directory is gone.
+            self.damage.suspects.extend(self.segments.keys().map(|base| (*base, Some(0))));
+            return true;
+        }
         let Some((base_offset, extension)) = name.and_then(parse_file_name) else { return false };
         let is_known = |hole: &Hole| {
             self.path_of(hole) == *path
@@ -81,7 +143,10 @@ impl Log {
             return true;
         }
         let Some(segment) = self.segments.get_mut(&base_offset) else { return false };
-        segment.txn_index.is_verified &= extension != txn_index::EXTENSION;
+        if extension == txn_index::EXTENSION {
+            segment.txn_index.is_verified = false;
+            self.damage.transactions.indexed.remove(&base_offset);
+        }
         if extension == LOG {
             self.damage.suspects.entry(base_offset).or_insert(Some(position));
         } else if !self.has_holes_in(base_offset) {
@@ -100,7 +165,7 @@ impl Log {
     /// Schedules the check of the first transaction index that a lookup needs and cannot rely on.
     pub fn verify_for(&mut self, lookup: &AbortedLookup) {
         if let Some(base_offset) = lookup.unverified {
-            self.verify_txn_index(base_offset);
+            self.damage.transactions.is_due |= !self.verify_txn_index(base_offset);
         }
     }
 
@@ -115,12 +180,12 @@ impl Log {
     }
 
     /// A check needs the producer snapshot at its segment's start, and writes the one at its end. So
-    /// the segments since the last snapshot are checked too. A hole among them has to be repaired first.
-    pub(super) fn verify_txn_index(&mut self, base_offset: Offset) {
+    /// the segments since the last snapshot are checked too. Returns false if one of them has a hole.
+    pub(super) fn verify_txn_index(&mut self, base_offset: Offset) -> bool {
         let mut needed = Vec::new();
         for base_offset in self.segments.range(..=base_offset).rev().map(|(base, _)| *base) {
             if self.has_holes_in(base_offset) {
-                return;
+                return false;
             }
             needed.push((base_offset, None));
             if self.snapshots.contains(&base_offset)
@@ -130,6 +195,7 @@ impl Log {
             }
         }
         self.damage.suspects.extend(needed);
+        true
     }
 
     pub(super) fn has_holes_in(&self, base_offset: Offset) -> bool {
@@ -147,13 +213,17 @@ impl Log {
             });
             holes.insert(holes.partition_point(|old| old.offsets.start < new.offsets.start), new);
         }
-        holes.truncate(HOLES_MAX.get());
+        // An undecided hole must not be forgotten. Recovery has limited their number.
+        if self.damage.undecided_from.is_none() {
+            holes.truncate(HOLES_MAX.get());
+        }
     }
 
     /// Forgets the damage of the segments that the log no longer has, or that `is_replaced` selects.
     pub(super) fn forget_damage(&mut self, is_replaced: impl Fn(Offset) -> bool) {
         let Self { damage, segments, log_start_offset, log_end_offset, .. } = self;
         let stays = |base: Offset| segments.contains_key(&base) && !is_replaced(base);
+        let count = damage.holes.len();
         damage.holes.retain(|hole| match hole.segment {
             Some(base) => {
                 stays(base)
@@ -165,6 +235,9 @@ impl Log {
                     && hole.offsets.end > *log_start_offset
             }
         });
+        if damage.holes.len() < count {
+            damage.transactions = AroundHoles::default();
+        }
         damage.recorded.retain(|entry| {
             damage.holes.iter().any(|hole| hole.segment == Some(entry.base_offset))
         });

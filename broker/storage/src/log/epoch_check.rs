@@ -6,12 +6,70 @@ use super::Log;
 use crate::{
     Error,
     checksums::{self, Checksums},
-    disk::read_file,
     leader_epoch_cache::{self, EpochEntry, LeaderEpochCache},
-    scan::{Scan, Step},
+    scan::Step,
+    walk::{EndGap, Found, Walk},
 };
 
+/// Checks the leader epochs of consecutive batches, which no CRC covers. Damage changes one batch, so two neighbours
+/// with the same epoch confirm each other.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EpochValidator {
+    previous: LeaderEpoch,
+    /// The partition's epoch in the metadata.
+    max: LeaderEpoch,
+}
+
+impl EpochValidator {
+    /// For the batches from `offset` on.
+    pub(super) fn new(log: &Log, offset: Offset) -> Self {
+        let previous =
+            log.epochs.epoch_for_offset(offset.plus(-1)).filter(|_| offset > log.log_start_offset);
+        Self {
+            previous: previous.unwrap_or_default(),
+            max: log.config.recovery.leader_epoch.unwrap_or(LeaderEpoch(i32::MAX)),
+        }
+    }
+
+    /// Whether the next batch's epoch counts. `successor` reads that of the batch after it.
+    pub(super) fn accepts(
+        &mut self,
+        epoch: LeaderEpoch,
+        successor: impl FnOnce() -> Result<Option<LeaderEpoch>, Error>,
+    ) -> Result<bool, Error> {
+        if epoch == self.previous || epoch == LeaderEpoch::default() {
+            return Ok(true);
+        }
+        let successor = successor()?;
+        // A log that is ahead of the metadata was copied here, or the metadata is stale.
+        let is_unelected = self.previous <= self.max && self.max < epoch;
+        let is_peak =
+            successor.is_some_and(|it| (self.previous.max(LeaderEpoch(0))..epoch).contains(&it));
+        let is_valid =
+            successor == Some(epoch) || (epoch > self.previous && !is_unelected && !is_peak);
+        if is_valid {
+            self.previous = epoch;
+        }
+        Ok(is_valid)
+    }
+}
+
 impl Log {
+    /// The base offset of the last batch, if nothing confirms its epoch, and one flipped bit would explain it.
+    pub(super) fn unconfirmed_last_batch(&self) -> Result<Option<Offset>, Error> {
+        let Some(last) = self.epochs.latest() else { return Ok(None) };
+        let previous = self.epochs.epoch_for_offset(last.start_offset.plus(-1));
+        let is_in_doubt = previous.is_some_and(|it| (it.0 ^ last.epoch.0).count_ones() == 1)
+            && self
+                .checkpointed_epochs
+                .as_ref()
+                .is_none_or(|known| known.iter().all(|it| it != last))
+            && self
+                .batch_epoch_from(last.start_offset)?
+                .is_some_and(|(at, _)| at.plus(1) == self.log_end_offset);
+        Ok(is_in_doubt.then_some(last.start_offset))
+    }
+
     /// Loads the leader epoch cache, or rebuilds it from the batches if the checkpoint is missing or
     /// malformed. Returns whether it needs no [`Log::check_leader_epochs`].
     pub(super) fn load_leader_epochs(
@@ -19,7 +77,7 @@ impl Log {
         checksums: Option<&Checksums>,
     ) -> Result<bool, Error> {
         let path = self.path.join(leader_epoch_cache::FILE_NAME);
-        let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?.unwrap_or_default();
+        let bytes = self.dir.read_derived(&path)?;
         if let Ok(epochs) = LeaderEpochCache::parse(&path, &bytes) {
             self.epochs = epochs.clone();
             self.checkpointed_epochs = Some(epochs);
@@ -39,8 +97,10 @@ impl Log {
         let boundaries =
             self.epochs.iter().flat_map(|it| [it.start_offset.plus(-1), it.start_offset]);
         let mut is_right = true;
-        for offset in boundaries.chain([start, end.plus(-1)]).filter(|it| (start..end).contains(it))
-        {
+        let is_readable = |at: &Offset| {
+            (start..end).contains(at) && self.holes().all(|it| !it.offsets.contains(at))
+        };
+        for offset in boundaries.chain([start, end.plus(-1)]).filter(is_readable) {
             is_right &= self.batch_epoch_from(offset)?.is_none_or(|(offset, epoch)| {
                 epoch < LeaderEpoch(0) || self.epochs.epoch_for_offset(offset) == Some(epoch)
             });
@@ -69,12 +129,23 @@ impl Log {
     /// rest.
     pub(super) fn rebuild_leader_epochs(&mut self, end: Offset) -> Result<(), Error> {
         let known = std::mem::take(&mut self.epochs);
+        let mut validator = EpochValidator::new(self, Offset(0));
         for segment in self.segments.range(..end).map(|(_, segment)| segment) {
-            let mut scan = Scan::new(&segment.log, 0, segment.size);
-            while let Step::Batch(_, header) = scan.next()?
-                && header.base_offset < end
-            {
-                self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+            let mut walk = Walk::new(segment, &segment.log, Offset(i64::MAX), EndGap::Accepted)
+                .skipping_large_batches();
+            loop {
+                match walk.next()? {
+                    Found::Batch(_, header) if header.base_offset >= end => break,
+                    Found::Batch(position, header) => {
+                        if validator.accepts(header.partition_leader_epoch, || walk.peek_epoch())? {
+                            self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                        } else {
+                            self.damage.suspects.insert(segment.base_offset, Some(position));
+                        }
+                    }
+                    Found::Hole(_) => {}
+                    Found::End => break,
+                }
             }
         }
         for EpochEntry { epoch, start_offset } in known.iter() {

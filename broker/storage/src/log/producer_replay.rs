@@ -14,7 +14,6 @@ use super::Log;
 use crate::{
     AbortedTxn, Error, Hole, Replay,
     checksums::{self, Checksums},
-    disk::read_file,
     producer_snapshot,
     replay::{is_marker, replay_batch},
     scan::Step,
@@ -46,6 +45,25 @@ impl Log {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn replay_producers(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
         self.replay_and_reindex(replay, &Reindex::default())
+    }
+
+    /// Whether a read waits for [`Log::reindex_around_holes`].
+    #[must_use]
+    pub fn awaits_reindex(&self) -> bool {
+        self.damage.transactions.is_due
+    }
+
+    /// Rebuilds the transaction indexes that holes keep a check from verifying. The caller discards `replay`. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn reindex_around_holes(&mut self, replay: &mut dyn Replay) -> Result<(), Error> {
+        let mut reindex = Reindex::default();
+        for segment in self.all_segments().filter(|it| !it.txn_index.is_verified) {
+            reindex.add(segment.base_offset, segment.base_offset);
+        }
+        self.damage.transactions.is_due = false;
+        self.reindex(replay, &reindex).map(drop)
     }
 
     /// Loads the transaction indexes, and compares them with their checksums. Returns the segments
@@ -98,6 +116,17 @@ impl Log {
         replay: &mut dyn Replay,
         reindex: &Reindex,
     ) -> Result<(), Error> {
+        let has_crossed_hole = self.reindex(replay, reindex)?;
+        let active = self.active().base_offset;
+        if has_crossed_hole && std::mem::take(&mut self.active_mut().txn_index.is_verified) {
+            self.damage.transactions.indexed.insert(active);
+        }
+        self.damage.has_incomplete_producer_state = has_crossed_hole;
+        Ok(())
+    }
+
+    /// Returns whether the replay has crossed a hole.
+    fn reindex(&mut self, replay: &mut dyn Replay, reindex: &Reindex) -> Result<bool, Error> {
         // Batches below the log start offset count as long as their segment exists.
         let mut from = self.first_base_offset();
         let snapshot = self.find_snapshot(reindex.from)?;
@@ -135,12 +164,13 @@ impl Log {
                 index.is_verified || from <= base_offset || reindex.from <= Some(base_offset);
             index.replace(&self.dir, &aborted)?;
             index.is_verified = is_whole && !has_crossed_hole;
+            if is_whole && has_crossed_hole {
+                self.damage.transactions.indexed.insert(base_offset);
+            }
             self.dir_changes.changed += 1;
             self.checksum_changes.changed += 1;
         }
-        self.active_mut().txn_index.is_verified &= !has_crossed_hole;
-        self.damage.has_incomplete_producer_state = has_crossed_hole;
-        Ok(())
+        Ok(has_crossed_hole)
     }
 
     /// Replays a segment's batches from `from` on, and notes its holes. Returns the transactions that
@@ -166,7 +196,20 @@ impl Log {
                 Found::Batch(position, header) => {
                     aborted.extend(replay_batch(&mut walk, position, &header, replay)?)
                 }
-                Found::Hole(hole) => holes.push(hole),
+                Found::Hole(hole) => {
+                    let open = replay
+                        .entries()
+                        .into_iter()
+                        .flatten()
+                        .filter_map(|it| it.current_txn_first_offset)
+                        .min();
+                    let in_doubt = open
+                        .filter(|_| hole.may_hold_marker() && hole.offsets.end > from)
+                        .map(|first| first..hole.offsets.start);
+                    let known = &mut self.damage.transactions.in_doubt;
+                    known.extend(in_doubt.filter(|it| !known.contains(it)));
+                    holes.push(hole);
+                }
                 Found::End => break,
             }
         }
@@ -190,8 +233,7 @@ impl Log {
                 continue;
             }
             let path = self.snapshot_path(offset);
-            let bytes = self.dir.check(&path, read_file(self.dir.disk(), &path))?;
-            let Some(entries) = bytes.as_deref().and_then(producer_snapshot::decode) else {
+            let Some(entries) = producer_snapshot::decode(&self.dir.read_derived(&path)?) else {
                 self.dir.before_write()?;
                 self.remove_snapshots(|_, at| at == offset)?;
                 continue;

@@ -1,9 +1,8 @@
 //! Opening an existing log, and log recovery.
 //!
 //! After a clean shutdown only the last segment is read. After an unclean one, the journal is replayed,
-//! the batches above the recovery point are validated, and the log is truncated at the first that is
-//! torn, missing or has a wrong offset. [`super::salvage`] handles damage to data that was durable, by
-//! the recovery point or by the journal.
+//! the batches above the recovery point are validated, and a torn last write is truncated.
+//! [`super::salvage`] handles any other bad batch.
 //!
 //! Recovery is idempotent, so it may be interrupted at any point. It waits for the device only to
 //! remove records or to rebuild indexes. Otherwise it leaves the log as unsynced as it found it: see
@@ -15,13 +14,16 @@ use std::{
     sync::Arc,
 };
 
-use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, sometimes};
+use protocol::{Offset, Timestamp, TopicId, TopicPartition, bug, records::BatchError, sometimes};
 
-use super::{Log, offset_validator::OffsetValidator, swap};
+use super::{
+    Log, StartReason, epoch_check::EpochValidator, offset_validator::OffsetValidator, start, swap,
+};
 use crate::{
     Error, LogConfig, LogDir, Replay,
     checksums::Checksums,
     disk::TEMPORARY_SUFFIX,
+    offset_index::OffsetEntry,
     scan::Step,
     segment::{INDEX, LOG, SNAPSHOT, Segment, TIME_INDEX, file_name, parse_file_name},
     segment_file::SegmentFile,
@@ -37,6 +39,7 @@ struct Files {
     without_index: BTreeSet<Offset>,
     txn_indexes: BTreeSet<Offset>,
     snapshots: BTreeSet<Offset>,
+    start: Option<(Offset, StartReason)>,
 }
 
 impl Files {
@@ -47,7 +50,9 @@ impl Files {
         let mut files = Self::default();
         for name in &names {
             let Some((base_offset, extension)) = parse_file_name(name) else {
-                if name.ends_with(TEMPORARY_SUFFIX) {
+                if let start @ Some(_) = start::parse_name(name) {
+                    files.start = files.start.max(start);
+                } else if name.ends_with(TEMPORARY_SUFFIX) {
                     Self::remove(dir, &path.join(name))?;
                 }
                 continue;
@@ -99,10 +104,12 @@ impl Log {
         let mut files = Files::list(dir, &path)?;
         let checksums = Checksums::read(dir, &path)?;
         let checksums = checksums.as_ref();
-        let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0));
+        let (stored_start, reason) = files.start.unwrap_or((Offset(0), StartReason::Checkpoint));
+        let mut start = dir.log_start_offset(&partition).unwrap_or(Offset(0)).max(stored_start);
         let recovery_point = dir.recovery_point(&partition).unwrap_or(Offset(0));
         let durable_end = recovery_point.max(journaled_end);
         let mut log = Self::empty(dir, partition, path, topic_id, config, start, now);
+        log.stored_start = stored_start;
         let mut segments = BTreeMap::new();
         for base_offset in &files.logs {
             let path = log.path.join(file_name(*base_offset, LOG));
@@ -116,9 +123,12 @@ impl Log {
             log.apply_checksums(checksums);
             let are_epochs_verified = log.load_leader_epochs(checksums)?;
             start = log.confirm_log_start_offset(start);
+if let Some(checksums) = checksums.filter(|_| log.config.recovery.is_protected) {
+start = log.limit_log_start_offset(start, checksums)?;
+}
             log.log_start_offset = start.max(log.first_base_offset());
             // Kafka checkpoints no log start offset that equals the first base offset.
-            let is_start_exact = clean && start > Offset(0);
+            let is_start_exact = (clean && start > Offset(0)) || log.config.recovery.is_protected;
             let expected_start = checksums
                 .map(|it| it.log_start_offset.max(start))
                 .or_else(|| is_start_exact.then_some(start));
@@ -136,15 +146,13 @@ impl Log {
             if !are_epochs_verified {
                 log.check_leader_epochs()?;
             }
+        } else if checksums
+            .is_some_and(|it| it.is_synced_before_acks && it.segments.iter().all(|it| it.size == 0))
+        {
+            // A log has no segment file before its first record.
+            log.synced_before_acks = super::checksum_job::SyncPromise::Kept;
         }
-        let end = log.log_end_offset.max(log.log_start_offset);
-        if end < durable_end && !bug!(RecoveryPointAheadOfSync) {
-            log.damage.lost_tail = Some(end..durable_end);
-            clean = false;
-            dir.before_write()?;
-            dir.lower_cleaner_offset(&log.topic_partition, end)?;
-            dir.lower_recovery_point(&log.topic_partition, end)?;
-        }
+        clean &= log.check_end(checksums, durable_end)?;
         if log.log_end_offset < log.log_start_offset {
             // All remaining records precede the log start offset, so they were deleted before the
             // crash.
@@ -154,9 +162,13 @@ impl Log {
             epoch.map_or(Ok(()), |epoch| log.assign_epoch_if_emptied(epoch))?;
         }
         if !clean {
+            log.damage.unconfirmed_from = log.unconfirmed_last_batch()?;
             dir.lower_high_watermark(&log.topic_partition, log.log_end_offset)?;
         }
-        if log.log_start_offset > start {
+        if log.log_start_offset == stored_start {
+            log.start_reason = reason;
+        }
+        if log.log_start_offset > dir.log_start_offset(&log.topic_partition).unwrap_or_default() {
             // The checkpoint lags the deleted segments. After a clean shutdown, they would count as lost.
             dir.set_log_start_offset(&log.topic_partition, log.log_start_offset);
         }
@@ -185,6 +197,40 @@ impl Log {
         Ok(log)
     }
 
+    /// Compares the log's end with the files that record it. Returns false if the log has lost records there.
+    fn check_end(
+        &mut self,
+        checksums: Option<&Checksums>,
+        mut durable_end: Offset,
+    ) -> Result<bool, Error> {
+        let (dir, partition) = (&self.dir, &self.topic_partition);
+        let end = self.log_end_offset.max(self.log_start_offset);
+        let is_in_doubt = dir.take_recovery_point_doubt(partition);
+        if dir.was_closed_cleanly() && self.config.recovery.is_protected {
+            // A clean shutdown checkpoints every log's high watermark, and its end unless that is 0.
+            self.damage.is_end_unconfirmed =
+                is_in_doubt || durable_end != end || dir.high_watermark(partition).is_none();
+            if self.damage.is_end_unconfirmed || end == Offset(0) {
+                let described = checksums.and_then(|it| it.segments.last()).map(|it| it.end_offset);
+                durable_end = durable_end
+                    .max(described.max(dir.high_watermark(partition)).unwrap_or_default());
+            }
+            if self.damage.is_end_unconfirmed {
+                self.checkpoint_recovery_point();
+            }
+        }
+        if end >= durable_end || bug!(RecoveryPointAheadOfSync) {
+            return Ok(true);
+        }
+        self.damage.lost_tail = Some(end..durable_end);
+        dir.before_write()?;
+        // The whole directory may be an older copy, which is less compacted.
+        dir.lower_cleaner_offset(partition, end.min(self.tombstones_removed_before))?;
+        dir.lower_recovery_point(partition, end)?;
+        self.set_synced_before_acks(false);
+        Ok(false)
+    }
+
     /// The log start offset, given the `confirmed` one. A higher one that the checkpoint's copy does not
     /// confirm counts as far as the leader epoch checkpoint agrees, which starts at the log start offset.
     fn confirm_log_start_offset(&self, confirmed: Offset) -> Offset {
@@ -198,14 +244,28 @@ impl Log {
         start
     }
 
+/// The checkpoint knows a log only by name, and may be that of a former topic. So it deletes no records unless a
+/// file of the log agrees.
+fn limit_log_start_offset(&self, start: Offset, checksums: &Checksums) -> Result<Offset, Error> {
+let first_epoch = self.epochs.iter().next().map(|it| it.start_offset).unwrap_or_default();
+let recorded = self.stored_start.max(checksums.log_start_offset).max(first_epoch).max(self.first_base_offset());
+if recorded < start {
+self.dir.before_write()?;
+self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;
+}
+Ok(start.min(recorded))
+}
+
     /// Loads a log after a clean shutdown. Returns false if its last segment is damaged, and was
     /// recovered as after a crash.
     fn reopen(&mut self, recovery_point: Offset, now: Timestamp) -> Result<bool, Error> {
         // Find the end first: a rebuilt index would make a corrupt base offset look valid.
         let Some(end) = self.find_log_end_offset(recovery_point)? else {
             let base_offset = self.active().base_offset;
-            let end =
-                self.salvage_segment(base_offset, Offset(i64::MAX), Offset(i64::MAX), now)?.end;
+            let index = self.active().offset_index.view().entries()?;
+            let end = self
+                .salvage_segment(base_offset, index, Offset(i64::MAX), Offset(i64::MAX), now)?
+                .end;
             (self.log_end_offset, self.recovery_point) = (end, recovery_point.min(end));
             return Ok(false);
         };
@@ -246,8 +306,7 @@ impl Log {
         }
     }
 
-    /// Validates the batches above the recovery point, and truncates the log at the first invalid
-    /// one at or above `durable_end`.
+    /// Validates the batches above the recovery point, and truncates a torn last write.
     fn recover(
         &mut self,
         recovery_point: Offset,
@@ -272,11 +331,22 @@ impl Log {
                 break;
             }
             let next = scanned.iter().find(|next| *next > base_offset);
+            // Recovery drops the index entries, which may be the only way past damage.
+            let index = self.segments[base_offset].offset_index.view().entries()?;
             let recovered =
-                match self.recover_segment(*base_offset, recovery_point, durable_end, now)? {
-                    Some(it) if it.end >= durable_end || next == Some(&it.end) => it,
-                    _ => self.salvage_segment(*base_offset, recovery_point, durable_end, now)?,
-                };
+                self.recover_segment(*base_offset, &index, recovery_point, durable_end, now)?;
+            let has_gap = recovered.as_ref().zip(next).is_some_and(|(it, next)| {
+                it.end < *next
+                    && !self.may_follow(*next, it.end)
+                    && self.keeps_segments_after(*base_offset)
+            });
+            if has_gap {
+                self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Lost);
+            }
+            let recovered = match recovered {
+                Some(it) if (it.end >= durable_end && !has_gap) || next == Some(&it.end) => it,
+                _ => self.salvage_segment(*base_offset, index, recovery_point, durable_end, now)?,
+            };
             if !self.has_holes_in(*base_offset) {
                 self.segments.entry(*base_offset).and_modify(|it| it.end_gap = EndGap::Accepted);
             }
@@ -343,15 +413,28 @@ impl Log {
         self.sync_dir_entries()
     }
 
-    /// `None` if the segment is damaged below `durable_end`.
+    /// Whether later segments have batches that a bad one in this segment must not take with it. An empty first
+    /// segment without a recovery point shows that the whole log was being truncated.
+    pub(super) fn keeps_segments_after(&self, base_offset: Offset) -> bool {
+        let is_discarded = self.segments[&self.first_base_offset()].size == 0
+            && self.dir.recovery_point(&self.topic_partition).unwrap_or_default() == Offset(0);
+        self.config.recovery.is_protected
+            && !is_discarded
+            && self.segments.range(base_offset.plus(1)..).any(|(_, it)| it.size > 0)
+    }
+
+    /// `None` if the segment is damaged below `durable_end`, or before the log's last write.
     fn recover_segment(
         &mut self,
         base_offset: Offset,
+        index: &[OffsetEntry],
         recovery_point: Offset,
         durable_end: Offset,
         now: Timestamp,
     ) -> Result<Option<RecoveredSegment>, Error> {
         let mut validator = OffsetValidator::new(self, base_offset, recovery_point);
+        let mut epochs = EpochValidator::new(self, base_offset.max(recovery_point));
+        let has_later_segments = self.keeps_segments_after(base_offset);
         let segment =
             self.segments.get_mut(&base_offset).expect("the base offset comes from `segments`");
         let mut scan = segment.begin_recovery(recovery_point, now)?;
@@ -374,6 +457,9 @@ impl Log {
             }
             segment.index_batch(position, &header, self.config.index_interval_bytes)?;
             if header.base_offset >= recovery_point {
+                if !epochs.accepts(header.partition_leader_epoch, || scan.peek_epoch())? {
+                    return Ok(None);
+                }
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset);
             }
         };
@@ -381,7 +467,17 @@ impl Log {
         let Some(position) = broken else {
             return Ok(Some(RecoveredSegment { end, is_truncated: false }));
         };
-        if end < durable_end {
+        scan.seek(position);
+        let is_last_write =
+            matches!(scan.peek()?, Step::Batch(..) | Step::Invalid(BatchError::Truncated { .. }))
+                && !scan.skip_damaged()?
+                && index
+                    .iter()
+                    .all(|it| !(position + 1..segment.size).contains(&it.position.into()));
+        if end < durable_end
+            || has_later_segments
+            || (self.config.recovery.is_protected && !is_last_write)
+        {
             return Ok(None);
         }
         // The directory entries may not be durable yet, and this decision rests on them.

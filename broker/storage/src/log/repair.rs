@@ -5,9 +5,9 @@
 //!
 //! Compacted replicas differ legitimately. One may still have a record whose tombstone the other has
 //! removed, so splicing them could revive a deleted key. A hole in the part that either replica has
-//! cleaned therefore replaces that whole part.
+//! cleaned therefore replaces that whole part, unless the caller knows better.
 
-use std::{ops::Range, path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, path::PathBuf, sync::Arc};
 
 use protocol::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, limit,
@@ -16,14 +16,17 @@ use protocol::{
 };
 
 use super::{
-    Log, SwapJob, TruncationWatch, check_epoch, remove_cleaned,
+    Log, SwapJob, TruncationWatch, check_epoch,
+    given_up::{OpenTransactions, corrected_marker},
+    remove_cleaned,
     swap_job::{Part, Repaired},
 };
 use crate::{
     Error, Hole, LogConfig, LogDir,
     leader_epoch_cache::LeaderEpochCache,
     offset_index::fits_relative_offset,
-    segment::{ContentId, Segment},
+    replay::is_marker,
+    segment::{ContentId, SNAPSHOT, Segment, file_name},
     walk::{Found, Walk},
 };
 
@@ -80,6 +83,13 @@ pub struct Repair {
     new_epochs: LeaderEpochCache,
     has_other_epochs: bool,
     unsynced_bytes: usize,
+    /// The leader epoch cache only guesses the epochs of the holes from this offset on.
+    guessed_from: Option<Offset>,
+    /// `None` before the first step.
+    open: Option<OpenTransactions>,
+    /// The producers whose transaction was open after supplied batches, and has no marker since.
+    unended: BTreeSet<ProducerId>,
+    may_lack_marker: bool,
 }
 
 impl Log {
@@ -149,6 +159,10 @@ impl Log {
             end: None,
             new_epochs: LeaderEpochCache::default(),
             has_other_epochs: false,
+            guessed_from: self.damage.undecided_from,
+            open: None,
+            unended: BTreeSet::new(),
+            may_lack_marker: true,
             unsynced_bytes: 0,
         })))
     }
@@ -191,6 +205,11 @@ impl Repair {
     /// # Errors
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn step(&mut self) -> Result<RepairStep, Error> {
+        if self.open.is_none() {
+            let snapshot =
+                self.dir.read_derived(&self.path.join(file_name(self.offsets.start, SNAPSHOT)))?;
+            self.open = Some(OpenTransactions::of_snapshot(&snapshot));
+        }
         let (mut bytes, mut headers) = (Vec::new(), Vec::new());
         while self.needed.is_empty() && bytes.len() < STEP_BYTES.get() {
             let Some(walk) = &mut self.walk else { break };
@@ -200,7 +219,22 @@ impl Repair {
                     headers.push(header);
                 }
                 Found::Hole(hole) => {
-                    self.needed = hole.offsets.start.max(self.log_offsets.start)..hole.offsets.end
+                    let Range { start, end } = hole.offsets;
+                    if hole.has_marker_size()
+                        && start.plus(1) == end
+                        && self.guessed_from.is_none()
+                        && let Some(damaged) = walk.damaged_bytes(&hole)?
+                        && let Some(marker) = self
+                            .epochs
+                            .epoch_for_offset(start)
+                            .and_then(|it| corrected_marker(&damaged, start, it))
+                    {
+                        bytes.extend_from_slice(&marker);
+                        headers.extend(BatchHeader::parse(&marker));
+                    } else {
+                        (self.needed, self.may_lack_marker) =
+                            (start.max(self.log_offsets.start)..end, hole.may_hold_marker());
+                    }
                 }
                 Found::End => self.walk = None,
             }
@@ -224,6 +258,7 @@ impl Repair {
         batches: &[u8],
         next_offset: Offset,
         next_epoch: LeaderEpoch,
+        is_leader: bool,
     ) -> Result<bool, Error> {
         let Range { start, end } = self.needed;
         // Only the batch with the log start offset may begin before the range.
@@ -249,8 +284,16 @@ impl Repair {
         // Logs with the same epoch at one offset have the same records up to it (KIP-101).
         let has_same_successor =
             end < self.log_offsets.end && self.epochs.epoch_for_offset(end) == Some(next_epoch);
+        let epoch_at =
+            |offset| self.epochs.epoch_for_offset(offset).filter(|_| offset < self.log_offsets.end);
+        let are_epochs_known =
+            self.guessed_from.is_none_or(|from| end <= from || epoch_at(start) == epoch_at(end));
+        // A log without any epoch has no history that its leader's could contradict.
+        let has_no_history = self.epochs.latest().is_none() && !headers.is_empty();
         let is_same_history = has_same_successor
+            || (has_no_history && is_leader)
             || (has_same_epochs
+                && are_epochs_known
                 && !headers.is_empty()
                 && self.epochs.epoch_for_offset(start).is_some());
         let len: usize = headers.iter().map(BatchHeader::size_in_bytes).sum();
@@ -263,12 +306,43 @@ impl Repair {
         self.has_other_epochs |= !has_same_epochs || self.epochs.epoch_for_offset(start).is_none();
         self.write(batches, &headers)?;
         self.needed.start = next_offset;
+        self.unended.extend(self.open.iter().flat_map(OpenTransactions::producers));
         Ok(true)
     }
 
-    /// Gives up the needed records below `offset`.
-    pub fn skip_to(&mut self, offset: Offset) {
-        self.needed.start = offset.clamp(self.needed.start, self.needed.end);
+    /// Gives up the needed records below `offset`. If they may include a marker, the open transactions are given up
+    /// too, and aborted. Returns their producers; `None`, without any change, if the offsets are too few for that.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn skip_to(
+        &mut self,
+        offset: Offset,
+        had_records: bool,
+    ) -> Result<Option<Vec<ProducerId>>, Error> {
+        let skipped = self.needed.start..offset.clamp(self.needed.start, self.needed.end);
+        let none = OpenTransactions::default();
+        let open =
+            self.open.as_ref().filter(|_| had_records && self.may_lack_marker).unwrap_or(&none);
+        let (producers, epoch_at) =
+            (open.producers().collect(), |at| self.epochs.epoch_for_offset(at).unwrap_or_default());
+        let Some(markers) = open.abort_markers(&skipped, epoch_at) else { return Ok(None) };
+        let headers: Vec<_> = markers.iter().flat_map(|it| BatchHeader::parse(it)).collect();
+        self.write(&markers.concat(), &headers)?;
+        self.needed.start = skipped.end;
+        Ok(Some(producers))
+    }
+
+    /// Whether a transaction that was open after supplied batches has no marker in the new segments.
+    #[must_use]
+    pub fn leaves_transaction_open(&self) -> bool {
+        !self.unended.is_empty()
+    }
+
+    /// The size of the new segments so far.
+    #[must_use]
+    pub fn written_bytes(&self) -> u64 {
+        self.parts.iter().map(|it| it.size).sum()
     }
 
     /// Removes the unfinished files. Any that remain are removed when the log is next opened.
@@ -277,6 +351,12 @@ impl Repair {
     }
 
     fn write(&mut self, mut bytes: &[u8], headers: &[BatchHeader]) -> Result<(), Error> {
+        for header in headers {
+            self.open.get_or_insert_default().add(header);
+            if is_marker(header) {
+                self.unended.remove(&header.producer_id);
+            }
+        }
         let mut rest = headers;
         while let Some(first) = rest.first() {
             let limit = u64::from(self.config.segment_bytes);

@@ -7,7 +7,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use protocol::{Offset, ProducerStateEntry, Timestamp, bug, limit, variation::Limit};
 
-use super::{AgeLookup, Log};
+use super::{AgeLookup, Log, StartJob, StartReason};
 use crate::{
     DeletedFiles, Error, LogDir, checksums::Checksums, segment::Segment, segment_file::SegmentFile,
 };
@@ -26,6 +26,7 @@ pub struct DeletionJob {
     /// Oldest first.
     segments: Vec<Segment>,
     snapshots: Vec<Arc<SegmentFile>>,
+    start: Option<StartJob>,
     checksums: Checksums,
     /// False if the disk had no space for the checksums.
     has_written_checksums: bool,
@@ -48,6 +49,9 @@ impl DeletionJob {
             snapshot.sync()?;
         }
         // With the former log start offset, the deleted segments would count as lost after a crash.
+        if let Some(start) = &self.start {
+            start.run_with(Some(self.segments[0].time_index.file().path()))?;
+        }
         self.has_written_checksums = self.checksums.write(&self.dir, &self.path)?;
         for (index, segment) in self.segments.iter().enumerate() {
             // Sync before each deletion, so that a newer segment is never lost while an older one
@@ -110,7 +114,7 @@ impl Log {
     /// access; `None` if all ages are cached.
     #[must_use]
     pub fn age_lookup_for_retention(&self) -> Option<AgeLookup> {
-        self.config.retention_ms.filter(|_| self.config.delete)?;
+        self.config.retention_ms.filter(|_| self.applies_retention())?;
         let oldest = self.all_segments().take(DELETED_AT_ONCE_MAX.get());
         let active = self.active_base();
         let candidates = oldest.filter(|segment| {
@@ -144,7 +148,7 @@ impl Log {
         last_stable_offset: Offset,
     ) -> Result<Option<DeletionJob>, Error> {
         let (count, start) = self.expired_segments(now, last_stable_offset)?;
-        self.advance_log_start_offset(start)?;
+        self.advance_log_start_offset(start, StartReason::Retention)?;
         Ok(self.begin_deletion_of(count))
     }
 
@@ -176,6 +180,7 @@ impl Log {
             path: self.path.clone(),
             segments,
             snapshots: self.snapshots_unsynced.clone(),
+            start: self.begin_storing_start(),
             checksums: self.known_checksums(),
             has_written_checksums: false,
             deleted: 0,
@@ -194,6 +199,7 @@ impl Log {
         self.forget_damage(|_| false);
         self.checksum_changes.changed += u64::from(!job.has_written_checksums);
         if job.is_complete {
+            job.start.iter().for_each(|start| self.finish_storing_start(start));
             let synced =
                 |file: &Arc<SegmentFile>| job.snapshots.iter().any(|s| Arc::ptr_eq(s, file));
             self.snapshots_unsynced.retain(|file| !synced(file));
@@ -209,13 +215,18 @@ impl Log {
     /// # Errors
     /// [`Error::OffsetOutOfRange`] if `offset` is above the log end offset;
     /// [`Error::LogDirOffline`].
-    pub fn advance_log_start_offset(&mut self, offset: Offset) -> Result<(), Error> {
+    pub fn advance_log_start_offset(
+        &mut self,
+        offset: Offset,
+        reason: StartReason,
+    ) -> Result<(), Error> {
         let (log_start_offset, log_end_offset) = (self.log_start_offset, self.log_end_offset);
         if offset > log_end_offset {
             return Err(Error::OffsetOutOfRange { offset, log_start_offset, log_end_offset });
         }
         if offset > log_start_offset {
             self.dir.before_write()?;
+            self.start_reason = reason;
             self.update_log_start_offset(offset);
         }
         Ok(())
@@ -238,7 +249,7 @@ impl Log {
         self.dir.ensure_online()?;
         let mut count = 0;
         let mut excess = match self.config.retention_bytes {
-            Some(retention_bytes) if self.config.delete => {
+            Some(retention_bytes) if self.applies_retention() => {
                 self.size_in_bytes().saturating_sub(retention_bytes)
             }
             _ => 0,
@@ -253,9 +264,9 @@ impl Log {
             }
             let is_excess = segment.size > 0 && segment.size <= excess;
             // As in Kafka, the log start offset alone never deletes the active segment. In a tiered
-            // log it stands for retention, which does.
-            let before_start =
-                end <= self.log_start_offset && (!is_active || self.config.is_tiered);
+            // log or on a follower it stands for retention, which does.
+            let before_start = end <= self.log_start_offset
+                && (!is_active || self.config.is_tiered || self.follows_start);
             if !(self.is_expired(segment, now)? || is_excess || before_start) {
                 break;
             }
@@ -267,20 +278,35 @@ impl Log {
     }
 
     fn is_expired(&self, segment: &Segment, now: Timestamp) -> Result<bool, Error> {
-        if self.has_holes_in(segment.base_offset) {
-            // The lost records may be its newest. The next segment stands in, if its age is known.
-            let next =
-                self.segments.range(segment.base_offset.plus(1)..).next().map(|(_, next)| next);
-            let next = next.filter(|next| next.has_cached_retention_timestamp());
-            return next.map_or(Ok(false), |next| self.is_expired(next, now));
+        let Some(retention_ms) = self.config.retention_ms.filter(|_| self.applies_retention())
+        else {
+            return Ok(false);
+        };
+        let latest = match self.has_holes_in(segment.base_offset) {
+            true => self.age_of_damaged(segment)?,
+            false => segment.retention_timestamp(&self.dir)?,
+        };
+        Ok(now.0.saturating_sub(latest.0) > retention_ms)
+    }
+
+    /// The lost records may be a segment's newest. A later segment stands in, or else the time by which they were written.
+    fn age_of_damaged(&self, segment: &Segment) -> Result<Timestamp, Error> {
+        let mut later = self.segments.range(segment.base_offset..).map(|(_, it)| it);
+        let intact = later.find(|it| it.size > 0 && !self.has_holes_in(it.base_offset));
+        let readable = segment.cached_max_timestamp().map(|it| it.timestamp).unwrap_or_default();
+        match intact.filter(|it| it.has_cached_retention_timestamp()) {
+            Some(intact) => intact.retention_timestamp(&self.dir),
+            None => Ok(readable.max(intact.map_or_else(|| self.active().created, |it| it.created))),
         }
-        match self.config.retention_ms {
-            Some(retention_ms) if self.config.delete => {
-                let latest = segment.retention_timestamp(&self.dir)?;
-                Ok(now.0.saturating_sub(latest.0) > retention_ms)
-            }
-            _ => Ok(false),
-        }
+    }
+
+    /// Leaves retention to another replica: only the segments below the log start offset are deleted.
+    pub fn set_follows_start(&mut self, follows: bool) {
+        self.follows_start = follows;
+    }
+
+    fn applies_retention(&self) -> bool {
+        self.config.delete && !self.follows_start
     }
 
     fn active_base(&self) -> Offset {

@@ -165,6 +165,11 @@ impl Log {
             }
             self.segments.insert(roll.next.base_offset, Box::new(roll.next));
             self.active_mut().txn_index.is_verified = !self.has_incomplete_producer_state();
+            let (active, indexed) =
+                (self.active().base_offset, &mut self.damage.transactions.indexed);
+            if !indexed.is_empty() {
+                indexed.insert(active);
+            }
             self.checksum_changes.changed += 1;
         }
     }

@@ -1,32 +1,37 @@
 //! Copying the records that a truncation is about to remove, if no other replica may have them.
-//!
-//! The copy is a directory beside the log's, with the suffix `-truncated` and `.log` files that Kafka's
-//! tools can read. The broker never uses or deletes it.
 
 use std::path::PathBuf;
 
-use protocol::{Offset, Uuid};
+use protocol::{Offset, Timestamp, Uuid};
 
-use super::{Log, copy::copy_range};
+use super::Log;
 use crate::{
     Error,
-    log_dir::unique_name,
     segment::{LOG, file_name},
-    segment_file::SegmentFile,
+    segment_file::{ReadMode, SegmentFile},
 };
 
-const SUFFIX: &str = "-truncated";
+/// The size of one read.
+const BUFFER_BYTES: usize = 1 << 20;
 
 impl Log {
     /// Copies the batches that a truncation at `offset` removes, durably, and returns the directory.
-    /// Blocks; no other job of the log may run.
+    /// They may take `space` bytes. Blocks; no other job of the log may run.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Corrupt`], [`Error::LogDirOffline`]. The log is unchanged.
-    pub fn set_aside(&self, offset: Offset) -> Result<PathBuf, Error> {
+    pub fn set_aside(&self, offset: Offset, space: u64, now: Timestamp) -> Result<PathBuf, Error> {
         let offset = offset.max(self.first_base_offset());
         let (position, first) = self.truncation_point(offset)?;
-        self.set_aside_from(self.floor_base_offset(offset), position, first)
+        let base_offset = self.floor_base_offset(offset);
+        if self.segments.range(base_offset..).map(|(_, it)| it.size).sum::<u64>() - position > space
+        {
+            return Err(Error::Io {
+                path: self.dir.path().to_owned(),
+                source: std::io::ErrorKind::StorageFull.into(),
+            });
+        }
+        self.set_aside_from(base_offset, position, first, now)
     }
 
     /// Copies the log from a position in a segment, whose batch there starts at `first`.
@@ -35,6 +40,7 @@ impl Log {
         base_offset: Offset,
         position: u64,
         first: Offset,
+        now: Timestamp,
     ) -> Result<PathBuf, Error> {
         let dir = &self.dir;
         // A repeated attempt overwrites its own files, and no others.
@@ -43,9 +49,8 @@ impl Log {
         let unique = (u128::from(first.0.cast_unsigned()) << 64)
             | (u128::from(epoch.0.cast_unsigned()) << 32);
         let unique = Uuid((topic_id ^ unique ^ u128::from(self.active().size)).to_be_bytes());
-        let path = dir.path().join(unique_name(&self.topic_partition, unique, SUFFIX));
-        dir.before_write()?;
-        dir.check(&path, dir.disk().create_dir_all(&path))?;
+        let path = dir.create_set_aside(&self.topic_partition, unique, now)?;
+        let mut buffer = vec![0; BUFFER_BYTES];
         for segment in self.segments.range(base_offset..).map(|(_, segment)| segment) {
             let (name, start) = if segment.base_offset == base_offset {
                 (first, position)
@@ -54,7 +59,14 @@ impl Log {
             };
             let copy = SegmentFile::writable(dir, path.join(file_name(name, LOG)));
             copy.truncate(0)?;
-            copy_range(&segment.log, &copy, start..segment.size, 0)?;
+            for at in (start..segment.size).step_by(BUFFER_BYTES) {
+                // The segment may be damaged, and is copied as far as it can be read.
+                let read = match segment.log.read(ReadMode::Blocking, &mut buffer, at) {
+                    Err(error) if error.is_not_found() => None,
+                    read => read?,
+                };
+                copy.append(&buffer[..read.unwrap_or(0)], at - start)?;
+            }
             copy.sync()?;
         }
         dir.sync_dir(&path)?;

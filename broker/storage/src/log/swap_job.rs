@@ -85,7 +85,13 @@ impl SwapJob {
             // A snapshot may list a transaction whose marker the other replica has removed.
             self.remove_snapshots()?;
         }
-        self.checksums.write(&self.dir, &self.path)?;
+        if !self.checksums.write(&self.dir, &self.path)? {
+            // The old checksums would contradict the new segments.
+            return Err(Error::Io {
+                path: self.path.clone(),
+                source: std::io::ErrorKind::StorageFull.into(),
+            });
+        }
         self.rename().inspect_err(|error| {
             // A full disk leaves the other logs usable, and their retention may free it.
             if !error.is_resource_exhausted() {

@@ -182,9 +182,15 @@ impl Log {
         }
         if job.end > self.recovery_point {
             self.recovery_point = job.end;
-            self.dir.set_recovery_point(&self.topic_partition, job.end);
+            self.checkpoint_recovery_point();
         }
         self.finish_marker_changes(&job.markers);
+    }
+
+    /// The next recovery must find an undecided tail again.
+    pub(super) fn checkpoint_recovery_point(&self) {
+        let end = self.damage.undecided_from.unwrap_or(self.recovery_point);
+        self.dir.set_recovery_point(&self.topic_partition, self.recovery_point.min(end));
     }
 
     /// Closes the log: writes and syncs everything, so that reopening it needs no recovery.
@@ -193,6 +199,7 @@ impl Log {
     /// [`Error::Io`], [`Error::LogDirOffline`].
     pub fn close(&mut self, producers: &[ProducerStateEntry]) -> Result<(), Error> {
         self.dir.ensure_online()?;
+        self.try_store_start()?;
         self.end_run();
         // Opening the log drops such epochs anyway, so they need no checkpoint write.
         self.drop_epochs_without_records();

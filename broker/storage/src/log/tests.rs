@@ -238,12 +238,15 @@ fn advancing_log_start_offset_deletes_earlier_segments() {
     for at in 0..3 {
         fixture.append(at, 100).unwrap();
     }
-    fixture.log.advance_log_start_offset(Offset(3)).unwrap();
+    fixture.log.advance_log_start_offset(Offset(3), crate::StartReason::DeleteRecords).unwrap();
     assert!(fixture.log.locate(Offset(2), 1, Offset(6), FirstBatch::Whole).is_err());
     assert_eq!(fixture.log.delete_old_segments(Timestamp(0), Offset(6), Vec::new).unwrap(), 1);
     assert_eq!(fixture.segments(), [2, 4]);
     assert_eq!(fixture.log.log_start_offset(), Offset(3));
-    assert!(fixture.log.advance_log_start_offset(Offset(7)).is_err(), "above the log end offset");
+    assert!(
+        fixture.log.advance_log_start_offset(Offset(7), crate::StartReason::DeleteRecords).is_err(),
+        "above the log end offset"
+    );
     fixture.log.log_dir().checkpoint().unwrap();
     let fixture = fixture.reopen(small(300), &mut ());
     assert_eq!(fixture.log.log_start_offset(), Offset(3));
@@ -486,7 +489,7 @@ fn emptied_log_does_not_take_a_truncated_epoch_from_its_checkpoint() {
     fixture.log.finish_sync(job);
     fixture.log.truncate_to(Offset(0), Timestamp(0)).unwrap();
     append(&mut fixture.log, 5);
-    fixture.log.advance_log_start_offset(Offset(2)).unwrap();
+    fixture.log.advance_log_start_offset(Offset(2), crate::StartReason::DeleteRecords).unwrap();
     fixture.log.close(&[]).unwrap();
     fixture.log.log_dir().close(BrokerEpoch(5)).unwrap();
     assert_eq!(

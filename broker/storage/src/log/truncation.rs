@@ -76,6 +76,7 @@ impl Log {
     /// have moved the log start offset meanwhile.
     #[must_use]
     pub fn finish_replay(&mut self, mut copy: Self) -> Self {
+        copy.start_reason = self.start_reason;
         (copy.log_start_offset, copy.epochs) = (self.log_start_offset, self.epochs.clone());
         self.finish_truncation(copy)
     }
@@ -165,11 +166,13 @@ impl Log {
         }
         self.remove_snapshots(|_, _| true)?;
         self.sync_dir_entries()?;
+        (self.log_start_offset, self.start_reason) = (offset, super::StartReason::Restart);
+        self.try_store_start()?;
+        self.set_synced_before_acks(false);
         let segment = Segment::new(&self.dir, &self.path, offset, now);
         segment.log.truncate(0)?;
         self.dir_changes.changed += 1;
         self.segments.insert(offset, Box::new(segment));
-        self.log_start_offset = offset;
         self.dir.set_log_start_offset(&self.topic_partition, offset);
         self.epochs.clear();
         self.tombstones_removed_before = Offset(0);
@@ -266,6 +269,10 @@ impl Log {
         self.dir.lower_recovery_point(&self.topic_partition, recovery_point)?;
         self.dir.lower_cleaner_offset(&self.topic_partition, recovery_point)?;
         self.dir.lower_log_start_offset(&self.topic_partition, log_start_offset)?;
+        if log_start_offset < self.log_start_offset {
+            self.stored_start = self.stored_start.min(log_start_offset);
+            self.start_job(log_start_offset, self.start_reason).run()?;
+        }
         // Records appended after the truncation may be uncommitted, so the old high watermark must
         // not cover them after a restart.
         let end = recovery_point.max(log_start_offset);

@@ -17,7 +17,7 @@ use protocol::{Offset, TopicPartition, records::crc32c, sync::Mutex};
 use crate::{
     Error,
     disk::{Disk, read_file, sync_replaced, write_temporary},
-    error::lacks_space,
+    error::{is_unreadable, lacks_space},
     no_wait::assert_may_wait,
     offset_checkpoint::{self, Offsets},
 };
@@ -48,8 +48,11 @@ impl Checkpoint {
         path: PathBuf,
         needs_copy: bool,
     ) -> Result<(Self, Option<Error>), Error> {
-        let read = |path: &Path| {
-            read_file(disk, path).map_err(|source| Error::Io { path: path.to_owned(), source })
+        let read = |path: &Path| match read_file(disk, path)
+            .or_else(|error| if is_unreadable(&error) { read_file(disk, path) } else { Err(error) })
+        {
+            Err(error) if is_unreadable(&error) => Ok(Some(Vec::new())),
+            read => read.map_err(|source| Error::Io { path: path.to_owned(), source }),
         };
         let parsed =
             read(&path)?.map_or(Ok(Offsets::new()), |b| offset_checkpoint::parse(&path, &b));
@@ -81,6 +84,10 @@ impl Checkpoint {
     /// The partition's higher offset, if the file and its copy differed. Only the first call has it.
     pub(super) fn take_unconfirmed(&self, partition: &TopicPartition) -> Option<Offset> {
         self.unconfirmed.lock().remove(partition)
+    }
+
+    pub(super) fn has_copy(disk: &dyn Disk, path: &Path) -> bool {
+        disk.exists(&copy_path(path)).unwrap_or(false)
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -19,4 +19,21 @@ impl LogDir {
         self.check(&path, file.write_all_at(&[1; 512], 0))?;
         self.check(&path, file.sync_data())
     }
+
+    /// Creates, writes and removes a file in a log's directory, to see whether the log can be written again. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::LogDirOffline`].
+    pub fn probe_log(
+        self: &std::sync::Arc<Self>,
+        partition: &protocol::TopicPartition,
+    ) -> Result<(), Error> {
+        self.before_write()?;
+        let file = crate::segment_file::SegmentFile::writable(
+            self,
+            self.log_path(partition).join("probe.tmp"),
+        );
+        let written = file.append(&[1; 4096], 0);
+        self.remove_if_exists(file.path()).and(written)
+    }
 }

@@ -3,7 +3,7 @@
 //! A transaction is indexed in its marker's segment, which may be far beyond the range. The search
 //! ends at the first entry whose last stable offset has passed the range.
 
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use protocol::{Offset, bug, limit, variation::Limit};
 
@@ -31,15 +31,17 @@ pub struct AbortedLookup {
 
 impl AbortedLookup {
     /// Prepares searches within `offsets`. `indexes` start with that of the range's first segment.
+    /// Those of the `trusted` segments need no verification.
     pub(crate) fn new<'a>(
         indexes: impl Iterator<Item = (Offset, &'a TxnIndex)>,
+        trusted: &BTreeSet<Offset>,
         offsets: &Range<Offset>,
         truncation_watch: TruncationWatch,
     ) -> Self {
         let mut lookup =
             Self { files: Vec::new(), unwritten: Vec::new(), truncation_watch, unverified: None };
         for (base_offset, index) in indexes {
-            if !index.is_verified {
+            if !index.is_verified && !trusted.contains(&base_offset) {
                 lookup.unverified.get_or_insert(base_offset);
             }
             if let Some(written) =

@@ -246,6 +246,15 @@ impl Status {
             balancer,
         };
         view.problems = view.find_problems(&probes);
+        let is_to_grow = |name| view.balancer.iter().any(|it| it.topics_to_grow.contains(name));
+        for topic in topics.iter().filter(|it| {
+            is_to_grow(&it.name) && it.partitions.values().any(|it| it.replicas.len() == 1)
+        }) {
+            view.problems.push(format!(
+                "{} has only one replica: `ottla cluster rebalance` adds more",
+                crate::printable::printable(topic.name.as_str())
+            ));
+        }
         // Last, because the response waits for unreachable brokers, and occupies the connection.
         if !stale {
             let mirrors = mirror::try_describe(&admin, PROBE_TIME_MAX.min(left() / 2)).await;
@@ -363,16 +372,33 @@ impl StatusView {
                 problems.push(format!("{} {state}", counted(count, "partition")));
             }
         }
-        let (lost, repairable): (Vec<_>, Vec<_>) =
-            self.damage.iter().partition(|it| it.state == damage::State::NoCopy);
-        let lost = BTreeSet::from_iter(lost.iter().map(|it| (&it.topic, it.partition)));
+        let in_state = |states: &'static [damage::State]| {
+            self.damage.iter().filter(|it| states.contains(&it.state))
+        };
+        let (lost, repairable) = (
+            in_state(&[damage::State::NoCopy]),
+            in_state(&[damage::State::Repairing, damage::State::Refetching]),
+        );
+        for (state, text) in [
+            (&[damage::State::Unwritable], "cannot be written"),
+            (&[damage::State::NoSpace], "cannot be repaired for lack of free space"),
+            (&[damage::State::MissingOnLeader], "with committed records that the leader lacks"),
+        ] {
+            if let count @ 1.. =
+                BTreeSet::from_iter(in_state(state).map(|it| (&it.topic, it.partition, it.broker)))
+                    .len()
+            {
+                problems.push(format!("{} {text}", counted(count, "replica")));
+            }
+        }
+        let lost = BTreeSet::from_iter(lost.map(|it| (&it.topic, it.partition)));
         if !lost.is_empty() {
             let partitions = counted(lost.len(), "partition");
             problems
                 .push(format!("{partitions} with unreadable records: see `ottla topic explain`"));
         }
         let repairable =
-            BTreeSet::from_iter(repairable.iter().map(|it| (&it.topic, it.partition, it.broker)));
+            BTreeSet::from_iter(repairable.map(|it| (&it.topic, it.partition, it.broker)));
         if !repairable.is_empty() {
             problems.push(format!("{} under repair", counted(repairable.len(), "damaged replica")));
         }

@@ -25,7 +25,8 @@ Examples:
   ottla topic discard-damage orders
   ottla topic discard-damage orders --partition 3 --execute
 
-Consumers then skip the offsets, as after compaction. The damaged bytes are deleted.";
+Consumers then skip the offsets, as after compaction. The damaged bytes are deleted.
+If they may hold a transaction marker, the transactions that are open there are aborted.";
 
 /// The time between two looks at the metadata, until the damage is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -63,7 +64,7 @@ impl DiscardDamage {
         let mut damage = list().await?;
         // A log that has lost its end is readable, and follows its leader.
         damage.retain(|it| {
-            it.state != State::Refetching
+            matches!(it.state, State::Repairing | State::NoCopy | State::NoSpace)
                 && selected.as_ref().is_none_or(|list| list.contains(it.partition))
         });
         if self.execute {
@@ -137,6 +138,7 @@ impl Discarded {
                  With --execute, the records that no running replica has are lost for good."
             }
         };
-        format!("{}\n{conclusion}\n", damage::table(&self.damage))
+        let transactions = "A transaction whose marker may be in such a range is aborted, also its intact records.";
+format!("{}\n{conclusion}\n{transactions}\n", damage::table(&self.damage))
     }
 }

@@ -23,6 +23,8 @@ crate::api! {
         moves_in_progress: i32 { 0.. },
         moves_queued: i32 { 0.. },
         brokers: Vec<BalancerBroker> { 0.. },
+        /// The internal topics that have fewer replicas than the brokers ask for, and could hold.
+        topics_to_grow: Vec<super::report_disk_usage::WantedFactor> { 0.., tag 0 },
     }
 
     /// A registered broker.

@@ -42,6 +42,15 @@ crate::api! {
         is_cordoned: bool { 5.. },
         /// Ottla's extension: free space is below `ottla.log.dir.free.bytes.min`, so produce requests are refused.
         is_full: bool { 4.., tag 10000 },
+        /// Ottla's extension: the directories with records that were set aside before a truncation.
+        set_aside: Vec<SetAsideRecords> { 4.., tag 10001 },
+    }
+
+    struct SetAsideRecords {
+        path: String { 4.. },
+        bytes: i64 { 4.. },
+        /// When the broker deletes the directory; -1 = never.
+        expires_at_ms: i64 { 4.., default -1 },
     }
 
     struct DescribeLogDirsTopic {

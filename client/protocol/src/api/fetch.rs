@@ -141,6 +141,9 @@ crate::api! {
         /// Ottla's extension, for a follower: the offset after the last tombstone or transaction marker
         /// that compaction has removed. 0 if that is not above the fetch offset.
         tombstones_removed_before: Offset { 15.., tag 10410 },
+        /// Ottla's extension, for a follower whose log starts earlier: the recorded reason for `log_start_offset`.
+        /// 0 = none.
+        log_start_reason: i8 { 15.., tag 10411 },
         /// Ottla's extension, with OFFSET_MOVED_TO_TIERED_STORAGE: the offset at which the follower restarts,
         /// and the place of the producer snapshot in the bucket.
         tiered_start: Option<Bytes> { 15.., tag 10450 },

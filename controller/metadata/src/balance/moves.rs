@@ -54,6 +54,8 @@ impl Move {
 pub enum MoveReason {
     /// A replica is on a leaving broker.
     Evacuation,
+    /// An internal topic has too few replicas.
+    Replication,
     /// The replicas use fewer racks than they could.
     Racks,
     /// Replicas or bytes are uneven.
@@ -68,6 +70,7 @@ impl MoveReason {
     pub fn name(self) -> &'static str {
         match self {
             Self::Evacuation => "evacuation",
+            Self::Replication => "replication",
             Self::Racks => "racks",
             Self::Balance => "balance",
             Self::Leader => "leader",

@@ -2,7 +2,7 @@
 //!
 //! Its goals have an order, and no step harms an earlier goal:
 //!
-//! 1. Leaving brokers have no replicas.
+//! 1. Leaving brokers have no replicas, and internal topics have enough.
 //! 2. A partition's replicas are spread over the racks.
 //! 3. Each topic's replicas are even, so that a new broker takes its share of a busy topic.
 //! 4. The replicas of all topics together are even.
@@ -54,11 +54,14 @@ impl Goals {
         Self { rebalances: true, bytes_gap_min: Some(1 << 30), ..Self::EVACUATE };
 }
 
-/// Plans the moves that reach `goals`. No move changes a replication factor.
+/// Plans the moves that reach `goals`. Only the layout's topics to grow change their replication factor.
 #[must_use]
 pub fn plan(layout: &Layout, goals: &Goals) -> Plan {
     let mut model = Model::new(layout);
     let blocked = model.evacuate(goals.allows_fewer_racks);
+    if goals.rebalances {
+        model.grow(layout);
+    }
     let costs: &[Cost] = if goals.rebalances { &[Cost::Free, Cost::Any] } else { &[Cost::Free] };
     let (mut replica_work, mut bytes_work) = (goals.work_max, goals.work_max);
     let mut evens_bytes = false;

@@ -212,14 +212,14 @@ impl<'a> TopicContext<'a> {
     /// Whether a replica may be in the ISR. Its broker must be active and have the epoch that the
     /// leader saw, because a new incarnation may have lost its log (KIP-903). Its log directory
     /// must be online, so a replica that lost its directory is ineligible until its broker assigns
-    /// a new one. A damaged replica is ineligible until it is repaired.
+    /// a new one. See also [`Partition::is_barred_from_isr`].
     fn is_eligible_for_isr(&self, partition: &Partition, member: &BrokerState) -> bool {
         let matches_epoch = |epoch| member.broker_epoch.0 == -1 || member.broker_epoch == epoch;
         let directory = partition.directory(member.broker_id).unwrap_or_default();
         let id = member.broker_id;
         self.image.brokers().get(id).is_some_and(|broker| {
             broker.is_active()
-                && (!partition.is_damaged(id) || partition.isr.contains(&id))
+                && (!partition.is_barred_from_isr(id) || partition.isr.contains(&id))
                 && broker.has_online(directory)
                 && (matches_epoch(broker.epoch) || bug!(StaleBrokerEpochJoinsIsr))
         })

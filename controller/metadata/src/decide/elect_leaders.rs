@@ -175,6 +175,9 @@ impl ClusterImage {
         {
             let message = match self.is_in_slow_dir(partition, id) {
                 true => "The preferred leader's log directory is slow.",
+                false if partition.impairment(id) != (false, false) => {
+                    "The preferred leader's log is damaged, or cannot be written."
+                }
                 false => {
                     "The preferred leader is catching up with the metadata or a coordinator's view."
                 }

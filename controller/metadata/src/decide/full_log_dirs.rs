@@ -53,6 +53,7 @@ impl ClusterImage {
             partition.isr.contains(id)
                 && ElectionTrigger::Reevaluate.may_lead(self.brokers(), partition, *id)
                 && has_free_space(partition, *id, full)
+                && !partition.has_damage(*id, crate::record::DamageKind::Unwritable)
         })
     }
 }

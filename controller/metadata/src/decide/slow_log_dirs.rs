@@ -90,11 +90,14 @@ impl ClusterImage {
         id: BrokerId,
     ) -> bool {
         let is_better = |other: &BrokerId| {
-            self.is_fast_candidate(trigger, partition, *other) && !self.lags(*other, key)
+            self.is_fast_candidate(trigger, partition, *other)
+                && !self.lags(*other, key)
+                && partition.impairment(*other) <= partition.impairment(id)
         };
+        let is_slow = self.is_in_slow_dir(partition, id) || self.lags(id, key);
         partition.leader != Some(id)
-            && (self.is_in_slow_dir(partition, id) || self.lags(id, key))
-            && partition.isr.iter().any(is_better)
+            && ((is_slow && partition.isr.iter().any(is_better))
+                || self.less_impaired(trigger, partition, id).is_some())
     }
 
     /// Whether broker `id` keeps its replica of the partition in a slow directory.
@@ -113,6 +116,9 @@ impl ClusterImage {
         partition.isr.contains(&id)
             && trigger.may_lead(self.brokers(), partition, id)
             && !self.is_in_slow_dir(partition, id)
+            && partition
+                .leader
+                .is_none_or(|it| partition.impairment(id) <= partition.impairment(it))
     }
 }
 

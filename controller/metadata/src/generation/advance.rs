@@ -134,6 +134,7 @@ fn reset(partition: &mut PartitionRecord, steps: i32) -> Result<(), AdvanceError
     partition.last_known_elr.clear();
     partition.former_elr.clear();
     partition.damage.clear();
+    partition.protected_from = Default::default();
     partition.leader = BrokerId::default();
     Ok(())
 }

@@ -46,6 +46,11 @@ protocol::wire_struct! {
         /// The highest offset that the replica knows to be committed. It is beyond the log end
         /// offset if the replica has lost committed records.
         committed_end: Offset { 0.., tag 2 },
+        /// Whether the log has batches after a torn write, which may still extend it beyond `position`.
+        is_undecided: bool { 0.., tag 3 },
+        /// Whether the replica has synced each record before acknowledging it, and knows of no loss since.
+        is_synced: bool { 0.., tag 4 },
+        log_start_offset: Offset { 0.., tag 5 },
     }
 }
 

@@ -8,7 +8,8 @@ use crate::{
     MetadataVersion,
     config::TopicConfig,
     record::{
-        DamageKind, LeaderRecoveryState, PartitionChangeRecord, PartitionRecord, ReplicaDamage,
+        DamageKind, LeaderRecoveryState, LogComparison, PartitionChangeRecord, PartitionRecord,
+        ReplicaDamage,
     },
 };
 
@@ -46,6 +47,9 @@ pub struct Partition {
     /// The epoch of the last leader that was elected although it may lack records, with unclean
     /// election disabled; -1 if none. A replica that truncates older records sets them aside.
     pub lossy_epoch: LeaderEpoch,
+    /// The leader epoch of the last lossy election, disaster recovery or upgrade to `metadata.version` 6;
+    /// -1 below that level. No committed record of this or a later epoch may be truncated.
+    pub protected_from: LeaderEpoch,
     /// The leader, or `None` if the partition is offline.
     pub leader: Option<BrokerId>,
     /// Incremented by every record that sets the leader.
@@ -93,10 +97,45 @@ impl Partition {
         others.chain(&self.empty_replicas).copied()
     }
 
-    /// Whether a replica lacks records that another may have. It cannot join the ISR then.
+    /// Whether a replica lacks records that another may have.
     #[must_use]
     pub fn is_damaged(&self, broker: BrokerId) -> bool {
-        self.damage.iter().any(|it| it.broker == broker && it.kind != DamageKind::NoCopy)
+        [DamageKind::Hole, DamageKind::NoSpace, DamageKind::LostTail]
+            .iter()
+            .any(|kind| self.has_damage(broker, *kind))
+    }
+
+    /// Whether a replica has reported this kind of damage.
+    #[must_use]
+    pub fn has_damage(&self, broker: BrokerId, kind: DamageKind) -> bool {
+        self.damage.iter().any(|it| (it.broker, it.kind) == (broker, kind))
+    }
+
+    /// Whether its damage keeps a replica out of the ISR, even if writes then stop. Holes do not affect new records.
+    #[must_use]
+    pub fn is_barred_from_isr(&self, broker: BrokerId) -> bool {
+        self.has_damage(broker, DamageKind::LostTail)
+            || (!self.is_protected() && self.is_damaged(broker))
+    }
+
+    /// Orders the replicas as leaders, best first: whether one fails writes, and whether it fails some reads.
+    pub(crate) fn impairment(&self, broker: BrokerId) -> (bool, bool) {
+        (
+            self.has_damage(broker, DamageKind::Unwritable),
+            self.is_protected() && self.is_damaged(broker),
+        )
+    }
+
+    /// Whether a replica is in the ISR or the ELR.
+    #[must_use]
+    pub fn is_electable(&self, broker: BrokerId) -> bool {
+        self.isr.contains(&broker) || self.elr.contains(&broker)
+    }
+
+    /// Whether the rules of [`MetadataVersion::PROTECTED_RECORDS`] apply.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.protected_from >= LeaderEpoch(0)
     }
 
     /// Whether no replica is known to have all committed records.
@@ -129,6 +168,9 @@ impl Partition {
 
     /// Applies a change record. This is the only place where the epochs are incremented.
     pub(crate) fn change(&mut self, record: &PartitionChangeRecord) {
+        let is_lossy = record.leader.and_then(some_broker).is_some_and(|id| {
+            !self.is_electable(id) && record.comparison != LogComparison::Complete
+        });
         if let Some(isr) = &record.isr {
             self.isr.clone_from(isr);
         }
@@ -174,16 +216,25 @@ impl Partition {
             self.leader_epoch = LeaderEpoch(self.leader_epoch.0 + 1);
         }
         self.leader_epoch = self.leader_epoch.max(record.leader_epoch_min.unwrap_or_default());
+        if is_lossy && self.is_protected() {
+            self.protected_from = self.leader_epoch;
+        }
         self.partition_epoch = PartitionEpoch(self.partition_epoch.0 + 1);
         self.check();
     }
 
-    /// The partition without the fields that `level` cannot encode.
+    /// The partition after a change of `metadata.version`, without the fields that `level` cannot encode.
     #[must_use]
-    pub fn downgraded(&self, level: MetadataVersion) -> Self {
+    pub fn at_level(&self, level: MetadataVersion) -> Self {
         let mut partition = self.clone();
         if level < MetadataVersion::REASSIGNMENT {
             partition.empty_replicas.clear();
+        }
+        if level < MetadataVersion::PROTECTED_RECORDS {
+            partition.protected_from = LeaderEpoch::default();
+            partition.damage = self.damage.iter().filter_map(|it| it.unprotected()).collect();
+        } else if !self.is_protected() {
+            partition.protected_from = self.leader_epoch;
         }
         if level < MetadataVersion::REPLICA_REPAIR {
             partition.former_elr.clear();
@@ -248,6 +299,7 @@ impl Partition {
             former_elr: self.former_elr.clone(),
             damage: self.damage.clone(),
             lossy_epoch: self.lossy_epoch,
+            protected_from: self.protected_from,
         }
     }
 }
@@ -267,6 +319,7 @@ impl From<&PartitionRecord> for Partition {
             former_elr: record.former_elr.clone(),
             damage: record.damage.clone(),
             lossy_epoch: record.lossy_epoch,
+            protected_from: record.protected_from,
             leader: some_broker(record.leader),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,

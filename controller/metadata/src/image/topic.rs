@@ -104,9 +104,16 @@ impl Topics {
         self.by_name.insert(name.clone(), Arc::new(Topic { name, id, partitions: Vec::new() }));
     }
 
-    pub(super) fn add_partition(&mut self, record: &PartitionRecord) {
+    pub(super) fn add_partition(
+        &mut self,
+        record: &PartitionRecord,
+        level: crate::MetadataVersion,
+    ) {
         let topic = self.topic_mut(record.topic_id);
-        let partition = Partition::from(record);
+        let mut partition = Partition::from(record);
+        if level >= crate::MetadataVersion::PROTECTED_RECORDS {
+            partition = partition.at_level(level);
+        }
         let next = i32::try_from(topic.partitions.len());
         assert_eq!(
             Ok(record.partition.0),
@@ -127,13 +134,13 @@ impl Topics {
         Arc::make_mut(partition).change(record);
     }
 
-    /// Drops the fields of partitions that `level` cannot encode.
-    pub(super) fn downgrade(&mut self, level: crate::MetadataVersion) {
-        let changes = |partition: &Arc<Partition>| partition.downgraded(level) != **partition;
+    /// See [`Partition::at_level`].
+    pub(super) fn set_level(&mut self, level: crate::MetadataVersion) {
+        let changes = |partition: &Arc<Partition>| partition.at_level(level) != **partition;
         for topic in self.by_name.values_mut().filter(|topic| topic.partitions.iter().any(changes))
         {
             for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|of| changes(of)) {
-                *partition = Arc::new(partition.downgraded(level));
+                *partition = Arc::new(partition.at_level(level));
             }
         }
     }

@@ -13,6 +13,7 @@ struct Case {
     cluster: TestCluster,
     topic_id: TopicId,
     reports: LogReports,
+    is_synced: bool,
 }
 
 impl Case {
@@ -20,7 +21,7 @@ impl Case {
         let mut cluster = TestCluster::with_brokers(3);
         let configs = [("min.insync.replicas", "2"), ("unclean.leader.election.enable", unclean)];
         let topic_id = cluster.create_with("t", &[&[1, 2, 3]], &configs);
-        Self { cluster, topic_id, reports: LogReports::default() }
+        Self { cluster, topic_id, reports: LogReports::default(), is_synced: false }
     }
 
     /// All brokers crash, broker 1 last. They register again, and those in `returning` are unfenced.
@@ -29,6 +30,14 @@ impl Case {
         [3, 2, 1].into_iter().for_each(|id| case.cluster.fence(id));
         (1..=3).for_each(|id| case.cluster.register(id, BrokerEpoch(-1)).unwrap());
         returning.iter().for_each(|id| case.cluster.unfence(*id));
+        case
+    }
+
+    fn at_level_5() -> Self {
+        let mut case = Self::new("false");
+        let record =
+            crate::record::FeatureLevelRecord { name: MetadataVersion::FEATURE.into(), level: 5 };
+        case.cluster.commit(vec![record.into()]);
         case
     }
 
@@ -56,6 +65,7 @@ impl Case {
             leader_epoch: self.partition().leader_epoch,
             epochs: epochs.iter().map(start).collect(),
             committed_end: Offset(high_watermark),
+            is_synced: self.is_synced,
             ..ReportedLog::default()
         };
         self.reports.insert(BrokerId(id), self.cluster.epoch(id), vec![log]);
@@ -68,7 +78,12 @@ impl Case {
         if is_overdue {
             decision = image.elect_from_reports(&self.reports, &decision.response, settings);
         }
-        let (leader, kind) = image.leader_change(decision.records.first()?)?.to?;
+        let mut image = image.clone();
+        let (leader, kind) = decision.records.iter().find_map(|record| {
+            let change = image.leader_change(record);
+            image.replay(record);
+            change?.to
+        })?;
         self.cluster.commit(decision.records);
         self.cluster.check();
         Some((leader.0, kind))
@@ -85,10 +100,17 @@ impl Case {
             topic_id: self.topic_id,
             partition: PartitionIndex(0),
             ranges: Vec::from_iter(kind.map(range)),
+            leader_epoch: self.partition().leader_epoch,
         };
         let epoch = self.cluster.epoch(id);
         self.cluster.decide(|image, context| {
-            image.record_damage(BrokerId(id), epoch, &[log], context.settings)
+            image.record_damage(
+                BrokerId(id),
+                epoch,
+                &[log],
+                &(1..=3).map(|id| (BrokerId(id), Vec::new())).collect(),
+                context.settings,
+            )
         });
         self.cluster.check();
     }
@@ -166,8 +188,8 @@ fn unclean_election_picks_the_most_complete_available_log() {
 }
 
 #[test]
-fn damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
-    let mut case = Case::new("false");
+fn unprotected_damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
+    let mut case = Case::at_level_5();
     case.damage(1, Some(DamageKind::Hole));
     assert_eq!(
         (case.partition().leader, &case.partition().isr),
@@ -180,7 +202,7 @@ fn damaged_leader_hands_over_and_rejoins_only_after_its_repair() {
 
 #[test]
 fn last_isr_member_leads_with_a_hole_but_not_with_a_lost_end() {
-    let mut case = Case::new("false");
+    let mut case = Case::at_level_5();
     (1..=3).for_each(|id| case.damage(id, Some(DamageKind::Hole)));
     assert_eq!(
         (case.partition().leader, &case.partition().elr),
@@ -202,10 +224,59 @@ fn restored_partition_stays_recovering_although_all_logs_were_compared() {
     let mut cluster = TestCluster::with_brokers(2);
     cluster.enable_tiering();
     let topic_id = cluster.create(restored("t", "old/yMjIyMjIyMjIyMjIyMjIyA", &[])).topic_id;
-    let mut case = Case { cluster, topic_id, reports: LogReports::default() };
+    let mut case = Case { cluster, topic_id, reports: LogReports::default(), is_synced: false };
     case.cluster.fence(1);
     case.cluster.join(1);
     (1..=2).for_each(|id| case.report(id, &[], 0, 0));
     assert!(case.elect(false).is_some());
     assert_eq!(case.partition().leader_recovery_state, LeaderRecoveryState::Recovering);
+}
+
+#[test]
+fn holes_keep_the_isr_at_its_minimum_under_the_best_leader() {
+    let mut case = Case::new("false");
+    (1..=2).for_each(|id| case.damage(id, Some(DamageKind::Hole)));
+    assert_eq!(
+        (case.partition().leader, &case.partition().isr),
+        (Some(BrokerId(3)), &brokers(&[2, 3]))
+    );
+}
+
+#[test]
+fn leader_that_cannot_write_hands_over_unless_no_replica_can() {
+    let mut case = Case::new("false");
+    for (id, leader) in [(1, 2), (2, 3), (3, 3), (1, 3), (3, 3)] {
+        case.damage(id, Some(DamageKind::Unwritable));
+        assert_eq!(case.partition().leader, Some(BrokerId(leader)));
+    }
+}
+
+#[test]
+fn refusal_starts_a_comparison_that_is_lossy_only_if_other_records_are_committed() {
+    for (high_watermark, expected) in
+        [(4, (3, ElectionKind::MostComplete)), (9, (1, ElectionKind::BestAvailable))]
+    {
+        let mut case = Case::new("false");
+        case.damage(3, Some(DamageKind::MissingOnLeader));
+        assert!(case.partition().has_no_complete_replica());
+        (1..=2).for_each(|id| case.report(id, &[(0, 0), (1, 4)], 9, high_watermark));
+        case.report(3, &[(0, 0)], 6, 6);
+        assert_eq!(case.elect(false), Some(expected));
+        let Partition { protected_from, leader_epoch, .. } = case.partition();
+        assert_eq!(protected_from == leader_epoch, expected.1.may_lose_records());
+    }
+}
+
+#[test]
+fn only_synced_replicas_elect_without_the_last_leader() {
+    for is_synced in [false, true] {
+        let mut case = Case { is_synced, ..Case::new("false") };
+        [3, 2, 1].into_iter().for_each(|id| case.cluster.fence(id));
+        case.cluster.join(2);
+        case.report(2, &[(0, 0)], 10, 5);
+        assert_eq!(case.elect(true), None);
+        case.cluster.join(3);
+        case.report(3, &[(0, 0)], 8, 5);
+        assert_eq!(case.elect(false), is_synced.then_some((2, ElectionKind::Eligible)));
+    }
 }

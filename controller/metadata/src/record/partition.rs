@@ -40,6 +40,8 @@ protocol::stored! {
         damage: Vec<ReplicaDamage> { 2.., tag 7 },
         /// The epoch of the last leader that may lack records which are to be set aside; -1 if none.
         lossy_epoch: LeaderEpoch { 2.., tag 8 },
+        /// From `metadata.version` 6. A new partition leaves it at -1, which stands for `leader_epoch`.
+        protected_from: LeaderEpoch { 2.., tag 9 },
     }
 
     /// A change to a partition. Null fields are unchanged. Every record increments the partition

@@ -78,7 +78,7 @@ impl Run {
             82..87 => self.truncate(log)?,
             87..89 => {
                 let start = self.offset_below(log.log_end_offset());
-                log.advance_log_start_offset(start)?;
+                log.advance_log_start_offset(start, storage::StartReason::DeleteRecords)?;
             }
             89..93 => {
                 self.model.epoch = LeaderEpoch(self.model.epoch.0 + 1);

@@ -162,7 +162,7 @@ fn failed_full_truncation_keeps_the_log_start_offset() {
         let disk = SimDisk::new(1);
         let (mut log, ..) = populated_log(&disk);
         let start = Offset(log.log_end_offset().0 - 1);
-        log.advance_log_start_offset(start).unwrap();
+        log.advance_log_start_offset(start, storage::StartReason::DeleteRecords).unwrap();
         let dir = Arc::clone(log.log_dir());
         dir.checkpoint().unwrap();
         disk.limit_free_space(free_bytes);
@@ -214,7 +214,7 @@ fn checksums_are_written_again_after_a_deletion_on_a_full_disk() {
         append(&mut log, &mut model, &mut rng).unwrap();
     }
     let end = log.log_end_offset();
-    log.advance_log_start_offset(end).unwrap();
+    log.advance_log_start_offset(end, storage::StartReason::DeleteRecords).unwrap();
     let job = log.begin_sync().unwrap();
     job.run().unwrap();
     log.finish_sync(job);

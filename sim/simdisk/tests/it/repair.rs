@@ -43,7 +43,7 @@ fn repair(log: &mut Log, model: &Model) -> Result<(), Error> {
                     let header =
                         model.headers().find(|it| it.base_offset == offsets.start).unwrap();
                     let batch = &model.batches[&offsets.start];
-                    assert!(repair.supply(batch, header.next_offset(), LeaderEpoch(-1))?);
+                    assert!(repair.supply(batch, header.next_offset(), LeaderEpoch(-1), false)?);
                 }
                 RepairStep::Done => break,
             }

@@ -89,6 +89,7 @@ const CONFLICTS: &[(&str, &str)] = &[
     ("SingleNode", "KillWhileJoining PowerLossAfterVote WidePowerLoss"),
     // These destroy the only copy.
     ("SingleNode", "Wipe BitRot FileDamage IoError UnregisterLiveBroker"),
+    ("SingleNode", "FileSlip DecayEverywhere ForgottenDisk"),
     ("MirrorPromotion", "MirrorFailover"),
     // An id that has expired fences no zombie.
     ("ExpiringIds", "Transactions"),

@@ -23,6 +23,7 @@ const WRITES: &str = "Transactions Compaction? Retention? Duplicates LostRespons
 const MOVES: &str = "Reassign Throttle? MoveLogDir? Decommission? ChangeVoters? Balancer?";
 const ELECTIONS: &str = "Elect SlowDown";
 const DAMAGE: &str = "FileDamage BitRot? Kill? PowerLoss? Wipe? Restart? Election? Cut? SlowDisk?";
+const SLIPS: &str = "FileSlip DecayEverywhere? ForgottenDisk? FullDisk? Kill? PowerLoss? Election";
 const MIRRORED: &str = "Pipeline Compaction Tiering?";
 const SINGLE: &str = "SingleNode Records TopicAdmin Kill KillWhileStarting KillWithinChange Restart \
                       Cut Reset Silence SlowLink SlowDisk ClockJump";
@@ -75,7 +76,8 @@ presets! {
         group_swarm_all_faults: [60] [GROUPS, "LostResponses?", FAULTS]
         group_swarm_no_faults: [20] [GROUPS]
     }
-    DAMAGE_SWARMS { damage_swarm: [30] [CLUSTER, DAMAGE] }
+    DAMAGE_SWARMS { damage_swarm: [30] [CLUSTER, DAMAGE]
+        slip_swarm: [30] [CLUSTER, "Journal? Retention? Transactions?", SLIPS] }
     ADDRESS_SWARMS { address_swarm: [30] [CLUSTER, "Misdirect SecondQuorum?", FAULTS] }
     RECOVERY_SWARMS { recovery_swarm: [12] ["Records Recovery Journal?", FAULTS] }
     DIVERGENCE_SWARMS { divergence_swarm: [0] ["Divergence"] }

@@ -133,7 +133,7 @@ pub(super) async fn produce_and_consume(part: &Part<'_>) -> Result<()> {
         RETRIES_SUCCEED,
         invariant::records::check_retries_succeed(&sends, LONGEST_OUTAGE),
     )?;
-    if part.plan.has_any("BitRot FileDamage") {
+    if part.plan.has_any("BitRot FileDamage FileSlip DecayEverywhere") {
         // A corrupt record must not be delivered, so these errors are expected.
         reads.errors.retain(|it| {
             it.code() != Some(ErrorCode::CorruptMessage)

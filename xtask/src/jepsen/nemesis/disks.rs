@@ -98,9 +98,8 @@ impl Nemesis<'_> {
         Ok(effect)
     }
 
-    /// The node restarts on the damaged file. A damaged replica is then removed, as an operator
-    /// would do, so that it is replicated again. Kafka repairs nothing else, so its other files are
-    /// spared.
+    /// The node restarts on the damaged file, which Ottla must repair. Kafka repairs nothing, so only its
+    /// replicas are damaged, and then removed as an operator would do.
     pub(super) fn damage_file(
         &mut self,
         id: u16,
@@ -112,17 +111,23 @@ impl Nemesis<'_> {
             true => self.kill_running(&[id]).map(drop)?,
             false => self.shut_down(id)?,
         }
-        let only_replicas = self.cluster.is_kafka();
-        let Some(damage) = damage(&self.cluster.node(id).disk, only_replicas, seed)? else {
+        let is_kafka = self.cluster.is_kafka();
+        let Some(damage) = damage(&self.cluster.node(id).disk, is_kafka, seed)? else {
             self.cluster.start(id)?;
             return Ok(Effect::counted(0, "files to damage"));
         };
         let mut evidence = damage.description;
         let result = (|| {
-            self.cluster.node(id).may_exit = damage.replica.is_some();
+            self.cluster.node(id).may_exit = is_kafka;
             self.start_on_changed_files(id)?;
             during(self)?;
-            let Some(replica) = damage.replica else { return self.await_recovery() };
+            let Some(replica) = damage.replica.filter(|_| is_kafka) else {
+                self.await_recovery()?;
+                self.retry("the damage is not repaired", |it| {
+                    it.cluster.admin(&["cluster", "scrub"]).map(drop)
+                })?;
+                return self.await_recovery();
+            };
             if self.cluster.reap(id)?.is_some() {
                 evidence += "; the node exited";
             }

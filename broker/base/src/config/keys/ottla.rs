@@ -100,6 +100,12 @@ metadata::config_keys! {
     /// milliseconds, once the last known leader is back. The most complete log so far then wins, and
     /// records may be lost. Needs `metadata.version` 5.
     "ottla.unclean.recovery.timeout.ms": Long = "60000", at_least(0), cluster_wide;
+    /// How long a broker keeps the records that it has set aside before a truncation, in milliseconds. Beyond
+    /// a tenth of the volume, the oldest go sooner. -1 keeps them all. Needs `metadata.version` 6.
+    "ottla.set.aside.retention.ms": Long = "604800000", at_least(-1);
+    /// The ids of directories that are gone from `log.dirs` for good. Their replicas start empty, even if no
+    /// other replica has their records. The broker logs the id of such a directory.
+    "ottla.lost.log.dirs": List = "";
     /// Whether each broker verifies its segments in the background, and repairs the damaged ones.
     "ottla.scrub.enable": Boolean = "true";
     /// The time within which the scrub verifies every segment, in milliseconds, if its rate allows.

@@ -1,5 +1,7 @@
 //! The reasons to drop records.
 
+use storage::{LeaderEpochCache, StartReason};
+
 use super::{DropReason::*, *};
 use crate::LogView;
 
@@ -15,13 +17,19 @@ fn decide(replica: &Replica, reason: DropReason) -> Result<Dropped, Refusal> {
 #[test]
 fn log_start_never_passes_the_high_watermark() {
     let mut replica = follower(&[1, 2]);
-    assert_eq!(decide(&replica, LeaderStart(Offset(9))), Ok(Dropped::Before(Offset(6))));
+    assert_eq!(
+        decide(&replica, LeaderStart(Offset(9), StartReason::Retention)),
+        Ok(Dropped::Before(Offset(6), StartReason::Retention))
+    );
     assert_eq!(decide(&replica, DeleteRecords(Offset(6))), Err(Refusal::NotLeader));
     let _ = replica.assign(&assignment(2, LOCAL, &[1, 2]), NOW);
     assert_eq!(decide(&replica, DeleteRecords(Offset(7))), Err(Refusal::MustKeep));
     replica.set_features(&TopicConfig { remote_log: Some(Arc::default()), ..Default::default() });
     assert_eq!(decide(&replica, DeleteRecords(Offset(6))), Ok(Dropped::RemoteBefore(Offset(6))));
-    assert_eq!(decide(&replica, DiscardedDamage(Offset(2))), Err(Refusal::MustKeep));
+    assert_eq!(
+        decide(&replica, DiscardedDamage(Offset(2), StartReason::Missing)),
+        Err(Refusal::MustKeep)
+    );
 }
 
 #[test]
@@ -37,4 +45,48 @@ fn electable_replica_keeps_its_committed_records_and_a_stale_response_drops_none
         let _ = replica.assign(&assignment(2, FOLLOWERS[1], &[3]), NOW);
         assert_eq!(decide(&replica, reason), Err(Refusal::Obsolete));
     }
+}
+
+fn protected_follower(isr: &[i32], protected_from: i32) -> Replica {
+    let mut replica = follower(isr);
+    let record = metadata::record::PartitionRecord {
+        protected_from: LeaderEpoch(protected_from),
+        ..Default::default()
+    };
+    replica.damage.apply_metadata(LOCAL, &(&record).into(), true);
+    replica
+}
+
+#[test]
+fn committed_records_are_truncated_only_after_a_lossy_election_and_then_set_aside() {
+    let mut epochs = LeaderEpochCache::default();
+    epochs.assign(LeaderEpoch(0), Offset(0));
+    let log = LogView {
+        epochs: &epochs,
+        last_epoch: Some(LeaderEpoch(0)),
+        holes: Vec::new(),
+        tombstone_retention_ms: None,
+    };
+    let set_aside = |isr: &[i32], protected_from, end| {
+        let replica = protected_follower(isr, protected_from);
+        let reason = Diverged {
+            fetch: replica.fetch_position().unwrap(),
+            leader_end: (LeaderEpoch(0), Offset(end)),
+            leader_start: Offset(0),
+        };
+        let Dropped::Truncated(plan) = replica.decide_drop(&reason, &log)? else { panic!() };
+        Ok(plan.set_aside_from)
+    };
+    assert_eq!(set_aside(&[2], 0, 6), Ok(None));
+    assert_eq!(set_aside(&[2], 0, 5), Err(Refusal::Committed(Offset(5))));
+    assert_eq!(set_aside(&[2], 1, 5), Ok(Some(Offset(5))));
+    assert_eq!(set_aside(&[1, 2], 1, 5), Err(Refusal::Committed(Offset(5))));
+    assert_eq!(set_aside(&[1, 2], -1, 5), Ok(None));
+}
+
+#[test]
+fn follower_requires_a_reason_for_its_leaders_start() {
+    let reason = LeaderStart(Offset(3), StartReason::Missing);
+    assert_eq!(decide(&protected_follower(&[2], 0), reason.clone()), Err(Refusal::MustKeep));
+    assert!(decide(&protected_follower(&[2], -1), reason).is_ok());
 }

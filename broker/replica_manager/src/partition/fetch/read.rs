@@ -62,6 +62,8 @@ pub struct LogReadInfo {
     /// For a follower: the log's [`storage::Log::tombstones_removed_before`], if it is above the fetch
     /// offset.
     pub tombstones_removed_before: Option<Offset>,
+    /// For a follower whose log starts earlier than this one.
+    pub start_reason: Option<storage::StartReason>,
     pub records: Option<LocatedRecords>,
 }
 
@@ -85,8 +87,12 @@ impl PartitionState {
         let since_open = |at: Instant| at.checked_duration_since(self.opened_at);
         let sender = spec.follower.map(|it| (it.follower, it.sent_after.and_then(since_open)));
         let skips_tiered = spec.offset <= spec.log_start_offset && self.skips_tiered();
-        self.record_idle_fetches();
-        self.replica.serve_follower(&fetch, sender, skips_tiered, self.log.epochs(), self.age())
+        // A read after the wait of a fetch acknowledges nothing, and needs no clock.
+        let now = sender.map_or(std::time::Duration::ZERO, |_| {
+            self.record_idle_fetches();
+            self.age()
+        });
+        self.replica.serve_follower(&fetch, sender, skips_tiered, self.log.epochs(), now)
     }
 }
 
@@ -103,6 +109,9 @@ impl Partition {
             may_join_isr: false,
             tombstones_removed_before: Some(state.log.tombstones_removed_before())
                 .filter(|offset| spec.follower.is_some() && *offset > spec.offset),
+            start_reason: (spec.isolation == FetchIsolation::LogEnd
+                && spec.log_start_offset < bounds.log_start_offset)
+                .then(|| state.log.start_reason()),
             records: None,
         };
         if diverging.is_some() {

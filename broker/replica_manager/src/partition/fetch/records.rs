@@ -83,9 +83,16 @@ impl Partition {
         {
             return Ok(LocatedRecords::InMemory(batches));
         }
+        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
+        if is_filtered {
+            offsets.end = state
+                .log
+                .decided_end(&offsets)
+                .map_err(|error| state.handle_storage_error(&error))?;
+        }
         let located = state.log.locate(offsets.start, spec.bytes_max, offsets.end, first);
         let mut slice = located.map_err(|error| state.handle_storage_error(&error))?;
-        let is_filtered = spec.isolation == FetchIsolation::ReadCommitted;
+
         let aborted = is_filtered.then(|| state.log.locate_aborted(&slice.offsets()));
         // Without a verified index, the batches' headers show whether the read needs one.
         if let Some(bytes_min) = spec.shortcuts.zero_copy_bytes_min

@@ -1,29 +1,46 @@
 //! Logs a replica's damage, and wakes the tasks that report and repair it. [`replica::Damage`] has the rules.
 
-use std::ops::Range;
+use std::{ops::Range, sync::Arc};
 
 use base::runtime::log::{debug, error, info, warn};
-use metadata::record::ReplicaDamage;
+use metadata::DamagedLog;
 use protocol::{ErrorCode, Offset, sometimes};
-use replica::LogView;
+use replica::Operation;
 use storage::Hole;
+use tokio::time::sleep;
 
 use crate::partition::{Partition, StateGuard};
 
 impl Partition {
     /// Takes in the findings of opening the log. `missing` is set for a log that is missing.
-    pub(crate) fn report_opened(&self, missing: Option<Range<Offset>>, committed_end: Offset) {
+    /// `must_be_complete` is whether it could lead others without a comparison of the logs.
+    pub(crate) fn report_opened(
+        &self,
+        missing: Option<Range<Offset>>,
+        committed_end: Offset,
+        must_be_complete: bool,
+    ) {
         let (mut state, partition) = (self.state(), &self.name);
         // A broker that stops before it has applied a topic's creation can enter the ELR without a log.
         // A log that was lost with its checkpoints looks the same, so the replica still leaves the ELR.
         let may_be_new =
             missing.as_ref().is_some_and(Range::is_empty) && committed_end == Offset(0);
         let lost_tail = missing.or_else(|| state.log.lost_tail());
+        let (is_unconfirmed, end) = (
+            lost_tail.is_none() && must_be_complete && state.log.is_end_unconfirmed(),
+            state.log.log_end_offset(),
+        );
+        let lost_tail = lost_tail.or_else(|| is_unconfirmed.then_some(end..end));
+        if let Some(from) = state.log.undecided_from() {
+            warn!(%partition, %from, to = %end, "the log has intact batches after a torn write; asking the other replicas");
+        }
         state.replica.damage_mut().opened(lost_tail.clone(), committed_end);
         if let Some(Range { start, end }) =
             lost_tail.filter(|_| state.replica.damage().is_unreported())
         {
-            if may_be_new {
+            if is_unconfirmed {
+                warn!(%partition, log_end_offset = %end, "no checkpoint confirms the log's end; it leads only if no replica has more");
+            } else if may_be_new {
                 warn!(%partition, "the log is missing or was never created; it leads only if no replica has more");
             } else {
                 error!(
@@ -44,10 +61,32 @@ impl Partition {
         self.state().replica.damage().is_unreported()
     }
 
-    /// The ranges for a ReportLogs request.
-    pub(crate) fn damage_report(&self) -> Vec<ReplicaDamage> {
-        let state = self.state();
-        state.replica.damage().report(state.observer.replica_id.broker, &state.holes())
+    /// This replica's part of a ReportLogs request.
+    pub(crate) fn damage_report(&self) -> DamagedLog {
+        let (state, (topic_id, partition)) = (self.state(), self.key());
+        let ranges =
+            state.replica.damage().report(state.observer.replica_id.broker, &state.holes());
+        DamagedLog { topic_id, partition, ranges, leader_epoch: state.replica.leader_epoch() }
+    }
+
+    /// Returns once a lasting failure to write the log is over.
+    pub(crate) async fn wait_until_writable(self: &Arc<Self>) {
+        let pause = || self.state().replica.damage_mut().write_errors_mut().retry_after();
+        while let Some(pause) = pause() {
+            sleep(pause).await;
+            let probe = self.job(
+                Operation::Maintain,
+                |state| Ok((Arc::clone(state.log.log_dir()), state.partition.name.clone())),
+                |(dir, name)| dir.probe_log(&name),
+                |_, result| Ok(result),
+            );
+            let Ok(result) = probe.await else { return };
+            if result.is_ok() {
+                info!(partition = %self.name, "the log can be written again");
+                self.state().replica.damage_mut().write_errors_mut().recovered();
+                self.report_damage();
+            }
+        }
     }
 
     /// Records that all other replicas lack a range too.
@@ -90,14 +129,21 @@ impl Partition {
 
 impl StateGuard<'_> {
     pub(crate) fn holes(&self) -> Vec<Range<Offset>> {
-        LogView::from(&self.log).holes
+        self.decided_holes().map(|it| it.offsets).collect()
+    }
+
+    /// A torn write is no damage.
+    fn decided_holes(&self) -> impl Iterator<Item = Hole> {
+        self.log
+            .holes()
+            .filter(|it| self.log.undecided_from().is_none_or(|from| it.offsets.end <= from))
     }
 
     /// Logs the holes that are not `known`, and has all reported and repaired.
     pub(crate) fn report_holes(&self, known: &[Range<Offset>]) {
         let Partition { name, metrics, .. } = self.partition;
         for Hole { offsets, reason, .. } in
-            self.log.holes().filter(|it| !known.contains(&it.offsets))
+            self.decided_holes().filter(|it| !known.contains(&it.offsets))
         {
             error!(partition = %name, from = %offsets.start, to = %offsets.end, reason, "the log is damaged");
             metrics.damage_found.increment();
@@ -120,7 +166,11 @@ impl StateGuard<'_> {
         if let Some(unchecked) = self.replica.receive_metadata(listed, compares_logs) {
             unchecked.iter().for_each(|offsets| self.log.suspect_offsets(offsets));
             // The partition was not hosted yet when opening it found damage.
-            if !unchecked.is_empty() || self.log.needs_repair() {
+            if !unchecked.is_empty()
+                || self.log.needs_repair()
+                || self.log.has_suspects()
+                || self.replica.damage().is_undecided()
+            {
                 partition.request_work();
             }
         }

@@ -2,7 +2,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use base::runtime::log::info;
+use base::runtime::log::{info, warn};
 use protocol::{
     ErrorCode, Offset, Timestamp,
     api::read_replica::{BYTES_MAX, ReadReplicaResponse},
@@ -13,17 +13,31 @@ use replica::{DropReason, Operation, Refusal};
 use storage::{FirstBatch, Hole, Repair, RepairPlan};
 use tokio::sync::OwnedMutexGuard;
 
-use crate::log_dirs::ProducerStateReplay;
-use crate::partition::{Partition, jobs::drop_on_pool};
+use crate::{
+    log_dirs::ProducerStateReplay,
+    partition::{Partition, jobs::drop_on_pool},
+};
 
 /// How often a repair rolls or syncs the log before it gives up for now. It needs one of each.
 const PREPARATIONS_MAX: usize = 4;
+
+/// The free space that a repair leaves above the reserve, for its next step and for the appends meanwhile.
+const SPACE_MARGIN_BYTES: u64 = 4 << 20;
 
 /// How far compaction has changed a replica's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Compaction {
     pub(crate) cleaned_end: Offset,
     pub(crate) tombstones_removed_before: Offset,
+}
+
+impl Compaction {
+    /// Whether batches of both logs from `start` on can be spliced without reviving a key: each log has dropped the
+    /// records that the other's removed tombstones deleted.
+    pub(crate) fn can_splice(self, other: Self, start: Offset) -> bool {
+        self.tombstones_removed_before <= start.max(other.cleaned_end)
+            && other.tombstones_removed_before <= start.max(self.cleaned_end)
+    }
 }
 
 impl Partition {
@@ -153,11 +167,46 @@ impl Partition {
     }
 
     /// Gives up the records before the first segment.
-    pub(crate) fn discard_start(&self, end: Offset) -> bool {
+    pub(crate) fn discard_start(&self, end: Offset, reason: storage::StartReason) -> bool {
         let mut state = self.state();
-        let is_done = state.drop_records(&DropReason::DiscardedDamage(end)).is_ok();
+        let is_done = state.drop_records(&DropReason::DiscardedDamage(end, reason)).is_ok();
         state.holes_changed();
         is_done
+    }
+
+    /// Whether a repair that has written these bytes may go on, and leave the disk's reserve alone. One that has
+    /// failed for lack of space starts again only when it can get further.
+    pub(crate) async fn has_space_to_repair(&self, written: u64) -> bool {
+        let awaited = self.state().replica.damage_mut().space_needed_mut().unwrap_or(0);
+        let (dir, needed) =
+            (Arc::clone(&self.log_dir), awaited.saturating_sub(written).max(SPACE_MARGIN_BYTES));
+        if self.on_pool(move || dir.has_space_to_repair(needed)).await == Ok(true) {
+            return true;
+        }
+        let needed = (written + written / 4 + SPACE_MARGIN_BYTES).max(awaited);
+        if self.state().replica.damage_mut().space_needed_mut().replace(needed).is_none() {
+            warn!(partition = %self.name, path = %self.log_dir.path().display(), bytes_at_least = needed, "the repair lacks free space beyond the reserve (ottla.log.dir.free.bytes.min); free some, or move the replica");
+            self.report_damage();
+        }
+        false
+    }
+
+    /// Rebuilds the transaction indexes that a `read_committed` consumer needs, although the log has holes.
+    pub(crate) async fn reindex_around_holes(self: &Arc<Self>) {
+        if !self.state().log.awaits_reindex() {
+            return;
+        }
+        let rebuilt = self.job(
+            Operation::Replay,
+            |state| Ok(state.log.begin_truncation()),
+            |mut log| (log.reindex_around_holes(&mut ProducerStateReplay::new(log.config())), log),
+            |state, (result, log)| {
+                drop_on_pool(state.log.finish_replay(log));
+                state.mark_changed();
+                state.check(result)
+            },
+        );
+        let _logged = rebuilt.await;
     }
 
     /// Replays the producer state again, if the last replay has crossed a hole that is gone.

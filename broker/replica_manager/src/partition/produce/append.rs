@@ -187,7 +187,7 @@ impl Partition {
                 let _watched = self.log_dir.begin_append(bytes.len());
                 state
                     .append_as_leader(bytes, &header, batch.marker, now)
-                    .map_err(|error| state.handle_storage_error(&error))?;
+                    .map_err(|error| state.handle_write_error(&error))?;
                 self.count_produced(bytes.len(), header.record_count);
                 state.request_due_syncs();
             }

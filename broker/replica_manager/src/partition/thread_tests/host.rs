@@ -71,6 +71,7 @@ impl Host {
             config: Arc::new(config),
             is_expected: false,
             has_peers: true,
+            recovery: Default::default(),
         };
         let partition = Arc::new(logs.unwrap()).open_all(vec![request]).await.remove(0).1.unwrap();
         assign(&partition, leader, 0);

@@ -64,8 +64,9 @@ impl<'a> Execution<'a> {
             cluster: survey.cluster.clone(),
             admin: Admin::new(survey.cluster.clone()),
             // Kafka before 4.1 cannot forbid the change.
-            options: ReassignmentOptions::default()
-                .allow_replication_factor_change(!survey.is_ottla),
+            options: ReassignmentOptions::default().allow_replication_factor_change(
+                !survey.is_ottla || !survey.layout.topics_to_grow.is_empty(),
+            ),
             queue: MoveQueue::new(moves),
             starting: Vec::new(),
             running: BTreeMap::new(),

@@ -66,7 +66,12 @@ impl Survey {
         });
         let partitions = |topic: &Arc<Topic>| partitions(topic, &reassignments, &dirs);
         let topics = topics.iter().map(|topic| (topic.name.clone(), partitions(topic)));
-        let layout = Layout { brokers: brokers.collect(), topics: topics.collect() };
+        let to_grow = balancer.iter().flat_map(|it| &it.topics_to_grow);
+        let topics_to_grow = to_grow
+            .map(|it| (it.topic.clone(), it.replication_factor.try_into().unwrap_or(0)))
+            .collect();
+        let layout =
+            Layout { brokers: brokers.collect(), topics: topics.collect(), topics_to_grow };
         let is_ottla = balancer.is_some();
         Ok(Self { cluster, layout, registered, reassignments, unreachable, is_ottla })
     }

@@ -27,6 +27,16 @@ struct LogDir {
     free_bytes: Option<u64>,
     total_bytes: Option<u64>,
     replicas: Vec<Replica>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    set_aside: Vec<SetAside>,
+}
+
+/// Records that the broker has set aside before a truncation.
+#[derive(Debug, Serialize)]
+struct SetAside {
+    path: String,
+    bytes: u64,
+    expires_at_ms: Option<i64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -62,6 +72,11 @@ impl BrokerDirs {
                 free_bytes: result.usable_bytes.try_into().ok(),
                 total_bytes: result.total_bytes.try_into().ok(),
                 replicas: Vec::new(),
+                set_aside: Vec::from_iter(result.set_aside.into_iter().map(|it| SetAside {
+                    path: it.path,
+                    bytes: it.bytes.try_into().unwrap_or(0),
+                    expires_at_ms: Some(it.expires_at_ms).filter(|at| *at >= 0),
+                })),
             };
             for topic in result.topics {
                 for log in topic.partitions {
@@ -120,6 +135,7 @@ pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
     ]);
     let mut moves = Table::new(["BROKER", "MOVING", "FROM", "TO", "COPIED", "SIZE", "LAG"]);
     let mut replicas = Table::new(["BROKER", "PARTITION", "DIRECTORY", "SIZE"]);
+    let mut set_aside = None;
     let size = |bytes: u64| BinaryBytes(bytes).to_string();
     for broker in brokers {
         let id = || broker.broker.to_string();
@@ -134,6 +150,16 @@ pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
                 optional_cell(dir.free_bytes.map(size)),
                 optional_cell(dir.total_bytes.map(size)),
             ]);
+            for SetAside { path, bytes, expires_at_ms } in &dir.set_aside {
+                let table = set_aside
+                    .get_or_insert_with(|| Table::new(["BROKER", "SET ASIDE", "SIZE", "EXPIRES"]));
+                table.row([
+                    id(),
+                    printable(path),
+                    size(*bytes),
+                    optional_cell(expires_at_ms.map(crate::time::rfc3339)),
+                ]);
+            }
             for Replica { partition, bytes } in &dir.replicas {
                 replicas.row([id(), printable(partition), printable(&dir.path), size(*bytes)]);
             }
@@ -151,7 +177,8 @@ pub(super) fn text(brokers: &[BrokerDirs], with_replicas: bool) -> String {
         }
     }
     let has_moves = brokers.iter().any(|broker| !broker.moves.is_empty());
-    let tables = [Some(dirs), has_moves.then_some(moves), with_replicas.then_some(replicas)];
+    let tables =
+        [Some(dirs), has_moves.then_some(moves), set_aside, with_replicas.then_some(replicas)];
     tables.iter().flatten().map(Table::to_string).collect::<Vec<_>>().join("\n")
 }
 

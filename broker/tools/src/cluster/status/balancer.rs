@@ -17,6 +17,9 @@ pub(super) struct BalancerView {
     moves_in_progress: i32,
     moves_queued: i32,
     cordoned_brokers: Vec<i32>,
+    /// The internal topics with fewer replicas than the brokers ask for.
+    #[serde(skip)]
+    pub(super) topics_to_grow: Vec<protocol::TopicName>,
 }
 
 impl BalancerView {
@@ -26,6 +29,7 @@ impl BalancerView {
         let cordoned = described.brokers.iter().filter(|broker| broker.is_cordoned);
         Some(Self {
             cordoned_brokers: cordoned.map(|broker| broker.broker_id.0).collect(),
+            topics_to_grow: described.topics_to_grow.into_iter().map(|it| it.topic).collect(),
             state: described.state,
             reason: Some(described.reason).filter(|reason| !reason.is_empty()),
             moves_in_progress: described.moves_in_progress,

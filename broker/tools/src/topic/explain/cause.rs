@@ -26,6 +26,8 @@ pub(super) enum CauseKind {
     NotLoaded,
     FailedLogDir,
     FullLogDir,
+    /// Writes to the log keep failing, although its directory is online and has space.
+    Unwritable,
     /// The replica has lost records, which another replica may have.
     Damaged,
     /// The replica has lost records that no other replica has.
@@ -167,6 +169,9 @@ fn of_disk(broker: &Broker, partition: &Partition, id: BrokerId) -> Option<(Caus
 }
 
 fn of_damage(partition: &Partition, id: BrokerId) -> Option<(CauseKind, String)> {
+    if partition.state.has_damage(id, DamageKind::Unwritable) {
+        return Some((CauseKind::Unwritable, "cannot write its replica".to_owned()));
+    }
     let damage: Vec<_> = partition.state.damage.iter().filter(|it| it.broker == id).collect();
     let has_no_copy = damage.iter().any(|it| it.kind == DamageKind::NoCopy);
     let ranges: Vec<_> = damage.iter().map(ToString::to_string).collect();

@@ -204,6 +204,7 @@ fn partition(described: &DescribeTopicPartitionsResponsePartition) -> Partition 
         former_elr: Vec::new(),
         damage: Vec::new(),
         lossy_epoch: Default::default(),
+        protected_from: Default::default(),
         leader: Some(described.leader_id).filter(|id| id.0 >= 0),
         leader_epoch: described.leader_epoch,
         partition_epoch: Default::default(),

@@ -139,9 +139,15 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
         | CauseKind::AwaitingElection => {
             (format!("Wait for {broker}, and look again."), Some(commands.explain()))
         }
+        CauseKind::Unwritable => (
+            format!(
+                "Fix the storage error in the log of {broker}. If the replica's directory is gone, restart the broker."
+            ),
+            None,
+        ),
         CauseKind::Damaged => (
             format!(
-                "Wait for {broker}: it copies the records from another replica. Check its disk."
+                "Wait for {broker}: it copies the records from another replica. Check its disk, and its free space."
             ),
             Some(commands.explain()),
         ),

@@ -44,6 +44,7 @@ impl Case {
             last_known_elr: Vec::new(),
             former_elr: Vec::new(),
             damage: Vec::new(),
+            protected_from: Default::default(),
             lossy_epoch: LeaderEpoch(-1),
             leader: isr.first().copied().map(BrokerId),
             leader_epoch: LeaderEpoch(5),

@@ -126,7 +126,7 @@ impl Broker {
 
 impl Partition<'_> {
     /// Whether the partition may move for balance: it is fully replicated, or will be.
-    fn is_healthy(&self) -> bool {
+    pub(super) fn is_healthy(&self) -> bool {
         !self.layout.is_reassigning && !self.lagging.iter().any(|id| self.replicas.contains(id))
     }
 
@@ -262,6 +262,11 @@ impl<'a> Model<'a> {
         } else {
             source.removed.insert(index);
         }
+        self.count_arrival(index, to);
+    }
+
+    fn count_arrival(&mut self, index: usize, to: usize) {
+        let (topic, bytes) = (self.partitions[index].topic, self.partitions[index].layout.bytes);
         let target = &mut self.brokers[to];
         target.bytes = target.bytes.saturating_add(bytes);
         if !target.removed.remove(&index) {
@@ -270,6 +275,15 @@ impl<'a> Model<'a> {
         }
         self.topics[topic].has_changed = true;
         self.changes += 1;
+    }
+
+    /// Raises a partition's replication factor.
+    pub(super) fn add_replica(&mut self, index: usize, to: usize) {
+        let partition = &mut self.partitions[index];
+        partition.replicas.push(to);
+        partition.reason = partition.reason.min(MoveReason::Replication);
+        self.replicas.add(partition.topic, index, to);
+        self.count_arrival(index, to);
     }
 
     /// Makes another replica the preferred leader.

@@ -62,6 +62,30 @@ impl Model<'_> {
         best.ok_or(Obstacle::NoSpace { bytes })
     }
 
+    /// Adds replicas to the topics that have too few.
+    pub(super) fn grow(&mut self, layout: &crate::balance::Layout) {
+        for (topic, name) in layout.topics.keys().enumerate() {
+            let Some(&factor) = layout.topics_to_grow.get(name) else { continue };
+            for index in self.topics[topic].partitions.clone() {
+                while self.partitions[index].replicas.len() < factor
+                    && let Some(to) = self.further_replica(index)
+                {
+                    self.add_replica(index, to);
+                }
+            }
+        }
+    }
+
+    fn further_replica(&self, index: usize) -> Option<usize> {
+        let partition = Some(&self.partitions[index]).filter(|it| it.is_healthy())?;
+        let takes = |to: &usize| {
+            self.brokers[*to].is_open()
+                && self.brokers[*to].has_space(partition.layout.bytes)
+                && !partition.replicas.contains(to)
+        };
+        (0..self.brokers.len()).filter(takes).min_by_key(|to| self.rank(index, *to, *to))
+    }
+
     /// Moves replicas that share a rack to racks with fewer of them. Returns whether any moved.
     pub(super) fn spread_over_racks(&mut self) -> bool {
         let changes = self.changes;

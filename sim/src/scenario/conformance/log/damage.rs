@@ -58,10 +58,7 @@ impl Run {
         while self.fetch(self.model.start, 0).await?.error_code == ErrorCode::NotLeaderOrFollower {
             sleep_ms(20).await;
         }
-        // As in Kafka, a crash may undo a deletion that is not yet checkpointed.
-        let start = self.fetch(self.model.start, 0).await?.log_start_offset.0;
-        expect!(start == self.model.start || (!is_clean && start < self.model.start), true);
-        self.model.start = start;
+        expect!(self.fetch(self.model.start, 0).await?.log_start_offset.0, self.model.start);
         let recovered = read(&machine.files())?;
         expect!(leftovers.iter().find(|name| recovered.contains_key(*name)), None::<&String>);
         for (name, bytes) in recovered.iter().filter(|(name, _)| name.ends_with(".log")) {
@@ -135,7 +132,7 @@ fn add_torn_tail(files: &mut Files, end: i64, epoch: protocol::LeaderEpoch) -> R
         corrupt,
         batch(end - 1),
         batch(end + 3),
-        [batch(end + 3), batch(end + 1)].concat(),
+        [vec![0; 1024], batch(end + 1)].concat(),
         batch(end + i64::from(i32::MAX) + 1),
         Vec::new(),
     ];

@@ -1,0 +1,88 @@
+//! The transactions around a hole that a repair cannot copy. Without its marker, a transaction would take the
+//! outcome of its producer's next one.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use bytes::Bytes;
+use protocol::{
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp,
+    records::{
+        BatchHeader, BatchOptions, ControlRecord, EndTransactionMarker, set_base_offset,
+        set_partition_leader_epoch, validate,
+    },
+};
+
+use crate::{producer_snapshot, replay::is_marker};
+
+/// The transactions that are open after the batches so far.
+#[derive(Debug, Default)]
+pub(super) struct OpenTransactions {
+    producers: BTreeMap<ProducerId, ProducerEpoch>,
+    latest: Timestamp,
+}
+
+impl OpenTransactions {
+    pub(super) fn of_snapshot(bytes: &[u8]) -> Self {
+        let entries = producer_snapshot::decode(bytes).unwrap_or_default();
+        let open = entries.iter().filter(|it| it.current_txn_first_offset.is_some());
+        Self {
+            producers: open.map(|it| (it.producer_id, it.producer_epoch)).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn add(&mut self, header: &BatchHeader) {
+        self.latest = self.latest.max(header.max_timestamp);
+        if is_marker(header) {
+            self.producers.remove(&header.producer_id);
+        } else if header.attributes.is_transactional() {
+            self.producers.insert(header.producer_id, header.producer_epoch);
+        }
+    }
+
+    pub(super) fn producers(&self) -> impl Iterator<Item = ProducerId> {
+        self.producers.keys().copied()
+    }
+
+    /// The markers that abort them all, as an operator's, at the start of `offsets`. `None` if they do not fit.
+    pub(super) fn abort_markers(
+        &self,
+        offsets: &Range<Offset>,
+        epoch_at: impl Fn(Offset) -> LeaderEpoch,
+    ) -> Option<Vec<Bytes>> {
+        let abort = ControlRecord::EndTransaction(EndTransactionMarker {
+            committed: false,
+            coordinator_epoch: -1,
+        });
+        let markers =
+            self.producers.iter().zip(0..).map(|((&producer_id, &producer_epoch), index)| {
+                let base_offset =
+                    Some(offsets.start.plus(index)).filter(|it| offsets.contains(it))?;
+                let options = BatchOptions {
+                    base_offset,
+                    partition_leader_epoch: epoch_at(base_offset),
+                    producer_id,
+                    producer_epoch,
+                    transactional: true,
+                    ..BatchOptions::default()
+                };
+                Some(abort.to_batch(self.latest, options))
+            });
+        markers.collect()
+    }
+}
+
+/// The transaction marker at `offset` that these bytes were before one bit flipped, if its CRC confirms one.
+pub(super) fn corrected_marker(
+    damaged: &[u8],
+    offset: Offset,
+    epoch: LeaderEpoch,
+) -> Option<Bytes> {
+    (0..8 * damaged.len()).find_map(|bit| {
+        let mut batch = damaged.to_vec();
+        batch[bit / 8] ^= 1 << (bit % 8);
+        set_base_offset(&mut batch, offset);
+        set_partition_leader_epoch(&mut batch, epoch);
+        validate(&batch).is_ok_and(|header| is_marker(&header)).then(|| batch.into())
+    })
+}
