@@ -230,6 +230,21 @@ impl Observer {
                 .map(|replica| replica.log.start())
                 .fold(Offset(0), Offset::max);
         }
+        // Once all records are deleted, the followers delete their last segment before the leader does.
+        let starts = partition
+            .into_iter()
+            .flat_map(|it| {
+                it.decided
+                    .iter()
+                    .flat_map(|decided| &decided.replicas)
+                    .filter_map(|id| it.replicas.get(id))
+            })
+            .map(|replica| replica.log.start());
+        if let Some(end) = partition.map(|it| it.committed.end())
+            && starts.min() == Some(end)
+        {
+            return end;
+        }
         let diverged = partition.filter(|it| it.losses.had_unsafe_election());
         let replicas = diverged.into_iter().flat_map(|it| it.replicas.values());
         replicas.map(|replica| replica.log.start()).min().unwrap_or(Offset(0))

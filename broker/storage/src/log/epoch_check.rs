@@ -1,6 +1,6 @@
 //! Loading the leader epoch checkpoint, and checking it against the batches if no checksum confirms it.
 
-use protocol::{LeaderEpoch, Offset, records::crc32c};
+use protocol::{LeaderEpoch, Offset, records::BatchHeader, records::crc32c};
 
 use super::Log;
 use crate::{
@@ -65,8 +65,8 @@ impl Log {
                 .as_ref()
                 .is_none_or(|known| known.iter().all(|it| it != last))
             && self
-                .batch_epoch_from(last.start_offset)?
-                .is_some_and(|(at, _)| at.plus(1) == self.log_end_offset);
+                .header_from(last.start_offset)?
+                .is_some_and(|it| it.next_offset() == self.log_end_offset);
         Ok(is_in_doubt.then_some(last.start_offset))
     }
 
@@ -101,7 +101,8 @@ impl Log {
             (start..end).contains(at) && self.holes().all(|it| !it.offsets.contains(at))
         };
         for offset in boundaries.chain([start, end.plus(-1)]).filter(is_readable) {
-            is_right &= self.batch_epoch_from(offset)?.is_none_or(|(offset, epoch)| {
+            is_right &= self.header_from(offset)?.is_none_or(|header| {
+                let (offset, epoch) = (header.last_offset(), header.partition_leader_epoch);
                 epoch < LeaderEpoch(0) || self.epochs.epoch_for_offset(offset) == Some(epoch)
             });
         }
@@ -114,12 +115,35 @@ impl Log {
         self.rebuild_leader_epochs(end)
     }
 
-    /// The last offset and the epoch of the first batch that ends at or after `offset`, in its segment.
-    fn batch_epoch_from(&self, offset: Offset) -> Result<Option<(Offset, LeaderEpoch)>, Error> {
+    /// Whether the checkpoint and its checksum are both older than the segments. Damage changes only one batch's epoch.
+    pub(super) fn has_outgrown_epochs(
+        &self,
+        checksums: Option<&Checksums>,
+        recovery_point: Offset,
+    ) -> Result<bool, Error> {
+        let mut end = recovery_point.min(self.log_end_offset);
+        let described = checksums.and_then(|it| it.segments.last()).map(|it| it.end_offset);
+        for _ in 0..2 {
+            let last = end.plus(-1);
+            if last < self.first_base_offset().max(described.unwrap_or_default()) {
+                return Ok(false);
+            }
+            match self.header_from(last)? {
+                Some(header) if super::check_epoch(&self.epochs, &header).is_err() => {
+                    end = header.base_offset
+                }
+                _ => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// The first batch that ends at or after `offset`, in its segment.
+    fn header_from(&self, offset: Offset) -> Result<Option<BatchHeader>, Error> {
         let mut scan = self.segments[&self.floor_base_offset(offset)].scan_from(offset)?;
         while let Step::Batch(_, header) = scan.next()? {
             if header.last_offset() >= offset {
-                return Ok(Some((header.last_offset(), header.partition_leader_epoch)));
+                return Ok(Some(header));
             }
         }
         Ok(None)

@@ -123,9 +123,9 @@ impl Log {
             log.apply_checksums(checksums);
             let are_epochs_verified = log.load_leader_epochs(checksums)?;
             start = log.confirm_log_start_offset(start);
-if let Some(checksums) = checksums.filter(|_| log.config.recovery.is_protected) {
-start = log.limit_log_start_offset(start, checksums)?;
-}
+            if let Some(checksums) = checksums.filter(|_| log.config.recovery.is_protected) {
+                start = log.limit_log_start_offset(start, checksums)?;
+            }
             log.log_start_offset = start.max(log.first_base_offset());
             // Kafka checkpoints no log start offset that equals the first base offset.
             let is_start_exact = (clean && start > Offset(0)) || log.config.recovery.is_protected;
@@ -143,7 +143,7 @@ start = log.limit_log_start_offset(start, checksums)?;
                 log.recover(recovery_point, durable_end, now)?;
             }
             log.find_holes(checksums, expected_start)?;
-            if !are_epochs_verified {
+            if !are_epochs_verified || log.has_outgrown_epochs(checksums, recovery_point)? {
                 log.check_leader_epochs()?;
             }
         } else if checksums
@@ -244,17 +244,25 @@ start = log.limit_log_start_offset(start, checksums)?;
         start
     }
 
-/// The checkpoint knows a log only by name, and may be that of a former topic. So it deletes no records unless a
-/// file of the log agrees.
-fn limit_log_start_offset(&self, start: Offset, checksums: &Checksums) -> Result<Offset, Error> {
-let first_epoch = self.epochs.iter().next().map(|it| it.start_offset).unwrap_or_default();
-let recorded = self.stored_start.max(checksums.log_start_offset).max(first_epoch).max(self.first_base_offset());
-if recorded < start {
-self.dir.before_write()?;
-self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;
-}
-Ok(start.min(recorded))
-}
+    /// The checkpoint knows a log only by name, and may be that of a former topic. So it deletes no records unless a
+    /// file of the log agrees.
+    fn limit_log_start_offset(
+        &self,
+        start: Offset,
+        checksums: &Checksums,
+    ) -> Result<Offset, Error> {
+        let first_epoch = self.epochs.earliest().map(|it| it.start_offset).unwrap_or_default();
+        let recorded = self
+            .stored_start
+            .max(checksums.log_start_offset)
+            .max(first_epoch)
+            .max(self.first_base_offset());
+        if recorded < start {
+            self.dir.before_write()?;
+            self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;
+        }
+        Ok(start.min(recorded))
+    }
 
     /// Loads a log after a clean shutdown. Returns false if its last segment is damaged, and was
     /// recovered as after a crash.

@@ -30,7 +30,7 @@ impl Log {
         self.tombstones_removed_before =
             checksums.map_or(cleaner_offset, |it| it.tombstones_removed_before);
         self.damage.lacks_checksums = checksums.is_none() && self.config.recovery.is_protected;
-if checksums.is_some_and(|it| it.is_synced_before_acks) {
+        if checksums.is_some_and(|it| it.is_synced_before_acks) {
             self.synced_before_acks = SyncPromise::Kept;
         }
         let ends: Vec<_> = self.segments.keys().skip(1).copied().map(Some).chain([None]).collect();
@@ -60,7 +60,9 @@ if checksums.is_some_and(|it| it.is_synced_before_acks) {
     pub(super) fn end_gap_of(&self, segment: &Segment) -> EndGap {
         let may_be_cleaned = || self.config.compact || self.cleaned_end() > segment.base_offset;
         match segment.end_gap {
-            EndGap::Unexplained if may_be_cleaned() && !self.damage.lacks_checksums => EndGap::Accepted,
+            EndGap::Unexplained if may_be_cleaned() && !self.damage.lacks_checksums => {
+                EndGap::Accepted
+            }
             end_gap => end_gap,
         }
     }
@@ -83,14 +85,20 @@ if checksums.is_some_and(|it| it.is_synced_before_acks) {
                 segment: None,
                 position: 0,
                 resume: None,
-                batch_bytes: None, has_only_records: false,
+                batch_bytes: None,
+                has_only_records: false,
             }]);
         }
         self.active_mut().end_gap = EndGap::Accepted;
         // The next start would take a gap for the work of compaction.
-let checks_all = self.damage.lacks_checksums && self.config.compact;
-let is_in_doubt = |it: &&Segment| {
-            it.end_gap == EndGap::Lost || ((it.size == 0 || checks_all) && it.end_gap != EndGap::Accepted)
+        let checks_all = self.damage.lacks_checksums && self.config.compact;
+        if self.damage.lacks_checksums && !checks_all {
+            let unexplained = self.segments.values().filter(|it| it.end_gap == EndGap::Unexplained);
+            self.damage.suspects.extend(unexplained.map(|it| (it.base_offset, None)));
+        }
+        let is_in_doubt = |it: &&Segment| {
+            it.end_gap == EndGap::Lost
+                || ((it.size == 0 || checks_all) && it.end_gap != EndGap::Accepted)
         };
         for base_offset in
             self.all_segments().filter(is_in_doubt).map(|it| it.base_offset).collect::<Vec<_>>()
@@ -110,9 +118,11 @@ let is_in_doubt = |it: &&Segment| {
             }
             let entry = checksums.and_then(|it| it.segment(base_offset));
             // Compaction only shrinks and merges segments, so this one is back from before it was cleaned.
-// Without checksums that cannot be ruled out, and one hole has the whole cleaned part copied again.
-let may_be_older = entry.is_some_and(|it| (end_offset, it.size) < (it.end_offset, segment.size)) || (checks_all && base_offset == first);
-if may_be_older && holes.is_empty() && base_offset < self.cleaned_end() {
+            // Without checksums that cannot be ruled out, and one hole has the whole cleaned part copied again.
+            let may_be_older = entry
+                .is_some_and(|it| (end_offset, it.size) < (it.end_offset, segment.size))
+                || (checks_all && base_offset == first);
+            if may_be_older && holes.is_empty() && base_offset < self.cleaned_end() {
                 let (offsets, reason) =
                     (base_offset..end_offset, "the segment may be an older version".to_owned());
                 holes.push(Hole {
@@ -122,7 +132,8 @@ if may_be_older && holes.is_empty() && base_offset < self.cleaned_end() {
                     segment: Some(base_offset),
                     position: 0,
                     resume: None,
-                    batch_bytes: None, has_only_records: false,
+                    batch_bytes: None,
+                    has_only_records: false,
                 });
             }
             if holes.is_empty() {

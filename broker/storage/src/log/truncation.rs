@@ -111,6 +111,10 @@ impl Log {
         let dir = Arc::clone(&self.dir);
         let segment = self.active_mut();
         if !was_active {
+            // Recovery may have dropped index entries without a sync, and new batches will take their places.
+            if !segment.indexes_synced {
+                segment.sync_indexes()?;
+            }
             segment.activate()?;
         }
         if let Some(copy) = copy {

@@ -172,7 +172,12 @@ fn of_damage(partition: &Partition, id: BrokerId) -> Option<(CauseKind, String)>
     if partition.state.has_damage(id, DamageKind::Unwritable) {
         return Some((CauseKind::Unwritable, "cannot write its replica".to_owned()));
     }
-    let damage: Vec<_> = partition.state.damage.iter().filter(|it| it.broker == id).collect();
+    let damage: Vec<_> = partition
+        .state
+        .damage
+        .iter()
+        .filter(|it| it.broker == id && it.kind != DamageKind::MissingOnLeader)
+        .collect();
     let has_no_copy = damage.iter().any(|it| it.kind == DamageKind::NoCopy);
     let ranges: Vec<_> = damage.iter().map(ToString::to_string).collect();
     let kind = if has_no_copy { CauseKind::NoCopy } else { CauseKind::Damaged };

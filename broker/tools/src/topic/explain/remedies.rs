@@ -115,7 +115,7 @@ fn for_cause(facts: &Facts, commands: &Commands, cause: &Cause) -> Option<Remedy
         CauseKind::FailedLogDir => (
             format!(
                 "Repair the disk of {broker}, whose log names the error, and restart it. A \
-                 replaced disk starts empty."
+                 replaced disk starts empty. If the directory is missing from log.dirs, add it again."
             ),
             None,
         ),
