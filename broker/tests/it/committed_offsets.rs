@@ -171,7 +171,14 @@ async fn restored_view_revives_no_group_whose_tombstones_are_removed() {
     wait_for_coordinator(&mut client, "erased").await;
     client.call(2, &DeleteGroupsRequest { groups_names: vec!["erased".into()] }).await;
     wait_for("compaction removes the tombstones", async || {
-        commit(&mut client, "other", &topic, &[0], 1).await;
+        // Tombstones go so soon here that even the current view may be rebuilt, and refuse a commit.
+        commit_as_non_member(
+            &mut client,
+            "other",
+            &topic,
+            vec![OffsetCommitRequestPartition::default()],
+        )
+        .await;
         let first = node.partition_dir("__consumer_offsets", 0).join(format!("{:020}.log", 0));
         let text = String::from_utf8_lossy(&std::fs::read(first).ok()?).into_owned();
         (text.contains("other") && !text.contains("erased")).then_some(())
@@ -181,7 +188,9 @@ async fn restored_view_revives_no_group_whose_tombstones_are_removed() {
     copy(&backup, &view);
     let node = host.start().await;
     let mut client = node.connect().await;
-    wait_for_coordinator(&mut client, "erased").await;
-    let groups = list_groups(&mut client).await;
+    let groups = wait_for("the groups are loaded", async || {
+        Some(list_groups(&mut client).await).filter(|it| !it.is_empty())
+    })
+    .await;
     assert_eq!(Vec::from_iter(groups.iter().map(|it| it.group_id.as_str())), ["other"]);
 }

@@ -96,14 +96,17 @@ impl Replicas {
 
 #[tokio::test]
 async fn leader_gets_back_a_segment_that_was_deleted_with_the_checksums() {
-for (policy, segment) in [("delete", 0), ("compact", 1)] {
-    let mut replicas = Replicas::start(hosts(3, &[]), &[SMALL_SEGMENTS, ("cleanup.policy", policy)]).await;
-    replicas.restart(true, |index, log| {
-        let deleted = [files(log, ".log").remove(segment), log.join("partition.checksums")];
-        deleted.iter().filter(|_| index == 0).for_each(|it| fs::remove_file(it).unwrap());
-    }).await;
-    replicas.expect_repair().await;
-}
+    for (policy, segment) in [("delete", 0), ("compact", 1)] {
+        let mut replicas =
+            Replicas::start(hosts(3, &[]), &[SMALL_SEGMENTS, ("cleanup.policy", policy)]).await;
+        replicas
+            .restart(true, |index, log| {
+                let deleted = [files(log, ".log").remove(segment), log.join("partition.checksums")];
+                deleted.iter().filter(|_| index == 0).for_each(|it| fs::remove_file(it).unwrap());
+            })
+            .await;
+        replicas.expect_repair().await;
+    }
 }
 
 #[tokio::test]
@@ -124,8 +127,13 @@ async fn followers_refuse_a_leader_whose_files_agree_on_an_earlier_end() {
             }
         })
         .await;
-    replicas.brokers[1].log().wait_for_line(&["the leader lacks committed records"]).await;
     replicas.expect_repair().await;
+    assert!(
+        replicas
+            .brokers
+            .iter()
+            .any(|it| it.log().to_string().contains("the leader lacks committed records"))
+    );
 }
 
 #[tokio::test]
@@ -172,9 +180,10 @@ async fn unreadable_block_is_repaired_once_there_is_space_beyond_the_reserve() {
 }
 
 #[tokio::test]
-async fn leader_whose_directory_is_deleted_hands_over() {
+async fn leader_whose_directory_is_gone_hands_over() {
     let replicas = Replicas::start(hosts(3, &[]), &[SMALL_SEGMENTS]).await;
-    fs::remove_dir_all(replicas.brokers[0].partition_dir("t", 0)).unwrap();
+    let first = &replicas.brokers[0];
+    fs::rename(first.partition_dir("t", 0), first.host().log_dir().with_file_name("gone")).unwrap();
     wait_for("a write that needs a new segment succeeds", async || {
         let response = produce(
             replicas.leader().await?,

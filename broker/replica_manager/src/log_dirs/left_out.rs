@@ -28,7 +28,6 @@ pub(super) fn find(
         properties::decode(
             &read_file(disk, &dir.path().join(FILE_NAME)).ok().flatten().unwrap_or_default(),
         )
-        .to_string()
     };
     let lists: Vec<String> = dirs.iter().map(|(dir, _)| read(dir)).collect();
     let entries = lists.iter().flat_map(|text| properties::parse(text)).flatten();
