@@ -103,10 +103,10 @@ fn upgrade(
     context.log.note("one transaction committed, and one aborted")?;
     load.await_progress(RECORDS_PER_PHASE).context("after the transactions")?;
     if has_every_feature {
-cli.run("cluster upgrade")?;
-(1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
-metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
-return check_history(load).map(Outcome::Passed);
+        cli.run("cluster upgrade")?;
+        (1..=NODES).try_for_each(|id| restart_with(&mut nodes, id, &ottla, &mut load))?;
+        metadata_version::check_no_damage(&nodes, &cli, &topic).context("at the latest level")?;
+        return check_history(load).map(Outcome::Passed);
     }
     if is_first_release {
         metadata_version::raise_to_3(&cli, &topic).context("raising metadata.version to 3")?;

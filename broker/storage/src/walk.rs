@@ -44,8 +44,8 @@ pub struct Hole {
     pub(crate) resume: Option<OffsetEntry>,
     /// The size of the damaged bytes, if they are known to be one batch.
     pub(crate) batch_bytes: Option<u64>,
-/// Whether the sequence numbers around the hole show that one producer's records fill it.
-pub(crate) has_only_records: bool,
+    /// Whether the sequence numbers around the hole show that one producer's records fill it.
+    pub(crate) has_only_records: bool,
 }
 
 impl Hole {
@@ -56,7 +56,9 @@ impl Hole {
     }
 
     pub(crate) fn may_hold_marker(&self) -> bool {
-        !self.offsets.is_empty() && !self.has_only_records && (self.batch_bytes.is_none() || self.has_marker_size())
+        !self.offsets.is_empty()
+            && !self.has_only_records
+            && (self.batch_bytes.is_none() || self.has_marker_size())
     }
 
     /// Whether the hole is at the start of the log, whose first segments are missing.
@@ -103,7 +105,7 @@ pub(crate) struct Walk {
     /// The offset after the last good batch.
     next_offset: Offset,
     previous: Option<BatchHeader>,
-index: IndexView<OffsetEntry>,
+    index: IndexView<OffsetEntry>,
     /// The index's entries, once damage has made them necessary.
     entries: Option<Vec<OffsetEntry>>,
     epochs: LeaderEpochCache,
@@ -124,7 +126,8 @@ impl Walk {
             end_offset,
             end_gap,
             next_offset: segment.base_offset,
-            previous: None, index: segment.offset_index.view(),
+            previous: None,
+            index: segment.offset_index.view(),
             entries: None,
             epochs: LeaderEpochCache::default(),
             verifies_large_batches: true,
@@ -184,7 +187,7 @@ impl Walk {
             Ok(Ok(Some(header))) => {
                 self.next_offset = header.next_offset();
                 self.previous = Some(header);
-return Ok(Found::Batch(position, header));
+                return Ok(Found::Batch(position, header));
             }
             Ok(Ok(None))
                 if self.next_offset >= self.end_offset || self.end_gap == EndGap::Accepted =>
@@ -199,9 +202,18 @@ return Ok(Found::Batch(position, header));
             Err(error) => return Err(error),
         };
         let batch_bytes = self.size_of_single_batch(position, resume.map(|(at, _)| at))?;
-        let origin = |it: BatchHeader| (it.producer_id, it.producer_epoch, it.base_offset.0.wrapping_sub(it.base_sequence.0.into()));
-let has_only_records = self.previous.zip(resume).is_some_and(|(before, (_, after))| before.base_sequence.0.min(after.base_sequence.0) >= 0 && origin(before) == origin(after));
-let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
+        let origin = |it: BatchHeader| {
+            (
+                it.producer_id,
+                it.producer_epoch,
+                it.base_offset.0.wrapping_sub(it.base_sequence.0.into()),
+            )
+        };
+        let has_only_records = self.previous.zip(resume).is_some_and(|(before, (_, after))| {
+            before.base_sequence.0.min(after.base_sequence.0) >= 0
+                && origin(before) == origin(after)
+        });
+        let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
         let offsets = std::mem::replace(&mut self.next_offset, end)..end;
         self.scan.seek(resume.map_or(u64::MAX, |(position, _)| position));
         let resume = resume.and_then(|(position, header)| {
@@ -215,7 +227,8 @@ let end = resume.map_or(self.end_offset, |(_, header)| header.base_offset);
             segment,
             position,
             resume,
-            batch_bytes, has_only_records,
+            batch_bytes,
+            has_only_records,
         }))
     }
 

@@ -33,7 +33,7 @@ pub(crate) fn flip(log: &Path, text: &[u8], mask: u8) {
         .unwrap();
 }
 
-/// One partition with 40 records on three brokers, of which the first leads.
+/// One partition with 45 records on three brokers, of which the first leads.
 struct Replicas {
     _controller: TestNode,
     brokers: Vec<TestNode>,
@@ -48,7 +48,7 @@ impl Replicas {
         wait_for_brokers(&brokers[0], &BROKERS).await;
         let configs = [configs, &[("min.insync.replicas", "2")]].concat();
         let topic = create_on(&brokers[0], "t", &[&BROKERS], &configs).await;
-        let values = Vec::from_iter((0..40).map(|it| format!("value-{it:02}")));
+        let values = Vec::from_iter((0..45).map(|it| format!("value-{it:02}")));
         produce_until_acknowledged(&brokers[0], &topic, 0, &values[0]).await;
         let mut client = brokers[0].connect().await;
         for (key, value) in values.iter().enumerate().skip(1) {

@@ -115,19 +115,19 @@ async fn max_timestamp_skips_deleted_records_within_a_batch() {
 
 #[tokio::test]
 async fn checkpoint_of_a_former_topic_deletes_no_records() {
-let mut hosts = Vec::new();
-for start in [1, 0] {
-let node = TestNode::start(&[]).await;
-let mut client = node.connect().await;
-let topic = client.create_topic("t", 1, &[]).await;
-client.append(&topic, batch(&["a", "b"])).await;
-delete(&mut client, 2, "t", start).await;
-hosts.push((node.stop().await, topic));
-}
-let (host, topic) = hosts.pop().unwrap();
-for name in ["log-start-offset-checkpoint", "log-start-offset-checkpoint.checksum"] {
-std::fs::copy(hosts[0].0.log_dir().join(name), host.log_dir().join(name)).unwrap();
-}
-let node = host.start().await;
-assert_eq!(node.connect().await.list_offset(11, &topic, EARLIEST).await.offset, Offset(0));
+    let mut hosts = Vec::new();
+    for start in [1, 0] {
+        let node = TestNode::start(&[]).await;
+        let mut client = node.connect().await;
+        let topic = client.create_topic("t", 1, &[]).await;
+        client.append(&topic, batch(&["a", "b"])).await;
+        delete(&mut client, 2, "t", start).await;
+        hosts.push((node.stop().await, topic));
+    }
+    let (host, topic) = hosts.pop().unwrap();
+    for name in ["log-start-offset-checkpoint", "log-start-offset-checkpoint.checksum"] {
+        std::fs::copy(hosts[0].0.log_dir().join(name), host.log_dir().join(name)).unwrap();
+    }
+    let node = host.start().await;
+    assert_eq!(node.connect().await.list_offset(11, &topic, EARLIEST).await.offset, Offset(0));
 }

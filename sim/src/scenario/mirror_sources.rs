@@ -234,7 +234,7 @@ async fn start_empty_log_at(machine: &Machine, start: Offset) -> Result<()> {
     let (files, log) = (machine.files(), machine.logs().pop().context("the node has no log")?);
     files.open(&log.join(format!("{:020}.log", start.0)), Mode::CreateNew)?;
     let crc = protocol::records::crc32c(format!("{start}-retention").as_bytes());
-files.open(&log.join(format!("log-start-{start}-retention-{crc:08x}.tmp")), Mode::CreateNew)?;
+    files.open(&log.join(format!("log-start-{start}-retention-{crc:08x}.tmp")), Mode::CreateNew)?;
     files.sync_dir(&log)?;
     machine.start();
     machine.wait_until_serving().await

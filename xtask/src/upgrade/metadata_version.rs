@@ -48,7 +48,6 @@ pub(super) fn raise_to_4(cli: &Cli) -> Result<()> {
     cli.run(RAISE_TO_4).map(drop)
 }
 
-
 pub(super) fn raise_to_5(nodes: &Cluster, cli: &Cli, topic: &str) -> Result<()> {
     cli.run("cluster upgrade --feature metadata.version=5")?;
     check_no_damage(nodes, cli, topic)
@@ -56,7 +55,7 @@ pub(super) fn raise_to_5(nodes: &Cluster, cli: &Cli, topic: &str) -> Result<()> 
 
 /// Checks that the files of both builds are intact and have gained checksums.
 pub(super) fn check_no_damage(nodes: &Cluster, cli: &Cli, topic: &str) -> Result<()> {
-cli.run("cluster scrub")?;
+    cli.run("cluster scrub")?;
     let events = cli.run("cluster events")?;
     ensure!(!events.contains("replica-damaged"), "a replica was taken for damaged: {events}");
     for node in nodes.nodes() {

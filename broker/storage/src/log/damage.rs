@@ -32,8 +32,8 @@ pub(super) struct Damage {
     /// Whether the replay of the producer state has crossed a hole.
     pub(super) has_incomplete_producer_state: bool,
     pub(super) is_end_unconfirmed: bool,
-/// Whether a protected log was opened without the checksums, which list the gaps that compaction has left.
-pub(super) lacks_checksums: bool,
+    /// Whether a protected log was opened without the checksums, which list the gaps that compaction has left.
+    pub(super) lacks_checksums: bool,
     pub(super) undecided_from: Option<Offset>,
     /// The base offset of a last batch whose leader epoch may be damaged.
     pub(super) unconfirmed_from: Option<Offset>,

@@ -89,8 +89,7 @@ impl StartJob {
     pub(super) fn run_with(&self, spare: Option<&Path>) -> Result<(), Error> {
         let Self { dir, path, offset, reason } = self;
         dir.before_write()?;
-        let to = path
-            .join(file_name(&format!("{offset}-{}", REASONS[*reason as usize].1)));
+        let to = path.join(file_name(&format!("{offset}-{}", REASONS[*reason as usize].1)));
         let rename = |from: &Path| dir.check(&to, dir.disk().rename(from, &to));
         let mut former = dir.check(path, dir.disk().list(path))?;
         former.retain(|it| parse_name(&it.name).is_some() && !to.ends_with(&it.name));

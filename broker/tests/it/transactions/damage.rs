@@ -19,8 +19,10 @@ const ABORT_KEY: [u8; 6] = [8, 0, 0, 0, 0, 12];
 
 /// A fetch returns no records while the producer state is replayed after a repair.
 async fn expect_only_the_commit(node: &TestNode, topic: &Topic) {
-let values = wait_for("records are served", async || Some(stable_values(node, topic).await).filter(|it| !it.is_empty()));
-assert_eq!(values.await, ["b"]);
+    let values = wait_for("records are served", async || {
+        Some(stable_values(node, topic).await).filter(|it| !it.is_empty())
+    });
+    assert_eq!(values.await, ["b"]);
 }
 
 /// One producer aborts, commits and aborts. The first marker, at offset 1, is then damaged after a crash.

@@ -139,6 +139,6 @@ impl Discarded {
             }
         };
         let transactions = "A transaction whose marker may be in such a range is aborted, also its intact records.";
-format!("{}\n{conclusion}\n{transactions}\n", damage::table(&self.damage))
+        format!("{}\n{conclusion}\n{transactions}\n", damage::table(&self.damage))
     }
 }

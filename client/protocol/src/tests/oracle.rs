@@ -111,6 +111,10 @@ where
             names.retain(|name| name != "topic_id");
             names.iter_mut().for_each(|name| *name = name.replace("_or_member_epoch", ""));
         }
+        // The fields within `set_aside`.
+        ApiKey::DescribeLogDirs => {
+            names.retain(|name| !["path", "bytes", "expires_at_ms"].contains(&name.as_str()))
+        }
         _ => {}
     }
     // The oracle preserves Ottla's own tagged fields as unknown tags.
@@ -153,12 +157,14 @@ const OWN_TAGGED_FIELDS: &[&str] = &[
     "full_log_dirs",
     "log_dir_latencies",
     "is_full",
+    "set_aside",
     "is_atomic",
     "refusal_reason",
     "catch_up",
     "is_stale",
     "produced_bytes",
     "tombstones_removed_before",
+    "log_start_reason",
     "sequence",
     "leader_epochs",
     "software_version",

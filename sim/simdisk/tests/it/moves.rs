@@ -175,7 +175,10 @@ fn error_at_any_step_of_the_switch_is_undone_or_left_to_recovery() {
 
 #[test]
 fn former_log_is_kept_as_stray_if_the_target_is_replaced() {
-    let (mut run, copy) = Run::before_switch(0); run.log.begin_storing_start().unwrap().run().unwrap(); run.switch(copy).unwrap(); let dirs = [Arc::clone(&run.dirs[0]), open_dirs(&run.disk, &["/new"]).remove(0)];
+    let (mut run, copy) = Run::before_switch(0);
+    run.log.begin_storing_start().unwrap().run().unwrap();
+    run.switch(copy).unwrap();
+    let dirs = [Arc::clone(&run.dirs[0]), open_dirs(&run.disk, &["/new"]).remove(0)];
     let found = FoundLogs::recover(&dirs, true, &|| Uuid([1; 16])).unwrap();
     assert!(found.logs.is_empty() && found.move_dirs.is_empty());
     assert_eq!(

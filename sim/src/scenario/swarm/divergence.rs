@@ -189,13 +189,19 @@ impl Turns {
             before.insert(at.clone(), Offset((end.0 - kept).max(0)));
         }
         let admin = Admin::new(cluster.clone());
-let deletion = delete_records(&self.world, &admin, &before);
-// The leader deletes at once, but its response waits for the stopped members of the ELR.
-if self.world.cast.partitions().iter().any(|(at, it)| before.contains_key(at) && !it.elr.is_empty()) {
-let _unacknowledged = tokio::time::timeout(Duration::from_secs(1), deletion).await;
-return Ok(());
-}
-let errors = deletion.await?;
+        let deletion = delete_records(&self.world, &admin, &before);
+        // The leader deletes at once, but its response waits for the stopped members of the ELR.
+        if self
+            .world
+            .cast
+            .partitions()
+            .iter()
+            .any(|(at, it)| before.contains_key(at) && !it.elr.is_empty())
+        {
+            let _unacknowledged = tokio::time::timeout(Duration::from_secs(1), deletion).await;
+            return Ok(());
+        }
+        let errors = deletion.await?;
         // Below `min.insync.replicas`, a new leader's high watermark stays behind.
         let unexpected =
             errors.into_iter().find(|error| error.code() != Some(ErrorCode::OffsetOutOfRange));
