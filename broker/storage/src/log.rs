@@ -339,6 +339,8 @@ impl Log {
                 self.checkpointed_epochs.as_ref().filter(|known| known.has_epoch_starting_at(end))
         {
             self.epochs = written.clone();
+            // The log may have lost the records of later epochs.
+            self.epochs.truncate_from_end(end.plus(1));
         }
     }
 

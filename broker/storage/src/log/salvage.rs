@@ -171,6 +171,8 @@ impl Log {
         let (is_protected, has_later_segments) =
             (self.config.recovery.is_protected, self.keeps_segments_after(base_offset));
         let segment = self.segments.get_mut(&base_offset).expect("the base offset is a key");
+        // A first pass may have emptied the indexes, which this one would take for never written.
+        segment.sync_indexes()?;
         segment.begin_recovery(base_offset, now)?;
         let (mut holes, mut end, mut tail) = (Vec::new(), base_offset, None);
         while tail.is_none() {

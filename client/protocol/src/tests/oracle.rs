@@ -111,14 +111,12 @@ where
             names.retain(|name| name != "topic_id");
             names.iter_mut().for_each(|name| *name = name.replace("_or_member_epoch", ""));
         }
-        // The fields within `set_aside`.
-        ApiKey::DescribeLogDirs => {
-            names.retain(|name| !["path", "bytes", "expires_at_ms"].contains(&name.as_str()))
-        }
         _ => {}
     }
     // The oracle preserves Ottla's own tagged fields as unknown tags.
     names.retain(|name| !OWN_TAGGED_FIELDS.contains(&name.as_str()));
+    let in_set_aside = ["path", "bytes", "expires_at_ms"];
+    names.retain(|it| Ours::KEY != ApiKey::DescribeLogDirs || !in_set_aside.contains(&it.as_str()));
     // Each of these starts the last fields of its message, so drop them with their nested fields.
     if let Some(at) =
         names.iter().position(|name| name == "stalled_partitions" || name == "loading_partitions")
