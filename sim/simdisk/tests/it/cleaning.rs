@@ -301,7 +301,7 @@ impl Run {
             match cleaner.step(Timestamp(self.now))? {
                 CleanerStep::Worked(_) => {}
                 CleanerStep::Cleaned(cleaned) => {
-                    self.next_batches = Some(self.batches_after_replacement());
+                    self.next_batches = Some(self.batches_after_replacement(log.log_start_offset()));
                     if let Some(changes) = crash_after {
                         self.disk.crash_after(changes);
                     }
@@ -323,8 +323,9 @@ impl Run {
         Ok(())
     }
 
-    /// The batches in the log once the `.cleaned` segment is swapped in.
-    fn batches_after_replacement(&self) -> Vec<Bytes> {
+    /// The batches in the log once the `.cleaned` segment is swapped in. After a crash during retention, that
+/// segment may begin below the log `start`.
+fn batches_after_replacement(&self, start: Offset) -> Vec<Bytes> {
         let dir = Path::new(DIR).join("orders-0");
         let names = self.disk.list(&dir).unwrap().into_iter().map(|entry| entry.name);
         let name = names.into_iter().find(|name| name.ends_with(".log.cleaned")).unwrap();
@@ -333,7 +334,7 @@ impl Run {
         let end = end_of(cleaned.last().unwrap());
         let before = self.batches.iter().filter(|batch| end_of(batch) <= base_offset);
         let after = self.batches.iter().filter(|batch| end_of(batch) > end);
-        before.chain(&cleaned).chain(after).cloned().collect()
+        before.chain(&cleaned).chain(after).filter(|batch| end_of(batch) > start).cloned().collect()
     }
 
     /// A consumer that reaches the high watermark within `delete.retention.ms` must have the
