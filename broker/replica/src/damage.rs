@@ -44,6 +44,8 @@ pub struct Damage {
     /// The free space that the repair waits for, in bytes.
     space_needed: Option<u64>,
     write_errors: WriteErrors,
+    /// Set while this is [`Partition::replica_to_verify`]: whether it has done so.
+    is_verified: Option<bool>,
     /// See [`Partition::protected_from`].
     protected_from: LeaderEpoch,
     /// See [`Partition::lossy_epoch`].
@@ -73,6 +75,7 @@ impl Damage {
         self.isr_size = if self.damaged_replicas.is_empty() { 0 } else { listed.isr.len() };
         (self.lossy_epoch, self.protected_from) = (listed.lossy_epoch, listed.protected_from);
         self.missing_on_leader.take_if(|_| !listed.is_protected());
+        self.is_verified = (listed.replica_to_verify() == Some(local)).then(|| self.is_verified());
         let is_listed = match compares_logs {
             true => own().any(|it| it.kind == DamageKind::LostTail),
             // A lower `metadata.version` has only the report of a lost directory.
@@ -91,6 +94,20 @@ impl Damage {
     /// Whether the log has lost its end, and the controller does not know yet.
     pub fn is_unreported(&self) -> bool {
         matches!(self.lost_tail, Some(LostTail::Unreported(_)))
+    }
+
+    /// Whether a reassignment waits for a scrub of the whole log.
+    pub fn needs_verification(&self) -> bool {
+        self.is_verified == Some(false)
+    }
+
+    /// Whether that scrub is complete.
+    pub fn is_verified(&self) -> bool {
+        self.is_verified == Some(true)
+    }
+
+    pub fn finish_verification(&mut self) {
+        self.is_verified = self.is_verified.and(Some(true));
     }
 
     /// The replicas that the metadata lists as damaged.

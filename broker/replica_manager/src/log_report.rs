@@ -40,7 +40,7 @@ impl ReplicaManager {
         logs
     }
 
-    /// The replicas that know they lack records.
+    /// The replicas that know they lack records, or have verified their log for a reassignment.
     pub fn damage_report(&self) -> Vec<DamagedLog> {
         let hosted = self.partitions.hosted.load();
         let logs = self
@@ -49,6 +49,6 @@ impl ReplicaManager {
             .damaged()
             .into_iter()
             .filter_map(|key| Some(hosted.get(&key)?.damage_report()));
-        logs.filter(|log| !log.ranges.is_empty()).collect()
+        logs.filter(|log| !log.ranges.is_empty() || log.is_verified).collect()
     }
 }

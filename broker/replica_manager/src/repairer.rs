@@ -63,6 +63,7 @@ enum Work {
     Check,
     Repair,
     ProbeWrites,
+    Verify,
 }
 
 /// The holder of another copy of the log.
@@ -117,7 +118,7 @@ impl Repairer {
                     was_woken.then_some(id).into_iter().collect()
                 }
                 keys = self.signals.next_work() => {
-                    keys.into_iter().flat_map(|key| [Work::Check, Work::Repair, Work::ProbeWrites].map(|work| (key, work))).collect()
+                    keys.into_iter().flat_map(|key| [Work::Check, Work::Repair, Work::ProbeWrites, Work::Verify].map(|work| (key, work))).collect()
                 }
             };
             for id @ (key, work) in due {
@@ -135,6 +136,11 @@ impl Repairer {
         match work {
             Work::Check => {
                 while !partition.run_due_checks(&*self.clock).await {
+                    sleep(CHECK_BACKOFF).await;
+                }
+            }
+            Work::Verify => {
+                while !partition.verify_for_reassignment(&*self.clock).await {
                     sleep(CHECK_BACKOFF).await;
                 }
             }

@@ -56,8 +56,14 @@ impl Reassignment<'_> {
     /// - a partition that meets the minimum ISR still meets it afterwards;
     /// - a target that adds no replica keeps as many copies as a cancellation would have to;
     /// - as in Kafka, a smaller target is entirely in the ISR;
-    /// - an ISR member of the target has no hole that a removed replica might fill.
+    /// - an ISR member of the target has no hole that a removed replica might fill;
+    /// - a replica that stays alone has verified its log, because only the others could repair it.
     pub(crate) fn complete(&self) -> Option<PartitionChangeRecord> {
+        self.complete_verified().filter(|_| self.partition.replica_to_verify().is_none())
+    }
+
+    /// Like [`Self::complete`], once [`Partition::replica_to_verify`] has reported its verification.
+    pub(crate) fn complete_verified(&self) -> Option<PartitionChangeRecord> {
         let before = self.partition;
         if !before.is_reassigning() {
             return None;

@@ -100,6 +100,7 @@ impl Process for Controller {
             Event::Receive(ref message) => {
                 if let Body::DamageReport(leader_epoch, ranges) = message.body.clone() {
                     let logs = [DamagedLog {
+                        is_verified: false,
                         topic_id: TOPIC_ID,
                         partition: PartitionIndex(0),
                         ranges,

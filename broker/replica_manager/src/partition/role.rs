@@ -33,6 +33,9 @@ impl Partition {
         let mut state = self.state();
         let leader_epoch = state.replica.leader_epoch();
         state.receive_metadata(listed, compares_logs);
+        if state.replica.damage().needs_verification() {
+            self.request_work();
+        }
         let advance = state.replica.update_active_brokers(Arc::clone(active));
         state.complete_delayed_requests(advance);
         if let Some(config) = config {

@@ -109,7 +109,8 @@ pub(super) fn write(broker: &Broker, page: &mut Exposition) {
 }
 
 fn write_damage(broker: &Broker, page: &mut Exposition) {
-    let damaged = broker.replicas.damage_report();
+    let mut damaged = broker.replicas.damage_report();
+    damaged.retain(|log| !log.ranges.is_empty());
     let has_no_copy = |log: &&DamagedLog| log.ranges.iter().any(|it| it.kind == DamageKind::NoCopy);
     let without_copy = damaged.iter().filter(has_no_copy).count();
     let mut family = page.family(&catalog::DAMAGED_REPLICAS);

@@ -123,7 +123,7 @@ impl Log {
             log.apply_checksums(checksums);
             let are_epochs_verified = log.load_leader_epochs(checksums)?;
             start = log.confirm_log_start_offset(start);
-            if let Some(checksums) = checksums.filter(|_| log.config.recovery.is_protected) {
+            if let Some(checksums) = checksums {
                 start = log.limit_log_start_offset(start, checksums)?;
             }
             log.log_start_offset = start.max(log.first_base_offset());
@@ -245,9 +245,9 @@ impl Log {
     }
 
     /// The checkpoint knows a log only by name, and may be that of a former topic. So it deletes no records unless a
-    /// file of the log agrees.
+    /// file of the log agrees. Below `metadata.version` 6 it counts, and is stored in the log for the later starts.
     fn limit_log_start_offset(
-        &self,
+        &mut self,
         start: Offset,
         checksums: &Checksums,
     ) -> Result<Offset, Error> {
@@ -257,6 +257,10 @@ impl Log {
             .max(checksums.log_start_offset)
             .max(first_epoch)
             .max(self.first_base_offset());
+        if recorded < start && !self.config.recovery.is_protected {
+            self.log_start_offset = start;
+            return self.try_store_start().map(|()| start);
+        }
         if recorded < start {
             self.dir.before_write()?;
             self.dir.lower_log_start_offset(&self.topic_partition, recorded)?;

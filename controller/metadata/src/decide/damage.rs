@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use protocol::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 
 use super::full_log_dirs::{FullLogDirs, has_free_space};
+use crate::reassignment::Reassignment;
 use crate::{
     ClusterImage, Decision, MetadataRecord, Partition, Settings,
     config::TopicConfig,
@@ -27,6 +28,8 @@ protocol::wire_struct! {
         ranges: Vec<ReplicaDamage> { 0.. },
         /// The leader epoch that the replica is in.
         leader_epoch: LeaderEpoch { 0.., tag 0 },
+        /// Whether the replica has read its whole log, as [`Partition::replica_to_verify`].
+        is_verified: bool { 0.., tag 1 },
     }
 }
 
@@ -82,6 +85,16 @@ impl ClusterImage {
                     )
                 } else if successor.is_some() {
                     vec![PartitionChangeRecord { leader: successor, ..change }]
+                } else if after.replica_to_verify() == Some(id)
+                    && log.is_some_and(|log| log.is_verified)
+                {
+                    let may_lead =
+                        &|id| ElectionTrigger::Reevaluate.may_lead(self.brokers(), &after, id);
+                    let (topic_id, partition, config) = (topic.id, &after, &config);
+                    Vec::from_iter(
+                        Reassignment { topic_id, index, partition, config, may_lead }
+                            .complete_verified(),
+                    )
                 } else if after.is_reassigning() {
                     self.changes_of(topic.id, index, &after, &config, &ElectionTrigger::Reevaluate)
                 } else {

@@ -155,6 +155,14 @@ impl Partition {
         self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))
     }
 
+    /// The replica whose log is about to become the only copy. The reassignment waits until it has verified that log.
+    #[must_use]
+    pub fn replica_to_verify(&self) -> Option<BrokerId> {
+        let leaves_one =
+            self.is_protected() && self.is_reassigning() && self.target_replicas().count() == 1;
+        self.target_replicas().find(|id| leaves_one && !self.adding_replicas.contains(id))
+    }
+
     /// The replicas before the reassignment in progress, or all replicas if there is none.
     pub fn original_replicas(&self) -> impl Iterator<Item = BrokerId> {
         self.replicas.iter().copied().filter(|id| !self.adding_replicas.contains(id))

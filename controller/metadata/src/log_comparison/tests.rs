@@ -97,6 +97,7 @@ impl Case {
             kind,
         };
         let log = DamagedLog {
+            is_verified: false,
             topic_id: self.topic_id,
             partition: PartitionIndex(0),
             ranges: Vec::from_iter(kind.map(range)),

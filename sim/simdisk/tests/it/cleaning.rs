@@ -301,7 +301,8 @@ impl Run {
             match cleaner.step(Timestamp(self.now))? {
                 CleanerStep::Worked(_) => {}
                 CleanerStep::Cleaned(cleaned) => {
-                    self.next_batches = Some(self.batches_after_replacement(log.log_start_offset()));
+                    self.next_batches =
+                        Some(self.batches_after_replacement(log.log_start_offset()));
                     if let Some(changes) = crash_after {
                         self.disk.crash_after(changes);
                     }
@@ -324,8 +325,8 @@ impl Run {
     }
 
     /// The batches in the log once the `.cleaned` segment is swapped in. After a crash during retention, that
-/// segment may begin below the log `start`.
-fn batches_after_replacement(&self, start: Offset) -> Vec<Bytes> {
+    /// segment may begin below the log `start`.
+    fn batches_after_replacement(&self, start: Offset) -> Vec<Bytes> {
         let dir = Path::new(DIR).join("orders-0");
         let names = self.disk.list(&dir).unwrap().into_iter().map(|entry| entry.name);
         let name = names.into_iter().find(|name| name.ends_with(".log.cleaned")).unwrap();

@@ -66,7 +66,13 @@ impl Partition {
         let (state, (topic_id, partition)) = (self.state(), self.key());
         let ranges =
             state.replica.damage().report(state.observer.replica_id.broker, &state.holes());
-        DamagedLog { topic_id, partition, ranges, leader_epoch: state.replica.leader_epoch() }
+        DamagedLog {
+            topic_id,
+            partition,
+            ranges,
+            leader_epoch: state.replica.leader_epoch(),
+            is_verified: state.replica.damage().is_verified(),
+        }
     }
 
     /// Returns once a lasting failure to write the log is over.

@@ -44,6 +44,30 @@ impl Partition {
         true
     }
 
+    /// Scrubs the whole log, if a reassignment is about to make it the only copy. Returns false if that has failed.
+    pub(crate) async fn verify_for_reassignment(self: &Arc<Self>, clock: &dyn Clock) -> bool {
+        let (mut from, end) = (Offset(0), self.state().log.log_end_offset());
+        while self.state().replica.damage().needs_verification() {
+            let Some(base_offset) =
+                self.segment_to_scrub(from, Timestamp(i64::MAX)).filter(|it| *it < end)
+            else {
+                let mut state = self.state();
+                if state.replica.is_online() {
+                    state.replica.damage_mut().finish_verification();
+                    self.report_damage();
+                }
+                break;
+            };
+            let _permit = self.log_dir.scrub_permit().await;
+            match self.scrub(base_offset, Offset(0)..Offset(0), None, clock).await {
+                Ok(Some(_)) => from = base_offset.plus(1),
+                Ok(None) => {}
+                Err(_) => return false,
+            }
+        }
+        true
+    }
+
     /// The base offset of the first segment from `from` on that was not verified since `since`.
     pub(crate) fn segment_to_scrub(&self, from: Offset, since: Timestamp) -> Option<Offset> {
         let state = self.state();
